@@ -23,6 +23,7 @@ import {
   toStateEnum,
 } from '../rpc/proto-conversions.js';
 import type { MemberApi } from '../server/member-api.js';
+import { HOST_OPERATIONS } from './host-operations.js';
 import type { Principal } from './member-fanout.js';
 import {
   createMemberNameLookup,
@@ -121,6 +122,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
         ? register.toRequest(message, header, caller)
         : invalidArgument(STATIC_ONLY_MESSAGE),
   },
+  ...HOST_OPERATIONS,
   Deregister: writeOperation(toDeregisterCommand, revisionResponse),
   Instances: readOperation(
     'nodes',
@@ -194,10 +196,19 @@ export const CATALOG_OPERATIONS: OperationsOf<
       return { settings: toSettingsMessage(settings, { version, revision }), revision };
     },
   },
-  SetOverride: writeOperation(({ service, id, action, actor, reason, until }) => {
+  SetOverride: writeOperation(({ service, id, action, actor, reason, until, force }) => {
     if (action !== 'drain' && action !== 'deregister')
       return invalidArgument(`action must be drain or deregister, not "${action}"`);
-    return { kind: 'setOverride', service, id, action, actor, reason, until };
+    return {
+      kind: 'setOverride',
+      service,
+      id,
+      action,
+      actor,
+      reason,
+      until,
+      ...(force && { force }),
+    };
   }, revisionResponse),
   DeleteOverride: writeOperation(({ service, id, actor, reason }) => {
     return { kind: 'setOverride', service, id, action: 'lift', actor, reason, until: 0 };

@@ -4,6 +4,7 @@
  */
 import { validateInstanceUrl } from '../codec/instance-address.js';
 import { isPort, PORT_MAX } from '../lib/net/address.js';
+import { validateHostName } from '../model/hosts.js';
 import {
   FIELD_DEFAULTS,
   type InstanceSpec,
@@ -37,12 +38,14 @@ export function applySpecDefaults(partialSpec: PartialSpec): InstanceSpec {
 }
 
 export function validateSpec(spec: InstanceSpec): string | undefined {
-  const { service, port, ports, tags } = spec;
+  const { service, port, ports, tags, host } = spec;
   if (!isPort(port)) return `port ${port} is outside 1..${PORT_MAX}`;
   for (const name of [...Object.keys(ports), ...Object.keys(tags)])
     if (name === FORBIDDEN_KEY) return `"${name}" cannot be the name of a port or a tag`;
   const invalidPortName = Object.keys(ports).find((name) => !isPort(ports[name]!));
   if (invalidPortName !== undefined) return `port ${invalidPortName} is outside 1..${PORT_MAX}`;
+  const hostError = host === '' ? undefined : validateHostName(host);
+  if (hostError !== undefined) return hostError;
   const nameError = validateName(service);
   return nameError === undefined ? validateInstanceUrl(spec) : `service: ${nameError}`;
 }

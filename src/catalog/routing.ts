@@ -87,6 +87,12 @@ export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
   return state === 'UP';
 }
 
+/** Returns true only if `route` selects the instance whatever the other instances are. */
+export function alwaysReceivesTraffic(instance: Routable, split: Split | undefined): boolean {
+  const isIdle = split?.weight === (split && getSide(instance, split) === 'new' ? 0 : PERCENT);
+  return isHealthy(instance) && hasWeight(instance) && !isIdle;
+}
+
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
   if (instances.every(isHealthy)) return instances;
   const upInstances = instances.filter(isRoutable);

@@ -4,11 +4,11 @@
  *
  * Invariant: nothing is changed until every name has been resolved.
  */
-import type { Client } from '../client/index.js';
+import type { Client, DrainImpact, OverrideView } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { count } from '../format/units.js';
-import { computeDrainImpact, type DrainImpact, leavesNoneUp } from '../model/drain-impact.js';
-import { Failure, UsageError } from './errors.js';
+import { groupBy } from '../lib/collections/group-by.js';
+import { Failure, rethrowWithHint, UsageError } from './errors.js';
 import { instanceNotFoundError } from './hints/not-found.js';
 import { describeInstanceName, type InstanceName } from './option-parsers.js';
 import { printText } from './output.js';
@@ -82,20 +82,17 @@ export interface InstanceAction {
  * Performs an action, unless it is a dry run. Prints one line per instance, then the impact on each
  * service.
  */
-export async function runInstanceAction({
-  names,
-  resultText,
-  dryRun,
-  impacts,
-  perform,
-}: InstanceAction): Promise<void> {
+export async function runInstanceAction(
+  client: Client,
+  { names, resultText, dryRun, impacts, perform }: InstanceAction,
+): Promise<void> {
   for (const name of names) {
     const outcome = dryRun
       ? `would be ${resultText}`
       : `${resultText}, revision ${await perform(name)}`;
     printText(`${describeInstanceName(name)} ${outcome}`);
   }
-  for (const impact of impacts) printText(describeImpact(impact));
+  await printImpacts(client, impacts, dryRun);
 }
 
 /**
@@ -115,18 +112,44 @@ export async function computeImpact(
   client: Client,
   names: readonly InstanceName[],
 ): Promise<Impact[]> {
-  const services = [...new Set(names.map(({ service }) => service))];
-  const impacts: Impact[] = [];
+  const impacts: DrainImpact[] = [];
   // Query the services sequentially, because an action on a whole subtree may affect hundreds of
   // them.
-  for (const service of services) {
-    const [{ instances }, { subscribers, drainWaitMs }] = await Promise.all([
-      client.instances(service),
-      client.admin.service(service),
-    ]);
-    impacts.push({ ...computeDrainImpact(service, instances, names), subscribers, drainWaitMs });
+  for (const [service, instances] of groupBy(names, (name) => name.service)) {
+    const ids = instances.map(({ id }) => id);
+    impacts.push(...(await client.admin.previewDrain({ service, ids })).impacts);
+  }
+  return addSubscribers(client, impacts);
+}
+
+export async function addSubscribers(
+  client: Client,
+  drainImpacts: readonly DrainImpact[],
+): Promise<Impact[]> {
+  const impacts: Impact[] = [];
+  for (const impact of drainImpacts) {
+    const { subscribers, drainWaitMs } = await client.admin.service(impact.service);
+    impacts.push({ ...impact, subscribers, drainWaitMs });
   }
   return impacts;
+}
+
+/**
+ * Prints the impacts that were computed before an action. After a real action, it counts the
+ * remaining instances again, because another operator may have drained some meanwhile.
+ */
+export async function printImpacts(
+  client: Client,
+  impacts: readonly Impact[],
+  dryRun: boolean,
+): Promise<void> {
+  for (const impact of impacts) {
+    const { service } = impact;
+    const current = dryRun ? undefined : await client.admin.previewDrain({ service, ids: [] });
+    // A deregistered instance may already be back.
+    const remaining = Math.min(impact.remaining, current?.impacts[0]?.up ?? impact.remaining);
+    printText(describeImpact({ ...impact, remaining }));
+  }
 }
 
 /** Formats an impact, for example "web: 2 of 3 remain UP; 14 subscribers". */
@@ -136,18 +159,26 @@ export function describeImpact({ service, up, remaining, subscribers }: Impact):
 }
 
 /**
- * Throws if the action would leave a service without any UP instance. Its callers would get
- * NO_INSTANCE, so the operator must confirm with `--force`.
+ * Throws if the cluster would reject the drain as a whole, so that none of several instances is
+ * drained. The cluster checks each write again.
  */
-export function checkInstancesRemain(impacts: readonly Impact[], verb: string): void {
-  const emptiedService = impacts.find(leavesNoneUp);
-  if (emptiedService === undefined) return;
-  const instancesText =
-    emptiedService.up === 1
-      ? 'the only instance that is'
-      : `all ${emptiedService.up} instances that are`;
-  const message = `this would ${verb} ${instancesText} UP: ${describeImpact(emptiedService)}`;
-  throw new Failure(message, 'start other instances first, or add --force');
+export function checkForce(
+  impacts: readonly DrainImpact[],
+  { force }: { readonly force?: true },
+): void {
+  const warnings = impacts.flatMap(({ warning }) => (warning === '' ? [] : warning));
+  if (force || warnings.length === 0) return;
+  throw new Failure(warnings.join('; '), 'start other instances first, or add --force');
+}
+
+export const explainCapacityRejection = rethrowWithHint({
+  code: 'CONFIRMATION_REQUIRED',
+  hint: 'the service has just changed: see `rollcall instances SERVICE`, or add --force',
+});
+
+/** Formats who set a drain or block and why, for example `ann: "new disk"`. */
+export function describeAuthor({ actor, reason }: Pick<OverrideView, 'actor' | 'reason'>): string {
+  return `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
 }
 
 /** Returns the names of the instances whose nodes are among the given paths. */

@@ -4,6 +4,7 @@
  */
 import type * as api from '../client/index.js';
 import { describeEvent, getEventKind, type TimelineEvent } from '../format/cluster-events.js';
+import { getHostName } from '../model/hosts.js';
 import { pickRegistrationFields } from '../model/instance.js';
 import type { NodeStat } from '../model/node.js';
 
@@ -32,11 +33,26 @@ export type InstanceJson = ReturnType<typeof toInstanceJson>;
  */
 export function toInstanceJson(instance: api.Instance) {
   const { id, sequence, port, url, revision, suspect } = instance;
-  const { address, protocol, weight, zone, tags, state, ports, basePath, ...otherFields } =
-    pickRegistrationFields(instance);
+  const {
+    address,
+    protocol,
+    weight,
+    zone,
+    host: _,
+    tags,
+    state,
+    ports,
+    basePath,
+    ...otherFields
+  } = pickRegistrationFields(instance);
   const addressFields = { id, sequence, address, port, protocol, url };
   const json = { ...addressFields, weight, zone, tags, state, revision, ports, ...otherFields };
-  return { ...json, ...(suspect && { suspect }), ...toHealthJson(instance) };
+  return {
+    ...json,
+    host: getHostName(instance),
+    ...(suspect && { suspect }),
+    ...toHealthJson(instance),
+  };
 }
 
 /** Converts an instance's checks, maintenance mode and annotations, where it has any. */

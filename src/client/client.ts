@@ -15,7 +15,7 @@ import { toPlainMessage } from '../rpc/protobuf-schema.js';
 import { services } from '../rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
-import type { InternalClient, PruneResumedOptions } from './api/internal.js';
+import type { AnnounceHostOptions, InternalClient, PruneResumedOptions } from './api/internal.js';
 import { EndSignal } from './core/async-context.js';
 import type { ChannelFactory } from './core/channel.js';
 import { runCloseHooks } from './core/close-hooks.js';
@@ -182,6 +182,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   detach(): Promise<void> {
     this.#closePromise ??= this.#registrations.detach().then(() => this.#close());
     return this.#closePromise;
+  }
+
+  announceHost(options: AnnounceHostOptions): Promise<void> {
+    return this.#registrations.announceHost(options);
   }
 
   async pruneResumed(options: PruneResumedOptions = {}): Promise<void> {

@@ -15,6 +15,8 @@ export type {
   Maintenance,
   Prober,
 } from '../model/health-check.js';
+export type { DrainImpact, DrainPreview, Host, HostAgent, HostDrain } from '../model/hosts.js';
+export { getHostName } from '../model/hosts.js';
 export type {
   Instance,
   InstanceSpec,

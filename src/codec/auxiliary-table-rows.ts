@@ -1,7 +1,7 @@
 /**
  * Codecs for the checkpoint rows of the state machine's auxiliary tables: operator overrides,
  * quotas, departures (deregistration records), audit entries, access rules, suspects (timed-out
- * instances), instance extensions and hosts in maintenance mode. Each key starts with a table id
+ * instances), instance extensions, hosts and their maintenance mode. Each key starts with a table id
  * byte. Numbers in keys are big-endian, so that rows sort in creation order.
  */
 
@@ -32,10 +32,11 @@ import {
   TEXT,
   text,
 } from './command-field-codecs.js';
+import { HOST_NAME, HOST_ROW_KEY, HOST_ROW_VALUE, type HostRow } from './host-row.js';
 import { isInstancePath } from './instance.js';
 import { EXTENSION, HOST, trailing } from './instance-extension.js';
 import { RULE } from './rbac-rule.js';
-import { structCodec } from './struct-codec.js';
+import { optional, structCodec } from './struct-codec.js';
 
 /**
  * Maximum size of an audit actor: the operator's declared name plus the authenticated identity, as
@@ -125,7 +126,8 @@ export type RecordRow =
   | RuleRow
   | SuspectRow
   | ExtensionRow
-  | HostMaintenanceRow;
+  | HostMaintenanceRow
+  | HostRow;
 
 /**
  * The reasons why an instance left the catalog. A reason is encoded by its index, so only append to
@@ -149,6 +151,7 @@ export const OVERRIDE = structCodec<Override>({
   reason: TEXT,
   until: COUNT,
   revision: COUNT,
+  host: optional(HOST_NAME),
 });
 
 /** A big-endian number for keys, so that byte order equals numeric order. */
@@ -253,6 +256,7 @@ const ROW_CODECS: {
       identities: IDENTITIES,
     }),
   ],
+  host: [HOST_ROW_KEY, HOST_ROW_VALUE],
 };
 
 export function writeRecordKey(row: RecordRow, writer: ByteWriter): void {
@@ -281,6 +285,7 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
       return validateQualifiedName(row.service) ?? validateName(row.id);
     case 'quota':
       return validateQualifiedPath(row.path);
+    case 'host':
     case 'hostMaintenance':
       return validateQualifiedPath(row.root);
     case 'extension':

@@ -136,6 +136,7 @@ const RECORD_TABLES = {
   suspect: 11,
   extension: 12,
   hostMaintenance: 13,
+  host: 15,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

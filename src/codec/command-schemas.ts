@@ -23,6 +23,7 @@ import {
 } from '../model/namespace.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './command-field-codecs.js';
+import { HOST_NAME } from './host-row.js';
 import {
   CHECK_ID,
   CHECK_RESULT,
@@ -30,6 +31,7 @@ import {
   EXTENSION_SPEC,
   HEALTH_SPEC,
   HOST,
+  MARKER,
   PROBE_SOURCE,
   trailing,
 } from './instance-extension.js';
@@ -146,6 +148,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     actor: TEXT,
     reason: TEXT,
     until: COUNT,
+    force: MARKER,
   },
   deleteTree: { path: PATH, by: field.AUDIT_INFO },
   setAcl: { path: PATH, version: VERSION, acl: ACL },
@@ -192,6 +195,11 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   },
   reviewInstance: { path: FULL_PATH },
   cancel: {},
+  announceHost: { host: HOST_NAME, address: field.ADDRESS },
+  drainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, until: COUNT, force: FLAG },
+  undrainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
+  removeHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
+  expireHost: { root: FULL_PATH, host: HOST_NAME },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

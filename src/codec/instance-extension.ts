@@ -53,7 +53,7 @@ import {
 import { encodeWith, listOf, optional, structCodec, taggedUnionCodec } from './struct-codec.js';
 import { formatTooLarge } from './validation-error.js';
 
-const MARKER: Field<true | undefined> = {
+export const MARKER: Field<true | undefined> = {
   write: (writer, value) => writer.bool(value === true),
   read: (reader) => reader.bool() || undefined,
 };

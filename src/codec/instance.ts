@@ -6,6 +6,7 @@
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
 import type { InstanceHealth } from '../model/health-check.js';
+import { validateHostName } from '../model/hosts.js';
 import { asRevision } from '../model/id-types.js';
 import type {
   Instance,
@@ -104,6 +105,7 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
     basePath: spec.basePath,
     weight: spec.weight,
     zone: spec.zone,
+    host: spec.host || undefined,
     tags: spec.tags,
     state: spec.state,
   };
@@ -172,7 +174,7 @@ export function buildInstance(
   // Copy the fields by name. Spreading an object with this many fields is thirty times slower, and
   // every catalog reader runs this for every instance.
   const { service, id, address, port, ports, protocol, basePath } = spec;
-  const { weight, zone, tags, registeredAt, suspect, restored } = spec;
+  const { weight, zone, host, tags, registeredAt, suspect, restored } = spec;
   const health = extension?.health;
   const instance: { -readonly [Name in keyof Instance]: Instance[Name] } = {
     service,
@@ -184,6 +186,7 @@ export function buildInstance(
     basePath,
     weight,
     zone,
+    host,
     tags,
     registeredAt,
     state:
@@ -258,6 +261,20 @@ export function decodeHostPort(
   return json && readHostPort(json);
 }
 
+/** The fields that decide which host an instance belongs to. */
+export type InstanceLocation = Pick<InstanceSpec, 'host' | 'address'>;
+
+/** Decodes only the host and the address. Returns undefined if the data is not an instance. */
+export function decodeLocation(data: Uint8Array): InstanceLocation | undefined {
+  const json = parseObject(data);
+  const hostPort = json && readHostPort(json);
+  return hostPort && { host: parseHostName(json!.host), address: hostPort.address };
+}
+
+function parseHostName(value: unknown): string {
+  return typeof value === 'string' && validateHostName(value) === undefined ? value : '';
+}
+
 function readHostPort(json: JsonObject): Pick<InstanceSpec, 'address' | 'port'> | undefined {
   const address = asString(json.address) ?? '';
   const port = parsePort(json.port) ?? parsePort(json.sslPort);
@@ -309,6 +326,7 @@ export function decodeSpec(
     basePath: asString(json.basePath) ?? '',
     weight: parseCount(json.weight, FIELD_DEFAULTS.weight, WEIGHT_MAX),
     zone: asString(json.zone) ?? '',
+    host: parseHostName(json.host),
     tags: parseTags(json.tags),
     state: parseState(json.state, json.enabled),
     registeredAt: parseCount(json.registrationTimeUTC, 0),

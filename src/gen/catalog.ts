@@ -37,13 +37,35 @@ export type Catalog = {
   readonly SetService: Method<SetServiceRequest, SetServiceResponse>;
   /**
    * Sets an operator override (drain or deregister) on an instance, replacing any existing one. The
-   * override survives re-registration and applies until it is deleted or expires.
+   * override survives re-registration and applies until it is deleted or expires. Without `force`,
+   * a drain fails with CONFIRMATION_REQUIRED if it takes the last capacity of the service.
    */
   readonly SetOverride: Method<SetOverrideRequest, SetOverrideResponse>;
   /** Deletes the operator override of an instance. */
   readonly DeleteOverride: Method<DeleteOverrideRequest, DeleteOverrideResponse>;
   /** Lists operator overrides, with pagination. */
   readonly Overrides: Method<OverridesRequest, OverridesResponse>;
+  /** Lists hosts with their instances, sorted by name, with pagination. */
+  readonly Hosts: Method<HostsRequest, HostsResponse>;
+  /**
+   * Drains the present and later instances of a host, replacing its earlier drain. It needs the
+   * `operate` permission on the service of each present instance, and on the services of the
+   * earlier drain. Without `force`, it fails with NO_NODE if the host is unknown, and with
+   * CONFIRMATION_REQUIRED if the host has the last capacity of a service.
+   */
+  readonly DrainHost: Method<DrainHostRequest, DrainHostResponse>;
+  /**
+   * Lifts the drain of a host, if it has one. The overrides of its instances stay. It needs the
+   * same permissions as DrainHost.
+   */
+  readonly UndrainHost: Method<UndrainHostRequest, UndrainHostResponse>;
+  /**
+   * Removes the record of a host, with its drain. It needs the same permissions as DrainHost, and
+   * fails with NOT_EMPTY while the host's agent runs.
+   */
+  readonly RemoveHost: Method<RemoveHostRequest, RemoveHostResponse>;
+  /** Returns the impact that draining a host or some instances would have. It changes nothing. */
+  readonly PreviewDrain: Method<PreviewDrainRequest, PreviewDrainResponse>;
   /**
    * Lists a service's suspects: instances that timed out and are still tracked, whether or not they
    * are served to clients. Instances restored from a backup are not included; Instances lists
@@ -167,8 +189,15 @@ export interface Instance {
    * What the cluster has decided about the instance. No client can set these:
    * - failOpen: "true" while the instance is served in spite of its critical checks.
    * - addressReused: "true" while it is DOWN because another service has its address and port.
+   * - host: the name of the host whose agent advertises the instance's `host` or address.
+   * - drainedHost: the name of the host whose drain covers the instance.
    */
   readonly annotations: Readonly<Record<string, string>>;
+  /**
+   * The host as the instance named it, or empty. The instance's host is the first that is set of the
+   * annotation `host`, this field and `address`.
+   */
+  readonly host: string;
 }
 
 /** The result of a health check that an instance's owner runs itself. */
@@ -254,6 +283,8 @@ export interface SetOverrideRequest {
   readonly reason: string;
   /** Expiry time of the override in Unix milliseconds. If 0, it applies until it is deleted. */
   readonly until: number;
+  /** If true, drains the instance even if it is the last capacity of its service. */
+  readonly force: boolean;
 }
 
 export interface SetOverrideResponse {
@@ -291,6 +322,130 @@ export interface OverridesResponse {
   readonly overrides: readonly OverrideOf[];
   readonly revision: number;
   readonly nextAfter: string;
+}
+
+/** Declares the stream's session to be that of a host's agent. The agent is down when it ends. */
+export interface AnnounceHostRequest {
+  readonly host: string;
+  /** The address at which other hosts reach this one. */
+  readonly address: string;
+}
+
+/** A machine on which instances run. Names ignore case. */
+export interface Host {
+  /** The name that its agent or its instances gave it, or else its address. */
+  readonly name: string;
+  /** Empty if the host has no agent. It has several if machines share a name. */
+  readonly agents: readonly HostAgent[];
+  readonly drain: HostDrain | undefined;
+  /** The instances that the caller may read, sorted by service and ID. */
+  readonly instances: readonly Instance[];
+}
+
+export interface HostAgent {
+  /** The address that the agent advertises. */
+  readonly address: string;
+  /** False once the agent's session has ended. */
+  readonly isUp: boolean;
+  /** When `is_up` last changed, in Unix milliseconds by the leader's clock. */
+  readonly since: number;
+}
+
+export interface HostDrain {
+  readonly actor: string;
+  readonly reason: string;
+  /** Expiry time in Unix milliseconds. If 0, the drain applies until it is lifted. */
+  readonly until: number;
+  readonly revision: number;
+  /**
+   * The services that it covers: those that its author could operate. Each is a name, or a prefix
+   * followed by `*`.
+   */
+  readonly services: readonly string[];
+}
+
+export interface HostsRequest {
+  /**
+   * If set, lists only the host with this name or address. Its instances then include those of
+   * other hosts at its addresses, because its drain reaches them too.
+   */
+  readonly host: string;
+  readonly consistency: number;
+  readonly minRevision: number;
+  /** Page size in hosts and instances, at most 1000 (0 means 1000). */
+  readonly limit: number;
+  /** Pagination cursor: the `next_after` of the previous response. */
+  readonly after: string;
+}
+
+export interface HostsResponse {
+  /** The last host of a page may be the first of the next, with its remaining instances. */
+  readonly hosts: readonly Host[];
+  readonly revision: number;
+  /** Cursor for the next page, or empty on the last page. */
+  readonly nextAfter: string;
+}
+
+export interface DrainHostRequest {
+  /** The name of the host, or an address that its agent advertises. */
+  readonly host: string;
+  readonly actor: string;
+  readonly reason: string;
+  /** Expiry time of the drain in Unix milliseconds. If 0, it applies until it is lifted. */
+  readonly until: number;
+  /** If true, drains the host even if it is unknown or has the last capacity of a service. */
+  readonly force: boolean;
+}
+
+export interface DrainHostResponse {
+  readonly revision: number;
+}
+
+export interface UndrainHostRequest {
+  readonly host: string;
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface UndrainHostResponse {
+  readonly revision: number;
+}
+
+export interface RemoveHostRequest {
+  readonly host: string;
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface RemoveHostResponse {
+  readonly revision: number;
+}
+
+/** Set either `host`, or `service` and `ids`. A host is authorized and looked up as in DrainHost. */
+export interface PreviewDrainRequest {
+  readonly host: string;
+  readonly service: string;
+  readonly ids: readonly string[];
+  readonly consistency: number;
+  readonly minRevision: number;
+}
+
+export interface DrainImpact {
+  readonly service: string;
+  /** Number of healthy instances before the drain. */
+  readonly up: number;
+  /** Number of healthy instances after the drain. */
+  readonly remaining: number;
+  /** Why the drain needs `force`, or empty if it does not. */
+  readonly warning: string;
+}
+
+export interface PreviewDrainResponse {
+  /** The host that would be drained, which for the address of an agent is that agent's host. */
+  readonly host: string;
+  /** One entry for each affected service, sorted by name. */
+  readonly impacts: readonly DrainImpact[];
+  readonly revision: number;
 }
 
 export interface DeparturesRequest {
@@ -552,6 +707,8 @@ export interface RegisterRequest {
   /** The instance's own health checks with their current results, at most 16. */
   readonly checks: readonly CheckReport[];
   readonly maintenance: string | undefined;
+  /** Name of the host on which the instance runs. Default: the host that has its address. */
+  readonly host: string;
   /**
    * The Consul or Eureka fields of the instance, as `rollcall mirror` and `rollcall agent` send them.
    * It requires the tag `mirrored-from` and the `operate` permission on the service, except for
@@ -681,6 +838,8 @@ export interface RegisterStreamRequest {
   readonly label: string;
   /** The instance's own health checks with their current results, at most 16. */
   readonly checks: readonly CheckReport[];
+  /** Name of the host on which the instance runs. Default: the host that has its address. */
+  readonly host: string;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */
@@ -760,6 +919,8 @@ export interface RegisterTtlRequest {
    * all of them, and causes a write only if a status changed or a check was added or removed.
    */
   readonly checks: readonly CheckReport[];
+  /** Name of the host on which the instance runs. Default: the host that has its address. */
+  readonly host: string;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
 }

@@ -281,6 +281,7 @@ export interface AuditEntry {
   readonly time: number;
   /**
    * The audited action, one of:
+   * - Hosts: hostDrain, hostUndrain, hostDrainExpired, hostRemove.
    * - Instances, sessions and settings: drain, deregister, undrain, overrideExpired, revoke,
    * settings, quota.
    * - Membership: memberAdd, memberPromote, memberDemote, memberRemove, memberMove (address

@@ -20,6 +20,7 @@ export interface Messages {
   AccessRule: access.AccessRule;
   AclEntry: tree.AclEntry;
   AdvanceCountersRequest: tree.AdvanceCountersRequest;
+  AnnounceHostRequest: catalog.AnnounceHostRequest;
   AttachRequest: sessions.AttachRequest;
   AuditEntry: cluster.AuditEntry;
   AuditRequest: cluster.AuditRequest;
@@ -59,6 +60,9 @@ export interface Messages {
   DeregisterTtlResponse: catalog.DeregisterTtlResponse;
   DiagnoseRequest: cluster.DiagnoseRequest;
   DiagnoseResponse: cluster.DiagnoseResponse;
+  DrainHostRequest: catalog.DrainHostRequest;
+  DrainHostResponse: catalog.DrainHostResponse;
+  DrainImpact: catalog.DrainImpact;
   DropSuspectsRequest: catalog.DropSuspectsRequest;
   DropSuspectsResponse: catalog.DropSuspectsResponse;
   ErrorDetail: errors.ErrorDetail;
@@ -84,6 +88,11 @@ export interface Messages {
   HealthCheck: tree.HealthCheck;
   HistoryRequest: tree.HistoryRequest;
   HistoryResponse: tree.HistoryResponse;
+  Host: catalog.Host;
+  HostAgent: catalog.HostAgent;
+  HostDrain: catalog.HostDrain;
+  HostsRequest: catalog.HostsRequest;
+  HostsResponse: catalog.HostsResponse;
   IncompleteCalls: calls.IncompleteCalls;
   Instance: catalog.Instance;
   InstanceCalls: calls.InstanceCalls;
@@ -124,6 +133,8 @@ export interface Messages {
   OverridesResponse: catalog.OverridesResponse;
   PeerProbe: cluster.PeerProbe;
   PollInterval: sessions.PollInterval;
+  PreviewDrainRequest: catalog.PreviewDrainRequest;
+  PreviewDrainResponse: catalog.PreviewDrainResponse;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;
   Prober: tree.Prober;
@@ -140,6 +151,8 @@ export interface Messages {
   RegisterTtlRequest: catalog.RegisterTtlRequest;
   RegisterTtlResponse: catalog.RegisterTtlResponse;
   RejectedUpdate: cluster.RejectedUpdate;
+  RemoveHostRequest: catalog.RemoveHostRequest;
+  RemoveHostResponse: catalog.RemoveHostResponse;
   RemoveNamespaceRequest: cluster.RemoveNamespaceRequest;
   RemoveNamespaceResponse: cluster.RemoveNamespaceResponse;
   RemoveRuleRequest: access.RemoveRuleRequest;
@@ -194,6 +207,8 @@ export interface Messages {
   SuspectsResponse: catalog.SuspectsResponse;
   TransactRequest: tree.TransactRequest;
   TransactResponse: tree.TransactResponse;
+  UndrainHostRequest: catalog.UndrainHostRequest;
+  UndrainHostResponse: catalog.UndrainHostResponse;
   UpdateInstanceRequest: catalog.UpdateInstanceRequest;
   WatchRequest: tree.WatchRequest;
   WatchResponse: tree.WatchResponse;

@@ -2,6 +2,7 @@
 import type { Method } from '../rpc/message-types.js';
 import type { CallReport } from './calls.js';
 import type {
+  AnnounceHostRequest,
   DeregisterRequest,
   InstanceFilter,
   InstancesRequest,
@@ -265,6 +266,7 @@ export interface StreamOperation {
   readonly history: HistoryRequest | undefined;
   /** Like Sessions.Get, but needs no permission for the stream's own session. */
   readonly getSession: GetSessionRequest | undefined;
+  readonly announceHost: AnnounceHostRequest | undefined;
   /**
    * For a watch: omits service instances that do not match the filter. A changed instance may be
    * reported anyway, because it may have matched before, so the client must filter too.
@@ -297,7 +299,8 @@ export interface StreamOperation {
     | 'getAcl'
     | 'setAcl'
     | 'history'
-    | 'getSession';
+    | 'getSession'
+    | 'announceHost';
 }
 
 export interface StreamResponse {

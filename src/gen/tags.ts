@@ -38,6 +38,7 @@ export const OVERRIDE_ACTOR = 18;
 export const OVERRIDE_REASON = 26;
 export const OVERRIDE_UNTIL = 32;
 export const OVERRIDE_REVISION = 40;
+export const OVERRIDE_HOST = 50;
 export const WATCH_RESPONSE_EVENTS = 18;
 export const EVENTS_REVISION = 8;
 export const EVENTS_EVENTS = 18;

@@ -483,6 +483,8 @@ export interface Override {
   readonly until: number;
   /** Revision at which the override was set. */
   readonly revision: number;
+  /** Set if the override is the drain of this host, and not one of the instance itself. */
+  readonly host: string;
 }
 
 /** A named health check of an instance, with its current result. */

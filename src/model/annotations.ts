@@ -5,6 +5,10 @@
 
 /** The annotations of an instance. Every value is a string, and an absent one does not apply. */
 export type InstanceAnnotations = {
+  /** The host whose agent advertises the instance's host or address. Use `getHostName` to read it. */
+  readonly host?: string;
+  /** The host whose drain covers the instance, even while it has an override of its own. */
+  readonly drainedHost?: string;
   /**
    * Set while the service fails open and the instance is served in spite of its critical checks.
    * It then counts as a suspect.

@@ -111,6 +111,14 @@ export const MEMBERSHIP_AUDIT_ACTIONS = [
  */
 export type MembershipAuditAction = (typeof MEMBERSHIP_AUDIT_ACTIONS)[number];
 
+/** The audited actions whose subject is the name of a host. */
+export const HOST_AUDIT_ACTIONS = [
+  'hostDrain',
+  'hostUndrain',
+  'hostDrainExpired',
+  'hostRemove',
+] as const;
+
 /** The kind of operator action in an audit log entry. */
 export type AuditAction =
   | MembershipAuditAction
@@ -123,7 +131,8 @@ export type AuditAction =
   | 'quota'
   | 'access'
   | 'namespace'
-  | 'forget';
+  | 'forget'
+  | (typeof HOST_AUDIT_ACTIONS)[number];
 
 /**
  * A change to a node's value, which the audit log includes on request: the value was overwritten
@@ -147,6 +156,7 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
   'access',
   'namespace',
   'forget',
+  ...HOST_AUDIT_ACTIONS,
 ];
 
 /**
@@ -171,7 +181,7 @@ export interface AuditEntry extends ChangeAuthor {
   readonly time: number;
   readonly action: AuditAction;
   /**
-   * The target of the action: "service/id", a service, a path, a session id, a member name, an
+   * The target of the action: "service/id", a service, a host, a path, a session id, a member name, an
    * access rule or a namespace.
    */
   readonly subject: string;

@@ -8,6 +8,7 @@ import type { Rule, RuleKind } from './access.js';
 import type { ChangeAuthor } from './audit-records.js';
 import type { RejectedOutcome } from './command-outcome.js';
 import type { ExpireCheck, HealthCommand, ReviewInstance } from './health-commands.js';
+import type { ExpireHost, HostCommand } from './host-commands.js';
 import type { MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { ExtensionSpec, HealthSpec } from './instance-extension.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
@@ -238,6 +239,8 @@ export interface SetOverride extends InstanceRef {
   readonly reason: string;
   /** When the override expires, in Unix milliseconds. 0 keeps it until it is removed. */
   readonly until: number;
+  /** If set, a drain may take the last capacity of the service. */
+  readonly force?: true | undefined;
 }
 
 /**
@@ -380,7 +383,8 @@ export type CommandBody =
   | RemoveNamespace
   | UpdateSuspect
   | DropSuspects
-  | HealthCommand;
+  | HealthCommand
+  | HostCommand;
 
 /** The commands that a client sends for a managed instance, apart from its deregistration. */
 export type ManagedChange = Register | Exclude<HealthCommand, LeaderCommand>;
@@ -395,6 +399,7 @@ export type LeaderCommand =
   | Reap
   | ExpireOverride
   | ExpireCheck
+  | ExpireHost
   | ReviewInstance
   | DetachSession
   | ExpireSession

@@ -28,6 +28,7 @@ const STATE_MACHINE_CODES = [
   'REPLACED',
   'DENIED',
   'QUOTA_EXCEEDED',
+  'CONFIRMATION_REQUIRED',
 ] as const;
 
 const MEMBER_AND_CLIENT_CODES = [
@@ -52,7 +53,6 @@ const MEMBER_AND_CLIENT_CODES = [
   'INTERNAL',
   'UNAUTHENTICATED',
   'OLDER_VERSION',
-  'CONFIRMATION_REQUIRED',
 ] as const;
 
 export type RejectionCode = (typeof STATE_MACHINE_CODES)[number];

@@ -1,34 +1,111 @@
 /**
- * Hosts and their instances, for `rollcall hosts` and the web UI. An agent has one session for each
- * identity, and all of them carry its host name in their label.
+ * Hosts: the machines on which instances run. Every instance belongs to one. The cluster has a
+ * record of a host only while it has an agent or a drain; any other host exists through its instances.
  */
 import { type Instance, isHealthy } from './instance.js';
-import { parseAgentLabel } from './session.js';
+import type { Override } from './node.js';
+
+/** Maximum length of a host's name, which is that of a DNS name. */
+const HOST_NAME_LENGTH_MAX = 253;
+
+/** An agent of a host. A host has several only if machines share a name, or just after a reboot. */
+export interface HostAgent {
+  /** The address that the agent advertises. */
+  readonly address: string;
+  /** False once the agent's session has ended. */
+  readonly isUp: boolean;
+  /** When `isUp` last changed, in Unix milliseconds by the leader's clock. */
+  readonly since: number;
+}
+
+/** An operator's drain of a host. */
+export interface HostDrain extends Pick<Override, 'actor' | 'reason' | 'until' | 'revision'> {
+  /**
+   * The services that it covers: those that its author could operate. Each is a name, or a prefix
+   * followed by `*`.
+   */
+  readonly services: readonly string[];
+}
+
+/** A host, with the instances that the caller may read. */
+export interface Host {
+  readonly name: string;
+  /** Empty if the host has no agent. */
+  readonly agents: readonly HostAgent[];
+  readonly drain?: HostDrain;
+  readonly instances: readonly Instance[];
+}
+
+/** The effect on a service of draining some of its instances. */
+export interface DrainImpact {
+  readonly service: string;
+  /** Number of healthy instances before the drain. */
+  readonly up: number;
+  /** Number of healthy instances after the drain. */
+  readonly remaining: number;
+  /** Why the drain needs `force`, or an empty string if it does not. */
+  readonly warning: string;
+}
+
+/** What a drain applies to: a host or, if `host` is empty, instances of one service. */
+export interface DrainTarget {
+  readonly host: string;
+  readonly service: string;
+  readonly ids: readonly string[];
+}
+
+/** The result of a dry run of a drain. */
+export interface DrainPreview {
+  /** The host that would be drained, which for the address of an agent is that agent's host. */
+  readonly host: string;
+  /** One entry for each affected service, sorted by name. */
+  readonly impacts: readonly DrainImpact[];
+}
+
+/**
+ * Returns the name of an instance's host: the host that it named, or else its address. If that is
+ * the address of an agent, it is the name of that agent's host.
+ */
+export function getHostName({
+  annotations,
+  host,
+  address,
+}: Pick<Instance, 'annotations' | 'host' | 'address'>): string {
+  return annotations?.host ?? (host || address);
+}
+
+/**
+ * Returns the form in which host names and addresses are compared. As in DNS, only ASCII letters
+ * ignore case, so the result does not depend on the Unicode version of a member.
+ */
+export function toHostKey(name: string): string {
+  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+}
+
+export function validateHostName(name: string): string | undefined {
+  if (name === '' || name.length > HOST_NAME_LENGTH_MAX)
+    return `host: the name must have 1 to ${HOST_NAME_LENGTH_MAX} characters, got ${name.length}`;
+  if (/[\p{Cc}\p{Surrogate}]/u.test(name))
+    return `host ${JSON.stringify(name)}: the name must be text without control characters`;
+  return undefined;
+}
+
+export const ALL_SERVICES = '*';
+
+/** Returns whether `HostDrain.services` includes a service, or all the services of a pattern. */
+export function coversService(patterns: readonly string[], service: string): boolean {
+  return patterns.some((pattern) =>
+    pattern.endsWith('*') ? service.startsWith(pattern.slice(0, -1)) : service === pattern,
+  );
+}
 
 export type HostState = 'UP' | 'DRAINING' | 'DEGRADED' | 'DOWN';
 
-/** Summarizes the instances of a host. An agent without instances is UP. */
-export function getHostState({
-  instances,
-}: {
-  readonly instances: readonly Instance[];
-}): HostState {
-  if (instances.every(isHealthy)) return 'UP';
-  if (instances.every(({ state }) => state === 'DRAINING')) return 'DRAINING';
+/** Summarizes a host. It is DRAINING only if none of its instances can receive traffic. */
+export function getHostState({ agents, drain, instances }: Omit<Host, 'name'>): HostState {
+  const isDrained = drain !== undefined || instances.length > 0;
+  if (isDrained && instances.every(({ state }) => state === 'DRAINING')) return 'DRAINING';
+  const isAgentDown = agents.length > 0 && !agents.some(({ isUp }) => isUp);
+  if (!isAgentDown && instances.every(isHealthy)) return 'UP';
   return instances.some(isHealthy) ? 'DEGRADED' : 'DOWN';
-}
-
-/** Groups the sessions of agents by host, in the given order. Other sessions are left out. */
-export function groupAgentSessions<Session extends { readonly label: string }>(
-  sessions: readonly Session[],
-): Map<string, Session[]> {
-  const sessionsByHost = new Map<string, Session[]>();
-  for (const session of sessions) {
-    const host = parseAgentLabel(session.label);
-    if (host === undefined) continue;
-    const hostSessions = sessionsByHost.get(host);
-    if (hostSessions === undefined) sessionsByHost.set(host, [session]);
-    else hostSessions.push(session);
-  }
-  return sessionsByHost;
 }

@@ -32,6 +32,11 @@ export interface InstanceSpec {
   /** Relative load balancing weight, ≥ 0. Defaults to 100. */
   readonly weight: number;
   readonly zone: string;
+  /**
+   * The name of the host on which the instance runs, or empty to find it by the address. Use
+   * `getHostName` for the host of any instance.
+   */
+  readonly host: string;
   readonly tags: Readonly<Record<string, string>>;
   readonly state: InstanceState;
   /**
@@ -58,6 +63,7 @@ export const FIELD_DEFAULTS: RegistrationFields = {
   basePath: '',
   weight: 100,
   zone: '',
+  host: '',
   tags: {},
   state: 'UP',
 };

@@ -129,6 +129,8 @@ export interface Override {
   /** When the override expires, in Unix milliseconds. 0 keeps it until it is removed. */
   readonly until: number;
   readonly revision: Revision;
+  /** Set if the override is the drain of this host, and not one of the instance itself. */
+  readonly host?: string;
 }
 
 /** An override together with the instance that it applies to. */

@@ -5,9 +5,8 @@
  */
 
 import type { CallTrend } from './call-stats.js';
-import type { DrainImpact } from './drain-impact.js';
 import type { HealthCheck } from './health-check.js';
-import type { HostState } from './hosts.js';
+import type { Host, HostState } from './hosts.js';
 import type { DisplayState, Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
 import type { ServiceSettings } from './settings.js';
@@ -218,6 +217,7 @@ export interface ServiceGraphs {
 
 export interface InstanceRow
   extends Pick<Instance, 'id' | 'state' | 'address' | 'port' | 'url' | 'zone' | 'weight' | 'tags'> {
+  readonly host: string;
   readonly isSuspect: boolean;
   readonly version: string;
   readonly joined: number;
@@ -229,6 +229,8 @@ export interface InstanceRow
     readonly until: number;
     readonly actor: string;
     readonly reason: string;
+    /** Set if it is the drain of this host. */
+    readonly host?: string;
   };
   /** A short description of the most severe failing check or of maintenance mode, if any. */
   readonly health?: string;
@@ -299,9 +301,7 @@ export interface ServicePageView extends WithViewMetadata {
   readonly split?: SplitView;
 }
 
-export interface HostRow {
-  /** The host name of the agent, or else the address of the instances. */
-  readonly name: string;
+export interface HostRow extends Omit<Host, 'instances'> {
   readonly state: HostState;
   readonly instances: number;
   readonly up: number;
@@ -310,13 +310,6 @@ export interface HostRow {
   readonly totalServices: number;
   /** A short description of one failing check or of maintenance mode. Empty if there is none. */
   readonly failure: string;
-  readonly agent?: {
-    readonly since: number;
-    /** The member that the agent is attached to. */
-    readonly member: string;
-    /** True if the agent closed its connection, so that its instances expire soon. */
-    readonly isDetached: boolean;
-  };
 }
 
 /** The host list. Query parameters: `find` (a host, address or service) and `from`. */
@@ -325,8 +318,6 @@ export interface HostsView extends WithViewMetadata {
   readonly rows: readonly HostRow[];
   readonly matching: number;
   readonly all: number;
-  /** A sentence that says why agents are hidden from the viewer. Empty if they are visible. */
-  readonly accessNotice: string;
 }
 
 export interface HostInstanceRow
@@ -338,13 +329,11 @@ export interface HostInstanceRow
   readonly maintenance: string;
 }
 
-/** The view of one host. Query parameters: `name`, and `by=address` for a host without an agent. */
-export interface HostView extends WithViewMetadata, Pick<HostsView, 'accessNotice'> {
+/** The view of one host. Query parameter: `name`. */
+export interface HostView extends WithViewMetadata {
   readonly host: HostRow;
   /** Up to 200 instances, unhealthy ones first. */
   readonly instances: readonly HostInstanceRow[];
-  /** The impact on each service of draining the host's instances that are not drained yet. */
-  readonly drainImpacts: readonly DrainImpact[];
 }
 
 export interface ValueVersion {

@@ -26,7 +26,7 @@ const REJECTION_MESSAGES: Readonly<Record<RejectionCode, (detail: string) => str
     `${parentPath(detail) ?? 'the parent'} does not exist: create it before ${detail}`,
   BAD_VERSION: (detail) => `version mismatch for ${detail}: read the node again`,
   // A detail that is a path names a node with children. Any other detail is already a complete
-  // message, about a non-empty namespace.
+  // message, about a namespace or a host.
   NOT_EMPTY: (detail) =>
     detail.startsWith('/') ? `${detail} has children: delete them first` : detail,
   NO_CHILDREN_FOR_EPHEMERALS: (detail) => `an ephemeral node cannot have children: ${detail}`,
@@ -46,6 +46,7 @@ const REJECTION_MESSAGES: Readonly<Record<RejectionCode, (detail: string) => str
   REPLACED: (detail) => `another registration has taken the id: ${detail}`,
   DENIED: (detail) => `not permitted: ${detail}`,
   QUOTA_EXCEEDED: (detail) => `quota exceeded: ${detail}`,
+  CONFIRMATION_REQUIRED: (detail) => detail,
 };
 
 export function formatRejection({ code, detail }: RejectedOutcome): string {

@@ -171,6 +171,7 @@ export function fromOverrideMessage(message: wire.Override): Override {
     reason: message.reason,
     until: message.until,
     revision: asRevision(message.revision),
+    ...(message.host !== '' && { host: message.host }),
   };
 }
 

@@ -7,6 +7,7 @@ import type { AccessMode, AuthorizationResult, NamedRule, Verb } from '../model/
 import type { Departure, DisplayedAuditEntry, NodeVersion } from '../model/audit-records.js';
 import type { ManagedChange, Register } from '../model/command.js';
 import type { RejectedOutcome } from '../model/command-outcome.js';
+import type { DrainPreview, DrainTarget } from '../model/hosts.js';
 import type { Revision, SessionId } from '../model/id-types.js';
 import type { InstanceFilter, RememberedSuspect } from '../model/instance.js';
 import type { ManagedFilter } from '../model/instance-extension.js';
@@ -22,6 +23,7 @@ import type {
 import type { ServiceHealth } from '../model/service-health.js';
 import type { SessionInfo, TtlSession } from '../model/session.js';
 import type { ServiceSettings } from '../model/settings.js';
+import type { HostsPage, HostsQuery } from '../state/hosts/host-listing.js';
 import type { ManagedPreview } from '../state/managed-preview.js';
 import type { RuleChange, ServiceImpact } from '../state/rbac/revocation.js';
 import type { RegistrationPreview } from '../state/state-machine.js';
@@ -119,6 +121,9 @@ export type Query =
    * it includes services that the client may register but not read.
    */
   | { readonly type: 'managed'; readonly filter: ManagedFilter; readonly after: string }
+  | (HostsQuery & { readonly type: 'hosts' })
+  /** A dry run of the drain of a host or of instances. */
+  | (DrainTarget & { readonly type: 'previewDrain' })
   /** Whether a host is in maintenance mode. */
   | { readonly type: 'hostMaintenance'; readonly host: string }
   /** A dry run of a command for a managed instance. For internal use. */
@@ -229,6 +234,8 @@ export type QueryResult =
   | { readonly type: 'rules'; readonly rules: readonly NamedRule[] }
   | { readonly type: 'registration'; readonly preview: RejectedOutcome | RegistrationPreview }
   | { readonly type: 'managedPreview'; readonly preview: ManagedPreview }
+  | (HostsPage & { readonly type: 'hosts' })
+  | { readonly type: 'drainPreview'; readonly preview: DrainPreview | RejectedOutcome }
   /** `reason` is undefined if the host is not in maintenance mode. */
   | { readonly type: 'hostMaintenance'; readonly reason: string | undefined }
   | { readonly type: 'losses'; readonly losses: readonly ServiceImpact[] }

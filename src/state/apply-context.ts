@@ -483,7 +483,8 @@ export class ApplyContext {
         : undefined;
     if (event === undefined) return this.emit('healthChanged', node, 'client');
     this.dataBytes += getExtensionBytes(extension);
-    this.#events![event.ordinal] = new NodeEvent(event, node, event, { ...event, extension });
+    const override = state.getOverride(node.path);
+    this.#events![event.ordinal] = new NodeEvent(event, node, event, { override, extension });
   }
 
   emit(type: EventType, node: NodeRecord, cause: Cause, wasVacant = false): void {
@@ -491,7 +492,7 @@ export class ApplyContext {
     const position = { revision, ordinal: this.#events?.length ?? 0 };
     node.lastEventRevision = revision;
     this.state.access.markUsed(node.access, revision);
-    const override = this.state.overrides.get(node.path);
+    const override = this.state.getOverride(node.path);
     const extension = this.state.extensions.get(node.path);
     this.dataBytes += node.dataLength + (extension ? getExtensionBytes(extension) : 0);
     const isHidden = this.state.hidden.includes(node);

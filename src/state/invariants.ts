@@ -1,6 +1,6 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
-import { decodeSpec } from '../codec/instance.js';
+import { decodeLocation, decodeSpec } from '../codec/instance.js';
 import { assert } from '../lib/assert.js';
 import { NO_SESSION } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
@@ -8,6 +8,8 @@ import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.
 import { isWithin, lastPathSegment } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { Digest } from './dirty-tracking.js';
+import { resolveHost } from './hosts/host-resolution.js';
+import { isAgentUp } from './hosts/host-table.js';
 import {
   AUDIT_ENTRIES_MAX,
   DEPARTURES_MAX,
@@ -40,6 +42,7 @@ export function checkState(state: TreeState): void {
   checkRecords(state);
   checkSuspects(state);
   checkExtensions(state);
+  checkHosts(state);
   checkDigest(state);
 }
 
@@ -189,6 +192,24 @@ function checkSuspects(state: TreeState): void {
   for (const { placeholderKind, ephemerals } of sessions.placeholders)
     for (const { path } of placeholderKind === 'loss' ? ephemerals : [])
       assert(suspects.get(path) !== undefined, 'listed suspect without a row');
+}
+
+function checkHosts(state: TreeState): void {
+  const { hosts, sessions, nodes, extensions } = state;
+  for (const { row } of hosts.records())
+    for (const { session } of row.agents.filter(isAgentUp)) {
+      const owner = sessions.get(session);
+      assert(owner !== undefined && !owner.placeholderKind, 'running agent without a session');
+    }
+  for (const node of nodes.values()) {
+    const stored = extensions.get(node.path)?.health.annotations;
+    if (!isInstance(node) || (hosts.size === 0 && stored === undefined)) continue;
+    const { host } = resolveHost(state, node.path, decodeLocation(node.data));
+    assert(stored?.host === host, 'instance is annotated with another host');
+    const hasDrain =
+      stored?.drainedHost === undefined || state.getOverride(node.path) !== undefined;
+    assert(hasDrain, 'instance is annotated with a drain that has ended');
+  }
 }
 
 function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): void {

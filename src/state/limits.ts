@@ -28,6 +28,12 @@ export const OVERRIDES_MAX = 10_000;
  * allows for 100,000 instances with one check each.
  */
 export const EXTENSION_BYTES_MAX = 512 * 1024 * 1024;
+/** Maximum number of hosts with an agent or a drain: one for each instance of a large cluster. */
+export const HOSTS_MAX = 100_000;
+/** Maximum number of running agents that share a host name, as cloned machines do. */
+export const AGENTS_PER_HOST_MAX = 16;
+/** How long a host stays listed after its agent went down, so that the next shift still sees it. */
+export const HOST_DOWN_RETENTION_MS = 24 * 60 * 60 * 1_000;
 /** Maximum number of hosts in maintenance mode. This exceeds any manually managed fleet. */
 export const HOSTS_IN_MAINTENANCE_MAX = 10_000;
 /**

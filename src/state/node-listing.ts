@@ -56,7 +56,7 @@ export interface NodePage {
 
 export function toTreeNode(node: NodeRecord, state: TreeState, withData = true): TreeNode {
   const data = withData ? node.data : NO_DATA;
-  const override = state.overrides.get(node.path);
+  const override = state.getOverride(node.path);
   const treeNode = { path: node.path, data, stat: node.stat };
   const extension = state.extensions.get(node.path);
   if (override === undefined && extension === undefined) return treeNode;

@@ -196,6 +196,12 @@ export class NodeTable {
   }
 }
 
+/** Yields the children of a node. The iterator is valid until the next change. */
+export function* iterateChildren(node: NodeRecord | undefined): Iterable<NodeRecord> {
+  const cursor = node?.children?.cursor();
+  for (let child = cursor?.next(); child !== undefined; child = cursor!.next()) yield child;
+}
+
 /**
  * Returns whether the node is at an instance path (`/services/<service>/<id>`), whether or not its
  * data is a valid instance.

@@ -102,7 +102,7 @@ export function endSessionKeepingInstances(
     if (data === undefined) applyContext.delete(node, cause);
     else retainedNodes.push({ node, data });
   }
-  state.removeSession(session);
+  state.removeSession(session, applyContext.time);
   if (retainedNodes.length === 0) return false;
   createPlaceholderSession(session, { id, placeholderKind }, applyContext);
   for (const { node, data } of retainedNodes)

@@ -9,15 +9,18 @@ import {
   decodeInstance,
   decodeSpec,
   deriveState,
+  type InstanceLocation,
   SERVICES_ROOT,
 } from '../codec/instance.js';
+import { toAnnotations } from '../model/annotations.js';
 import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import type { Instance } from '../model/instance.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
+import { type HostAnnotations, resolveHost } from './hosts/host-resolution.js';
 import { readStatField } from './node-row-allocator.js';
-import { isInstance, type NodeRecord } from './node-table.js';
+import { isInstance, iterateChildren, type NodeRecord } from './node-table.js';
 import type { TreeState } from './state-tables.js';
 import { addressKey, isListed } from './suspect-instances.js';
 
@@ -56,12 +59,14 @@ export interface AddressClaim {
   readonly claimRevision: Revision;
 }
 
+type ReportedState = Pick<Instance, 'state' | 'tags'> & InstanceLocation;
+
 export class ServiceMembers {
   readonly #state: TreeState;
   /** Cache of decoded instances, which avoids parsing a node's JSON again while it is unchanged. */
   readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
   readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
-  readonly #reportedStates = new WeakMap<SuspectRow, Pick<Instance, 'state' | 'tags'>>();
+  readonly #reportedStates = new WeakMap<SuspectRow, ReportedState>();
   /** Running total of the instances and suspects that were decoded because they were not cached. */
   decodeCount = 0;
 
@@ -139,9 +144,13 @@ export class ServiceMembers {
         node !== undefined && (source === 'session' || this.#getMember(node)?.isListed === true);
       const { state: ownState, tags } = this.#getReportedState(row);
       const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
-      const { state } = this.#applyOverride(path, {
-        state: source === 'removed' ? 'DOWN' : derived,
-      });
+      const { state } = this.#applyOverride(
+        path,
+        {
+          state: source === 'removed' ? 'DOWN' : derived,
+        },
+        this.#resolveUnlisted(row),
+      );
       return { state, tags, path, row, source, timedOutAt: time, isListed };
     });
   }
@@ -152,7 +161,7 @@ export class ServiceMembers {
    */
   toInstance(row: SuspectRow): Instance {
     const { path, source, data, revision, claimRevision } = row;
-    const { nodes, overrides } = this.#state;
+    const { nodes } = this.#state;
     const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
     const defaultStatFields = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
     const stat = nodes.get(path)?.stat ?? {
@@ -160,19 +169,35 @@ export class ServiceMembers {
       modifyRevision: revision,
       incarnation: claimRevision,
     };
-    const override = overrides.get(path);
+    const hostAnnotations = this.#resolveUnlisted(row);
+    const override = this.#state.getOverride(path, hostAnnotations);
     const extension = this.#getExtension(row);
-    return buildInstance(
+    const { annotations: saved, ...instance } = buildInstance(
       { ...spec, suspect: true, ...(source === 'probe' && { isProbeSuspect: true }) },
       { stat, ...(override && { override }), ...(extension && { extension }) },
     );
+    const { host, drainedHost } =
+      hostAnnotations ?? this.#state.extensions.get(path)?.health.annotations ?? {};
+    const annotations = toAnnotations({ ...saved, host, drainedHost });
+    return { ...instance, ...(annotations && { annotations }) };
   }
 
-  #getReportedState(row: SuspectRow): Pick<Instance, 'state' | 'tags'> {
+  /** Resolves the host of a suspect that has no node, and so no current annotations. */
+  #resolveUnlisted(row: SuspectRow): HostAnnotations | undefined {
+    if (this.#state.nodes.get(row.path) !== undefined) return undefined;
+    return resolveHost(this.#state, row.path, this.#getReportedState(row));
+  }
+
+  #getReportedState(row: SuspectRow): ReportedState {
     let reported = this.#reportedStates.get(row);
     if (reported === undefined) {
-      const { state = 'DOWN', tags = {} } = decodeSpec('', '', row.data) ?? {};
-      reported = { state, tags };
+      const {
+        state = 'DOWN',
+        tags = {},
+        host = '',
+        address = '',
+      } = decodeSpec('', '', row.data) ?? {};
+      reported = { state, tags, host, address };
       this.#reportedStates.set(row, reported);
       this.decodeCount++;
     }
@@ -230,8 +255,12 @@ export class ServiceMembers {
     return cacheEntry.member && this.#applyOverride(node.path, cacheEntry.member);
   }
 
-  #applyOverride<T extends Pick<Instance, 'state'>>(path: string, instance: T): T {
-    const isDrained = this.#state.overrides.get(path) !== undefined;
+  #applyOverride<T extends Pick<Instance, 'state'>>(
+    path: string,
+    instance: T,
+    annotations?: HostAnnotations,
+  ): T {
+    const isDrained = this.#state.getOverride(path, annotations) !== undefined;
     return isDrained ? { ...instance, state: 'DRAINING' } : instance;
   }
 }
@@ -259,9 +288,4 @@ function copyChildren(node: NodeRecord | undefined): readonly NodeRecord[] {
   const children: NodeRecord[] = [];
   node?.children?.appendTo(children);
   return children;
-}
-
-function* iterateChildren(node: NodeRecord | undefined): Iterable<NodeRecord> {
-  const cursor = node?.children?.cursor();
-  for (let child = cursor?.next(); child !== undefined; child = cursor!.next()) yield child;
 }

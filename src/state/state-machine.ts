@@ -26,6 +26,7 @@ import type {
   RejectedOutcome,
 } from '../model/command-outcome.js';
 import type { TreeEvent } from '../model/event.js';
+import type { DrainPreview, DrainTarget } from '../model/hosts.js';
 import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/id-types.js';
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
@@ -37,6 +38,7 @@ import { checkRegistration } from './commands/instance-registration.js';
 import { endObsoleteSuspects } from './commands/suspect-instances.js';
 import type { PendingDeparture } from './departed-instances.js';
 import type { DirtyRows } from './dirty-tracking.js';
+import { previewDrain } from './drain-preview.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
 import { FIRST_REGISTRATION_AGE_MS_MAX } from './limits.js';
@@ -160,6 +162,11 @@ export class Tree extends TreeView {
     const preview = authorizeCommand(body, applyContext) ?? previewManaged(body, applyContext);
     if (preview.type !== 'refused') return preview;
     return toClientOutcome(preview, applyContext.root) as RejectedOutcome;
+  }
+
+  /** Dry-runs the drain of a host or of instances. It changes nothing. */
+  previewDrain(target: DrainTarget, sender: Sender): DrainPreview | RejectedOutcome {
+    return previewDrain(target, this.#createDryRunContext(sender, 0));
   }
 
   #createDryRunContext(sender: Sender, time: number): ApplyContext {

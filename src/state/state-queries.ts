@@ -33,6 +33,8 @@ import { isReapable } from './commands/node-writes.js';
 import type { RecordedDeparture } from './departed-instances.js';
 import type { EventHistoryPage } from './event-history.js';
 import type { HiddenNodes } from './hidden-nodes.js';
+import { type HostsPage, type HostsRequest, listHosts } from './hosts/host-listing.js';
+import { getExpiry, type HostRef } from './hosts/host-table.js';
 import type { ReadonlyExtensionTable } from './instance-extensions.js';
 import type { OverridesRequest } from './instance-overrides.js';
 import {
@@ -188,6 +190,16 @@ export class TreeView {
   /** Returns the reason if the host is in maintenance mode. */
   hostMaintenance(root: string, host: string): string | undefined {
     return this.state.hostMaintenance.get(root, host)?.reason;
+  }
+
+  hosts(request: HostsRequest): HostsPage {
+    return listHosts(this.state, request);
+  }
+
+  /** Yields the hosts for which the leader must propose an expiry at `time`, in Unix milliseconds. */
+  *expiringHosts(): Iterable<HostRef & { readonly time: number }> {
+    for (const row of this.state.hosts.expiring())
+      yield { root: row.root, name: row.name, time: getExpiry(row) };
   }
 
   get hidden(): HiddenNodes {

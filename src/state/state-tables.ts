@@ -19,8 +19,13 @@ import {
   type Revision,
   type SessionId,
 } from '../model/id-types.js';
-import { DEFAULT_NAMESPACE, isIdentityValidIn, toNamespaceName } from '../model/namespace.js';
-import type { NodeStat } from '../model/node.js';
+import {
+  DEFAULT_NAMESPACE,
+  extractNamespaceRoot,
+  isIdentityValidIn,
+  toNamespaceName,
+} from '../model/namespace.js';
+import type { NodeStat, Override } from '../model/node.js';
 import { ROOT } from '../model/path.js';
 import { type AccessList, AccessTable } from './acl.js';
 import { AuditLog } from './audit.js';
@@ -28,6 +33,8 @@ import { DepartureTable } from './departed-instances.js';
 import { DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { EventHistory, type EventHistoryOptions } from './event-history.js';
 import { HiddenNodes } from './hidden-nodes.js';
+import { HostIndex } from './hosts/host-index.js';
+import { HostTable } from './hosts/host-table.js';
 import { ExtensionTable, HostMaintenanceTable } from './instance-extensions.js';
 import { OverrideTable } from './instance-overrides.js';
 import {
@@ -97,6 +104,8 @@ export class TreeState {
   readonly suspects = new SuspectTable(this.tracker);
   readonly extensions = new ExtensionTable(this.tracker, this.nodes);
   readonly hostMaintenance = new HostMaintenanceTable(this.tracker);
+  readonly hosts = new HostTable(this.tracker);
+  readonly hostIndex = new HostIndex(this.nodes);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
@@ -110,6 +119,7 @@ export class TreeState {
     suspect: this.suspects,
     extension: this.extensions,
     hostMaintenance: this.hostMaintenance,
+    host: this.hosts,
   };
   /** The container and TTL nodes, which the leader may delete automatically. */
   readonly reapCandidates = new Set<NodeRecord>();
@@ -207,7 +217,9 @@ export class TreeState {
     this.sessions.add(session);
   }
 
-  removeSession(session: SessionRecord): void {
+  /** Removes a session. If it is that of an agent, the agent is down from `time` on. */
+  removeSession(session: SessionRecord, time: number): void {
+    this.hosts.endSession(session.id, time);
     this.tracker.markRemoved(session);
     this.sessions.remove(session);
   }
@@ -227,6 +239,23 @@ export class TreeState {
 
   ownerOf(node: NodeRecord): SessionRecord | undefined {
     return node.owner === NO_SESSION ? undefined : this.sessions.get(node.owner);
+  }
+
+  /**
+   * Returns the override in force for an instance: its own, or else the drain of its host. For an
+   * instance whose annotations are not stored, pass those from `resolveHost`.
+   */
+  getOverride(
+    path: string,
+    annotations?: { readonly drainedHost?: string | undefined },
+  ): Override | undefined {
+    const own = this.overrides.get(path);
+    if (own !== undefined || this.hosts.size === 0) return own;
+    const host = (annotations ?? this.extensions.get(path)?.health.annotations)?.drainedHost;
+    const drain = host && this.hosts.get(extractNamespaceRoot(path), host)?.drain;
+    if (!drain) return undefined;
+    const { actor, reason, until, revision } = drain;
+    return { action: 'drain', actor, reason, until, revision, host };
   }
 
   /**

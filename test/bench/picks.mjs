@@ -54,6 +54,7 @@ function createInstance(i) {
     url: `http://${address}:8080`,
     weight: 100,
     zone: '',
+    host: '',
     tags: {},
     state: 'UP',
     registeredAt: 0,

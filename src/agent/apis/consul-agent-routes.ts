@@ -23,10 +23,8 @@ export async function createAgentRoutes(
     ...endpoint,
     handle: async (request: CompatRequest) => {
       rejectNamespace(request);
-      // A write stores no address. Only the list of checks names the node, so no other read waits.
-      const known = endpoint.verb === 'GET' ? hostAddress.peek() : undefined;
-      const isNodeNamed = endpoint.path === '/v1/agent/checks';
-      const address = isNodeNamed ? await getAddress() : (known ?? machine.address);
+      // A write stores no address, and no read waits for its detection.
+      const address = (endpoint.verb === 'GET' ? hostAddress.peek() : undefined) ?? machine.address;
       const agent = new Agent({ ...machine, address }, request, { managedInstances: instances });
       return endpoint.handle(request, agent, { time, probeContext: 'local' });
     },
@@ -36,9 +34,7 @@ export async function createAgentRoutes(
     path,
     handle: async (request: CompatRequest) => {
       const address = await getAddress();
-      // Clients compare the node name with that of the catalog, which names a node by its address.
-      const name = path === '/v1/agent/host' ? settings.host : address;
-      const self = { name, address, port: 0, isServer: false, isReachable: true };
+      const self = { name: settings.host, address, port: 0, isServer: false, isReachable: true };
       return handler(request, { self, members: [self], version: VERSION, isLeader: false }, time);
     },
   }));

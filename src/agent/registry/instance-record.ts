@@ -190,7 +190,7 @@ export function toInstance(record: InstanceRecord, view: HostView): Instance {
   const mode = { scope: 'host', reason: view.maintenance } as const;
   const owner = { host: view.host, identities: token === undefined ? [] : [toIdentity(token)] };
   return buildInstance(
-    { ...spec, address: spec.address || view.address },
+    { ...spec, address: spec.address || view.address, host: view.host },
     {
       stat: { ...revisions, sequence: 0, ordinal: 0 },
       extension: { ...withMaintenance(record.extension, mode, toStamp(0)), owner },

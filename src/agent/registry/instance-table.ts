@@ -249,6 +249,8 @@ export class InstanceTable {
       port: spec.port,
       address: spec.address || this.#deps.context.settings.address,
       zone: spec.zone || undefined,
+      // Even a server on another machine leaves the catalog when this host goes down.
+      host: this.#deps.context.settings.host,
       checks: extension.health.checks.map((check) => {
         return { id: check.id, kind: check.kind, ...pickResult(check) };
       }),

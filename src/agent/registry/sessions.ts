@@ -2,12 +2,7 @@
 
 import type { InstanceRef } from '../../api/managed-instances.js';
 import type { InternalClient } from '../../client/api/internal.js';
-import type {
-  DesiredInstance,
-  RegisterOptions,
-  Registration,
-  StoredSession,
-} from '../../client/index.js';
+import type { DesiredInstance, Registration, StoredSession } from '../../client/index.js';
 import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
@@ -32,7 +27,7 @@ export class IdentitySession {
   readonly #files: StateFiles<SessionFile>;
   readonly #token: string | undefined;
   readonly #client: InternalClient;
-  readonly #sessionOptions: Pick<RegisterOptions, 'sessionTimeoutMs' | 'graceMs'>;
+  readonly #sessionOptions: { readonly sessionTimeoutMs: number; readonly graceMs: number };
   readonly #registrations = new Set<PendingRegistration>();
   readonly #closeController = new AbortController();
   /** True while the session may have instances of an earlier run that no longer exist. */
@@ -59,7 +54,7 @@ export class IdentitySession {
     this.#client = context.connect({ token, sessionStore, label: formatAgentLabel(host) });
   }
 
-  /** The agent's own session is always open, so that `rollcall hosts` lists the agent. */
+  /** The agent's own session is always open, because it tells the cluster that the agent is up. */
   get isUnused(): boolean {
     return this.#token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
   }
@@ -90,6 +85,13 @@ export class IdentitySession {
   async remove(registration: PendingRegistration): Promise<void> {
     await (await registration)?.close();
     this.#registrations.delete(registration);
+  }
+
+  /** Announces the host in this session and in its successors, until the agent stops. */
+  announceHost(): Promise<void> {
+    const { host, address } = this.#context.settings;
+    const { signal } = this.#closeController;
+    return this.#client.announceHost({ host, address, signal, ...this.#sessionOptions });
   }
 
   /** Deregisters the instances of an earlier run, once all current ones have been adopted. */
@@ -158,7 +160,7 @@ export class Sessions {
     this.#files = files;
     for (const file of stored)
       this.#sessions.set(file.token, new IdentitySession(context, files, file));
-    this.get(undefined);
+    void this.get(undefined).announceHost();
   }
 
   get size(): number {

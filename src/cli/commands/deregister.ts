@@ -8,21 +8,22 @@
 import { InvalidArgumentError } from 'commander';
 import { auditInfo } from '../../client/admin/audit-actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
-import { count, describeDuration, describeUntil } from '../../format/units.js';
+import { count, describeUntil } from '../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
-import { sleep } from '../../lib/time/timeout.js';
 import { validateName } from '../../model/path.js';
-import { listHostInstances } from '../agent-hosts.js';
-import { getCommandDeps, wallMs } from '../command-deps.js';
+import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
+import { type DrainFlags, drainHost, undrainHost } from '../host-drain.js';
 import {
+  checkForce,
   checkInstancesKnown,
-  checkInstancesRemain,
   checkReason,
   computeImpact,
+  describeAuthor,
   describeImpact,
+  explainCapacityRejection,
   getOverrideExpiry,
   type InstanceAction,
   isRegistered,
@@ -35,7 +36,7 @@ import {
   parseInstanceName,
   parseInstanceNames,
 } from '../option-parsers.js';
-import { note, printText } from '../output.js';
+import { printText } from '../output.js';
 
 type DeregisterOptions = Flags & { readonly suspects?: true; readonly for?: number | 'forever' };
 
@@ -140,7 +141,12 @@ async function deregisterInstance(
       ? await prepareDeregistration(client, name, options)
       : prepareBlock(client, options);
   const impacts = await computeImpact(client, [name]);
-  await runInstanceAction({ names: [name], impacts, dryRun: options.dryRun === true, ...action });
+  await runInstanceAction(client, {
+    names: [name],
+    impacts,
+    dryRun: options.dryRun === true,
+    ...action,
+  });
 }
 
 type InstanceOperation = Pick<InstanceAction, 'resultText' | 'perform'>;
@@ -173,20 +179,23 @@ function prepareBlock(client: Client, options: DeregisterOptions): InstanceOpera
 }
 
 type HostOptions = Flags & { readonly host?: string };
-type DrainOptions = HostOptions & { readonly for?: number | 'forever'; readonly force?: true };
+type DrainOptions = HostOptions & DrainFlags;
 
 export function addDrain(program: Command): void {
   program
     .child('drain', 'mark instances as DRAINING: callers stop using them')
     .argument('[service/id...]', 'the instances to drain', parseInstanceNames)
-    .option('--host <name>', "drain all instances of this host's agent, and wait for callers")
+    .option(
+      '--host <name>',
+      'drain the present and later instances of a host, and wait for callers',
+    )
     .option('--reason <text>', 'required; shown by `rollcall events audit` and `rollcall why`')
     .option(
       '--for <duration>',
       'expires after this long; default: never, until `undrain`',
       parseDurationOrForever,
     )
-    .option('--force', 'drain even if no instance remains UP')
+    .option('--force', "drain even a service's last capacity, or a host that is not known")
     .dryRun()
     .quickAction(runDrain)
     .examples([
@@ -199,32 +208,26 @@ export function addDrain(program: Command): void {
 
 async function runDrain(
   client: Client,
-  namedInstances: readonly InstanceName[],
+  names: readonly InstanceName[],
   options: DrainOptions,
 ): Promise<void> {
-  checkSelection(namedInstances, options);
+  checkSelection(names, options);
   checkReason(options);
-  const { host, reason } = options;
-  await checkInstancesKnown(client, namedInstances);
-  const names = host === undefined ? namedInstances : await listHostInstances(client, host);
-  if (names.length === 0) return printText(`${host} has no instances: nothing to drain`);
+  const { host, reason, force } = options;
+  if (host !== undefined) return drainHost(client, host, options);
+  await checkInstancesKnown(client, names);
   const impacts = await computeImpact(client, names);
-  if (options.force !== true) checkInstancesRemain(impacts, 'drain');
+  checkForce(impacts, options);
   const now = wallMs();
   const until = getOverrideExpiry(options.for, now);
-  const dryRun = options.dryRun === true;
-  await runInstanceAction({
+  await runInstanceAction(client, {
     names,
     resultText: `drained ${describeUntil(until, now)}`,
-    dryRun,
+    dryRun: options.dryRun === true,
     impacts,
-    perform: ({ service, id }) => client.admin.drain(service, id, { reason, until }),
+    perform: ({ service, id }) =>
+      client.admin.drain(service, id, { reason, until, force }).catch(explainCapacityRejection),
   });
-  if (host === undefined || dryRun) return;
-  const waitMs = Math.max(...impacts.map(({ drainWaitMs }) => drainWaitMs));
-  note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
-  await sleep(getCommandDeps().time, waitMs);
-  printText(`${host} is drained: callers send it no new requests`);
 }
 
 /** Requires either instance names or `--host`. */
@@ -238,25 +241,10 @@ export function addUndrain(program: Command): void {
   program
     .child('undrain', 'undo `drain` or `deregister --for`')
     .argument('[service/id...]', 'the instances to restore', parseInstanceNames)
-    .option('--host <name>', "undrain all drained instances of this host's agent")
+    .option('--host <name>', 'lift the drain of a host; drains of its instances stay')
     .option('--reason <text>', 'shown by `rollcall events audit`')
     .dryRun()
-    .quickAction(async (client, namedInstances: readonly InstanceName[], options: HostOptions) => {
-      checkSelection(namedInstances, options);
-      const { host, reason, dryRun } = options;
-      const names = host === undefined ? namedInstances : await listDrainedInstances(client, host);
-      const removedOverrides = new Map<InstanceName, OverrideView>();
-      for (const name of names) removedOverrides.set(name, await getActiveOverride(client, name));
-      for (const name of names) {
-        await runInstanceAction({
-          names: [name],
-          resultText: describeOverrideRemoval(removedOverrides.get(name)!),
-          dryRun: dryRun === true,
-          impacts: [],
-          perform: ({ service, id }) => client.admin.undrain(service, id, { reason }),
-        });
-      }
-    })
+    .quickAction(runUndrain)
     .examples([
       ['web/a', 'the instance returns to its self-reported state'],
       ['web/a web/b --reason "disk replaced"', '`rollcall events audit` shows the reason'],
@@ -264,10 +252,36 @@ export function addUndrain(program: Command): void {
     ]);
 }
 
-async function listDrainedInstances(client: Client, host: string): Promise<InstanceName[]> {
-  const drained = (await listHostInstances(client, host)).filter(({ overridden }) => overridden);
-  if (drained.length > 0) return drained;
-  throw new Failure(`no instance of ${host} is drained: nothing to undo`, 'see `rollcall hosts`');
+async function runUndrain(
+  client: Client,
+  names: readonly InstanceName[],
+  options: HostOptions,
+): Promise<void> {
+  checkSelection(names, options);
+  const { host, reason, dryRun } = options;
+  if (host !== undefined) return undrainHost(client, host, options);
+  const removedOverrides = new Map<InstanceName, OverrideView>();
+  for (const name of names) removedOverrides.set(name, await getActiveOverride(client, name));
+  for (const name of names) {
+    await runInstanceAction(client, {
+      names: [name],
+      resultText: describeOverrideRemoval(removedOverrides.get(name)!),
+      dryRun: dryRun === true,
+      impacts: [],
+      perform: ({ service, id }) => client.admin.undrain(service, id, { reason }),
+    });
+    const drainedHost = await findDrainedHost(client, name);
+    if (drainedHost !== undefined)
+      printText(
+        `${describeInstanceName(name)} stays DRAINING, because host ${drainedHost} is drained`,
+      );
+  }
+}
+
+/** Returns the host whose drain covers a registered instance. */
+async function findDrainedHost(client: Client, name: InstanceName): Promise<string | undefined> {
+  const { instances } = await client.instances(name.service);
+  return instances.find(({ id }) => id === name.id)?.annotations?.drainedHost;
 }
 
 async function getActiveOverride(client: Client, name: InstanceName): Promise<OverrideView> {
@@ -277,6 +291,11 @@ async function getActiveOverride(client: Client, name: InstanceName): Promise<Ov
   );
   if (activeOverride !== undefined) return activeOverride;
   const instanceName = describeInstanceName(name);
+  const host = await findDrainedHost(client, name);
+  if (host !== undefined) {
+    const hint = `undo that with \`rollcall undrain --host ${host}\``;
+    throw new Failure(`${instanceName} has no drain of its own, but host ${host} is drained`, hint);
+  }
   const suggestion = formatDidYouMean(
     findSimilarNames(instanceName, overrides.map(describeInstanceName)),
   );
@@ -286,9 +305,9 @@ async function getActiveOverride(client: Client, name: InstanceName): Promise<Ov
 }
 
 /** Returns the message for an undone drain or block, with who had set it and why. */
-function describeOverrideRemoval({ action, actor, reason }: OverrideView): string {
-  const attribution = `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
-  return action === 'drain'
+function describeOverrideRemoval(override: OverrideView): string {
+  const attribution = describeAuthor(override);
+  return override.action === 'drain'
     ? `undrained; it was drained by ${attribution}`
     : `may register again; its ID was blocked by ${attribution}`;
 }

@@ -9,6 +9,7 @@ import type { Client, Instance } from '../../client/index.js';
 import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
 import { count } from '../../format/units.js';
+import { getHostName } from '../../model/hosts.js';
 import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
@@ -32,6 +33,7 @@ const COLUMNS: readonly Column<Instance>[] = [
 ];
 
 const WIDE_COLUMNS: readonly Column<Instance>[] = [
+  { title: 'HOST', value: getHostName },
   { title: 'SEQ', value: (row) => String(row.sequence), align: 'right' },
   { title: 'REVISION', value: (row) => String(row.revision), align: 'right' },
   { title: 'TAGS', value: (row) => describeTags(row.tags) },
@@ -101,7 +103,7 @@ export function addInstances(program: Command): void {
     .quickAction(listInstances)
     .examples([
       ['web', 'a table'],
-      ['web -o wide', 'with tags, named ports, order, revision, URL and full check output'],
+      ['web -o wide', 'with host, tags, named ports, order, revision, URL and full check output'],
       ['web -o name', 'only IDs, for scripts'],
       ['web -o json', 'one JSON array'],
     ]);

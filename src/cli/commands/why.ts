@@ -8,6 +8,7 @@ import type {
   BulkChangeEvent,
   Client,
   DepartureView,
+  Host,
   Instance,
   LogLineEvent,
   MemberEvents,
@@ -33,6 +34,7 @@ import {
   describeUntil,
 } from '../../format/units.js';
 import { extractHost } from '../../lib/net/address.js';
+import { getHostName } from '../../model/hosts.js';
 import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { callEachMember } from '../cluster-status.js';
@@ -40,6 +42,7 @@ import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
+import { describeHostDrain, fetchDrainedHost } from '../explain-host-drain.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
@@ -185,6 +188,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
       ? []
       : describeSuspicion(details, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
+    ...describeHostDrain(details.drainedHost, now),
     ...(lastDeparture === undefined ? [] : describeLastDeparture(lastDeparture, details, now)),
     ...(bulkChange === undefined ? [] : describeBulkChange(bulkChange, now)),
     ...describeFlapping(details, now),
@@ -197,7 +201,7 @@ function describeSuspicion({ suspect }: InstanceDetails, now: number): string[] 
 }
 
 function describePresence(
-  { service, id, current, override }: InstanceDetails,
+  { service, id, current, override, drainedHost }: InstanceDetails,
   now: number,
 ): string {
   const name = describeInstanceName({ service, id });
@@ -206,8 +210,9 @@ function describePresence(
   const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
   const since = Math.max(changedTime, ...(instance.checks ?? []).map((check) => check.since));
   const sinceText = `for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
-  const location = formatAddress(instance);
-  const isDrainedByOperator = override?.action === 'drain';
+  const host = getHostName(instance);
+  const location = formatAddress(instance) + (host === instance.address ? '' : ` on host ${host}`);
+  const isDrainedByOperator = override?.action === 'drain' || drainedHost !== undefined;
   const hasHealth = instance.checks !== undefined || instance.maintenance !== undefined;
   const ownStateLabel = hasHealth ? 'without the drain it would be' : 'its self-reported state is';
   const state = isDrainedByOperator
@@ -426,6 +431,8 @@ export interface InstanceDetails extends InstanceName {
   /** The current registration, or undefined if the instance is not registered. */
   readonly current: CurrentInstance | undefined;
   readonly override: OverrideView | undefined;
+  /** The host whose drain covers the instance. */
+  readonly drainedHost?: Host | undefined;
   /** Set while the instance is tracked as a suspect after a timeout. */
   readonly suspect?: SuspectDetails | undefined;
   /** The instance's recorded departures, oldest first. */
@@ -552,6 +559,7 @@ export async function fetchInstanceDetails(
     current: currentInstance,
     suspect,
     override: overrides.find((override) => override.id === id),
+    drainedHost: await fetchDrainedHost(client, instance ?? suspect?.suspectRecord.instance),
     departures,
     bulkChange: lastDeparture === undefined ? await fetchBulkChange(client, name) : undefined,
     lostTokens:
@@ -578,10 +586,20 @@ async function readInstanceNode(
   const node = await client.get(instancePath(service, id));
   if (node === undefined) return { instances: [] };
   const { instances } = await client.instances(service);
-  const { checks = [], maintenance = [], revision } = instances.find((row) => row.id === id) ?? {};
-  if (revision === undefined || checks.length + maintenance.length === 0)
+  const {
+    checks = [],
+    maintenance = [],
+    annotations,
+    revision,
+  } = instances.find((row) => row.id === id) ?? {};
+  if (revision === undefined || (checks.length + maintenance.length === 0 && !annotations))
     return { node, instances };
-  const extension = toClientExtension({ checks, maintenance, revision });
+  const extension = toClientExtension({
+    checks,
+    maintenance,
+    ...(annotations && { annotations }),
+    revision,
+  });
   return { node: { ...node, extension }, instances };
 }
 

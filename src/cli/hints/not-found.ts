@@ -1,5 +1,5 @@
 /**
- * "Not found" errors for services, instances, paths and namespaces, with "did you mean"
+ * "Not found" errors for services, instances, hosts, paths and namespaces, with "did you mean"
  * suggestions. Looking up suggestions never throws, so it cannot hide the original error.
  */
 
@@ -69,6 +69,19 @@ export async function instanceNotFoundError(
     departedIds.length === 0 ? '' : `, and departed ones with \`rollcall why ${service}\``;
   const hint = `list instances with \`rollcall instances ${service}\`${departedHint}`;
   return new Failure(message, hint);
+}
+
+export async function hostNotFoundError(
+  client: Client,
+  host: string,
+  otherHint?: string,
+): Promise<Exit> {
+  const names = (await client.admin.hosts().catch(() => [])).map(({ name }) => name);
+  const message = `host '${host}' not found${formatDidYouMean(findSimilarNames(host, names))}`;
+  return new Failure(
+    message,
+    `list hosts with \`rollcall hosts\`${otherHint ? `; ${otherHint}` : ''}`,
+  );
 }
 
 /**

@@ -20,6 +20,7 @@ import { ignoreErrorCodes } from '../core/operation.js';
 import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
+import { createHostMethods } from './host-methods.js';
 
 /**
  * Factory for a group of admin methods. Parameter types are inferred from the public `Admin`
@@ -35,6 +36,7 @@ export function createAdminApi(rpc: AdminRpc, namespace: string): api.Admin {
     ...createSessionMethods(rpc),
     ...createServiceMethods(rpc),
     ...createOverrideMethods(rpc),
+    ...createHostMethods(rpc),
     ...createSuspectMethods(rpc),
     ...createMemberMethods(rpc),
     ...createQuotaMethods(rpc),
@@ -142,8 +144,8 @@ const createOverrideMethods: AdminMethodsFactory<OverrideMethodName> = (rpc) => 
   const createOverrideMethod =
     (action: 'drain' | 'deregister'): api.Admin['drain'] =>
     async (service, id, options = {}) => {
-      checkOptions('override', options);
-      const request = { service, id, action, until: options.until };
+      checkOptions(action === 'drain' ? 'admin drain' : 'override', options);
+      const request = { service, id, action, until: options.until, force: options.force };
       return (await rpc.write(services.Catalog.SetOverride, request, options)).revision;
     };
   return {
@@ -312,7 +314,14 @@ function toOverrideView({ service, id, override }: wire.OverrideOf): api.Overrid
   return { service, id, ...fromOverrideMessage(override ?? EMPTY_OVERRIDE) };
 }
 
-const EMPTY_OVERRIDE: wire.Override = { action: '', actor: '', reason: '', until: 0, revision: 0 };
+const EMPTY_OVERRIDE: wire.Override = {
+  action: '',
+  actor: '',
+  reason: '',
+  until: 0,
+  revision: 0,
+  host: '',
+};
 
 /**
  * Per-member timeout for the Calls RPC, which takes longer because the member first queries its

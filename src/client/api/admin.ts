@@ -4,6 +4,7 @@
  */
 
 import type * as wire from '../../gen/index.js';
+import type { DrainPreview, Host } from '../../model/hosts.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import type { MemberAction } from '../../model/membership.js';
 import type { Override } from '../../model/node.js';
@@ -121,9 +122,10 @@ export interface Admin {
 
   /**
    * Marks an instance as DRAINING regardless of the state it reports, until `undrain` is called or
-   * `options.until` passes.
+   * `options.until` passes. Fails with CONFIRMATION_REQUIRED if it is the last capacity of its
+   * service, unless `options.force` is set.
    */
-  drain(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
+  drain(service: string, id: string, options?: DrainOptions): Promise<RevisionNumber>;
   /**
    * Deregisters an instance and blocks its ID from registering, until `undrain` is called or
    * `options.until` passes.
@@ -131,6 +133,34 @@ export interface Admin {
   block(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
   /** Removes an override that was set by `drain` or `block`. */
   undrain(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
+  /** Lists all hosts with the instances that the client may read, sorted by name. */
+  hosts(options?: CallOptions): Promise<readonly Host[]>;
+  /**
+   * Returns the host with this name or agent address, or undefined if there is none. Its instances
+   * include those of other hosts at its addresses, because its drain reaches them too.
+   */
+  host(name: string, options?: CallOptions): Promise<Host | undefined>;
+  /**
+   * Drains the present and later instances of a host, until `undrainHost` is called or
+   * `options.until` passes. It needs `operate` on the services of the present ones, and covers only
+   * services that the client may operate. Unless `options.force` is set, it fails with NO_NODE if the
+   * host is unknown, and with CONFIRMATION_REQUIRED if it has the last capacity of a service.
+   */
+  drainHost(host: string, options?: DrainOptions): Promise<RevisionNumber>;
+  /** Lifts the drain of a host, if it has one. The overrides of its instances stay. */
+  undrainHost(host: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
+  /**
+   * Removes the record of a host, with its drain. Fails with NOT_EMPTY while its agent runs, and
+   * with NO_NODE if it has neither an agent nor a drain.
+   */
+  removeHost(host: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
+  /** Returns the impact of a drain, and changes nothing. For a host it fails as `drainHost` does with NO_NODE and DENIED. */
+  previewDrain(
+    target:
+      | { readonly host: string }
+      | { readonly service: string; readonly ids: readonly string[] },
+    options?: CallOptions,
+  ): Promise<DrainPreview>;
   /**
    * Lists a service's suspects (instances that timed out and are still tracked), sorted by ID.
    * Includes those that are not served to clients.
@@ -227,7 +257,13 @@ export interface UpgradeOptions extends ChangeMemberOptions {
   readonly auto?: boolean | undefined;
 }
 
-/** Options for `Admin.drain` and `Admin.block`. */
+/** Options for `Admin.drain` and `Admin.drainHost`. */
+export interface DrainOptions extends OverrideOptions {
+  /** If true, drains even the last capacity of a service. */
+  readonly force?: boolean | undefined;
+}
+
+/** Options for `Admin.block`. */
 export interface OverrideOptions extends CallOptions, AuditInfo {
   /**
    * Expiry time of the override, in Unix milliseconds. By default it applies until `undrain` is

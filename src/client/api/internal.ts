@@ -9,6 +9,17 @@ import type { CallOptions } from './tree.js';
 export type PruneResumedOptions = CallOptions &
   Pick<RegisterOptions, 'sessionTimeoutMs' | 'graceMs'>;
 
+/** Options for `InternalClient.announceHost`. */
+export interface AnnounceHostOptions {
+  readonly host: string;
+  /** Undefined stands for the detected address of this host. */
+  readonly address: string | undefined;
+  readonly sessionTimeoutMs: number;
+  readonly graceMs: number;
+  /** It must abort before the client is closed. */
+  readonly signal: AbortSignal;
+}
+
 /** A client that outlives its process and acts for other programs. `connectInternal` returns it. */
 export interface InternalClient extends Client {
   /**
@@ -20,6 +31,11 @@ export interface InternalClient extends Client {
    * session if necessary, which then stays open until the client closes. Needs a `sessionStore`.
    */
   pruneResumed(options?: PruneResumedOptions): Promise<void>;
+  /**
+   * Declares the resumed session, and every session that replaces it, to be that of a host's agent.
+   * It retries after every error, and resolves when the signal aborts. Needs a `sessionStore`.
+   */
+  announceHost(options: AnnounceHostOptions): Promise<void>;
   /** Returns the names of the services in the disk cache, without contacting the cluster. */
   cachedServices(): Promise<readonly string[]>;
   /**

@@ -397,6 +397,13 @@ const OPTIONS_BY_CALL = {
     ...AUDIT_OPTIONS,
     until: true,
   } satisfies OptionSchemaFor<api.OverrideOptions>,
+  'admin drain': {
+    ...CALL_OPTIONS,
+    ...AUDIT_OPTIONS,
+    until: true,
+    force: true,
+  } satisfies OptionSchemaFor<api.DrainOptions>,
+  'drain target': { host: true, service: true, ids: true },
   setService: { ...VERSION_OPTIONS, ...AUDIT_OPTIONS },
   token: {
     service: true,

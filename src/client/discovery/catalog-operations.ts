@@ -95,6 +95,16 @@ export function planGetSession(session: number, pageCursor: string) {
   return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
 }
 
+export function planAnnounceHost(host: string, address: string): OperationPlan<number> {
+  const body = { announceHost: { host, address } };
+  return createPlan({
+    body,
+    isWrite: true,
+    bytes: estimateBytes(body),
+    parseResponse: parseRevision,
+  });
+}
+
 export interface DeregisterParams {
   readonly service: string;
   readonly id: string;

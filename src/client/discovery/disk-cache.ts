@@ -505,8 +505,8 @@ function encodeLine(instance: Instance): string {
  * Encodes an operator override for the cache file, whose format stores the actor under the key
  * `who`.
  */
-function encodeOverride({ action, actor, reason, until, revision }: Override): JsonObject {
-  return { action, who: actor, reason, until, revision };
+function encodeOverride({ action, actor, reason, until, revision, host }: Override): JsonObject {
+  return { action, who: actor, reason, until, revision, host };
 }
 
 function decodeLine(service: string, line: Buffer): Instance | undefined {
@@ -549,11 +549,18 @@ function parseInstanceMetadata(metadata: JsonObject, { revision }: Instance): Pa
 }
 
 function parseOverride(value: unknown): Override | undefined {
-  const { action, who, reason, until, revision } = (value ?? {}) as JsonObject;
+  const { action, who, reason, until, revision, host } = (value ?? {}) as JsonObject;
   if (action !== 'drain' && action !== 'deregister') return undefined;
   if (typeof who !== 'string' || typeof reason !== 'string') return undefined;
   if (!isCount(until) || !isCount(revision)) return undefined;
-  return { action, actor: who, reason, until, revision: asRevision(revision) };
+  return {
+    action,
+    actor: who,
+    reason,
+    until,
+    revision: asRevision(revision),
+    ...(typeof host === 'string' && { host }),
+  };
 }
 
 function isCount(value: unknown): value is number {

@@ -37,7 +37,7 @@ export interface DesiredState {
 }
 
 /** The defaults that depend on the client and on the registered server. */
-export type FieldDefaults = Pick<api.InstanceFields, 'protocol' | 'zone'>;
+export type FieldDefaults = Pick<api.InstanceFields, 'protocol' | 'zone' | 'host'>;
 
 /** Placeholder address, used until the real one is detected. */
 export const PLACEHOLDER_ADDRESS = '127.0.0.1';
@@ -50,7 +50,8 @@ export function parseFields(
   const { port, address, protocol = defaults.protocol, zone = defaults.zone } = target;
   // Clients cannot connect to a wildcard address such as 0.0.0.0.
   const isConcrete = address !== undefined && address !== '' && !isWildcard(address);
-  const endpoint = { address: isConcrete ? address : '', port, protocol, zone };
+  const { host = defaults.host } = target;
+  const endpoint = { address: isConcrete ? address : '', port, protocol, zone, host };
   const spec = applySpecDefaults({ ...target, ...endpoint, service: '', id: '' });
   const fields = { ...pickRegistrationFields(spec), port };
   checkFields(fields, fields.address || PLACEHOLDER_ADDRESS);

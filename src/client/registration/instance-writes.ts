@@ -72,9 +72,14 @@ export function rebuildInstance(
   write: InstanceWrite,
   writtenAt: { readonly revision: number; readonly time: number },
 ): Instance {
-  const { override, checks = [], maintenance = [] } = instance;
+  const { override, checks = [], maintenance = [], annotations } = instance;
   const revision = asRevision(writtenAt.revision);
-  const previous = toClientExtension({ checks, maintenance, revision });
+  const previous = toClientExtension({
+    checks,
+    maintenance,
+    revision,
+    ...(annotations && { annotations }),
+  });
   const spec = toHealthSpec(write.checks, write.maintenance);
   const { health } = applyUnmanagedSpec(previous, spec, { ...writtenAt, revision });
   const stat = { ...instance, modifyRevision: revision };

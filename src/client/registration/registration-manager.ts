@@ -15,7 +15,7 @@ import {
 } from '../../model/limits.js';
 import { splitChecks } from '../../model/periodic-check.js';
 import { isRejection } from '../../model/registration-errors.js';
-import type { PruneResumedOptions } from '../api/internal.js';
+import type { AnnounceHostOptions, PruneResumedOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
@@ -34,6 +34,7 @@ import {
 } from './address/address-detector.js';
 import type { HostNetwork } from './address/host-network.js';
 import { checkMaintenanceReason, parseCheckResults } from './desired-state.js';
+import { HostAnnouncer } from './host-announcer.js';
 import type { ClaimOptions } from './id-claim.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
 import { generateIds, type ResolvedTarget, resolveTarget } from './resolve-target.js';
@@ -198,6 +199,14 @@ export class Registrations {
         ({ revision, error }) => revision > 0 || error === undefined || !isRejection(error),
       );
     await session.prune(connection, getRegistered, getOptions);
+  }
+
+  async announceHost(options: AnnounceHostOptions): Promise<void> {
+    const session = this.#resumableSession;
+    check('sessionStore', session !== undefined, 'set to use announceHost');
+    const addressDeps = { addressDetector: this.#addressDetector, boundAddress: undefined };
+    const detectedAddress = new DetectedAddress({ ...this.#deps, ...addressDeps });
+    await new HostAnnouncer({ ...this.#deps, session, detectedAddress }, options).run();
   }
 
   /** Closes the remaining registration sessions. */

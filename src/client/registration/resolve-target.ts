@@ -67,7 +67,13 @@ export async function resolveTarget(
   const advertisedAddress = getAdvertisedAddress(callerFields);
   const address = advertisedAddress?.address ?? callerFields.address;
   const port = advertisedAddress?.port ?? hostPort.port;
-  const defaults = { protocol: inferProtocol(server), zone: context.zone ?? FIELD_DEFAULTS.zone };
+  // A static instance is usually registered from another machine.
+  const host = (callerFields.static ? undefined : process.env.ROLLCALL_HOST) ?? FIELD_DEFAULTS.host;
+  const defaults = {
+    protocol: inferProtocol(server),
+    zone: context.zone ?? FIELD_DEFAULTS.zone,
+    host,
+  };
   const fields = parseFields({ ...callerFields, address, port }, defaults);
   return { fields, defaults, server, boundAddress, boundPort: hostPort.port };
 }

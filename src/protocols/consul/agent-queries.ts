@@ -7,6 +7,7 @@ import type { Time } from '../../lib/environment.js';
 import { extractHost, parseHostPort } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { type CheckStatus, worstStatus } from '../../model/health-check.js';
+import { getHostName } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
 import type { MemberStatus } from '../../model/peer-messages.js';
 import { DATACENTER } from '../consul-common/metadata.js';
@@ -51,9 +52,11 @@ const listServices: Handler = async ({ query }, agent, { time }) => {
 const listChecks: Handler = async ({ query }, agent, { time }) => {
   const filter = parseFilter(query, CHECK_SELECTORS);
   const [instances, reason] = await Promise.all([agent.list(), agent.getMaintenance()]);
+  const { host, address, isLocal } = agent.machine;
+  const node = instances[0] ? getHostName(instances[0]) : isLocal ? host : address;
   const checks = [
     ...instances.flatMap(toAgentChecks),
-    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(agent.machine.address, reason)]),
+    ...(reason === undefined ? [] : [toNodeMaintenanceCheck(node, reason)]),
   ];
   const body = await encodeInSlices(
     serializeMap(checks, filter, ({ CheckID }) => CheckID),

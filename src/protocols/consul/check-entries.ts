@@ -9,9 +9,10 @@ import {
   type Maintenance,
   worstStatus,
 } from '../../model/health-check.js';
+import { getHostName } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
-import { toConsulServiceId, toConsulTags, toNodeName } from './json-entries.js';
+import { toConsulServiceId, toConsulTags } from './json-entries.js';
 
 export interface ConsulCheck {
   readonly Node: string;
@@ -79,7 +80,7 @@ function hasWarning({ checks = [] }: Instance): boolean {
 function createCheck(instance: Instance): ConsulCheck {
   const serviceId = toConsulServiceId(instance);
   return {
-    Node: toNodeName(instance),
+    Node: getHostName(instance),
     CheckID: `service:${serviceId}`,
     Name: `Service '${instance.service}' check`,
     Status: 'passing',

@@ -1,10 +1,10 @@
 /**
- * Converts instances to the nodes and services of Consul's catalog API. Each address is presented
- * as its own Consul node, because Rollcall knows nothing else about machines. Every field that
- * Consul clients read is included, even where Consul may omit it.
+ * Converts instances to the nodes and services of Consul's catalog API. A node is a host. Every
+ * field that Consul clients read is included, even where Consul may omit it.
  */
 import { createHash } from 'node:crypto';
 import { parseIp } from '../../lib/net/address.js';
+import { getHostName, toHostKey } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
 import { DATACENTER, getConsulServiceData } from '../consul-common/metadata.js';
 
@@ -55,18 +55,15 @@ export function toConsulServiceId(instance: Instance): string {
   return getConsulServiceData(instance)?.id ?? instance.id;
 }
 
-/** Returns the instance's IP address, or else that of the machine that registered it. */
+/** Returns the IP address of the instance's host, its own, or that of the client that registered it. */
 function findNodeAddress(instance: Instance): string | undefined {
-  const { address, extension } = instance;
-  return [getConsulServiceData(instance)?.node?.address, address, extension?.owner?.host].find(
-    (candidate) => candidate !== undefined && parseIp(candidate) !== undefined,
-  );
-}
-
-export function toNodeName(instance: Instance): string {
-  return (
-    getConsulServiceData(instance)?.node?.name ?? findNodeAddress(instance) ?? instance.address
-  );
+  const { host, address, extension } = instance;
+  return [
+    getConsulServiceData(instance)?.node?.address,
+    host,
+    address,
+    extension?.owner?.host,
+  ].find((candidate) => candidate !== undefined && parseIp(candidate) !== undefined);
 }
 
 export function toNodeMeta(instance: Instance): Readonly<Record<string, string>> {
@@ -76,10 +73,10 @@ export function toNodeMeta(instance: Instance): Readonly<Record<string, string>>
 /** `Address` is never a host name, because Micronaut resolves it while it parses the response. */
 export function toConsulNode(instance: Instance) {
   const node = getConsulServiceData(instance)?.node;
-  const name = toNodeName(instance);
+  const name = getHostName(instance);
   const address = findNodeAddress(instance) ?? UNKNOWN_ADDRESS;
   return {
-    ID: node?.id ?? nodeId(name),
+    ID: node?.id ?? nodeId(toHostKey(name)),
     Node: name,
     Address: address,
     Datacenter: DATACENTER,

@@ -8,6 +8,7 @@ import { effectiveInstances, route } from '../../catalog/routing.js';
 import { parseSplit } from '../../catalog/traffic-split.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
+import { getHostName, toHostKey } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
@@ -21,7 +22,6 @@ import {
   toConsulService,
   toConsulTags,
   toNodeMeta,
-  toNodeName,
 } from './json-entries.js';
 import type { InstanceSelection, Selection } from './query-options.js';
 
@@ -116,7 +116,7 @@ function hasNodeMeta(instance: Instance, { nodeMeta }: Selection): boolean {
 }
 
 function isOnNode(instance: Instance, node: string): boolean {
-  return toNodeName(instance).toLowerCase() === node.toLowerCase();
+  return toHostKey(getHostName(instance)) === toHostKey(node);
 }
 
 const lowerCaseTags = memoizeWeak((instance: Instance) =>
@@ -251,7 +251,7 @@ export function nodesBody({ services }: Catalog, query: Selection, time: Clock):
   function* serialize() {
     const instanceByNode = new Map<string, Instance>();
     for (const instance of [...services.values()].flat()) {
-      const name = toNodeName(instance);
+      const name = toHostKey(getHostName(instance));
       if (!instanceByNode.has(name) && hasNodeMeta(instance, query))
         instanceByNode.set(name, instance);
       yield '';

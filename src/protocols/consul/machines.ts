@@ -99,6 +99,15 @@ export function toInstanceId({ serviceId, address }: Candidate, machine: Machine
   return toCatalogId(serviceId, isOwnAddress(address, machine) ? host : `${address}@${host}`);
 }
 
+/**
+ * Returns the host to name in a registration, or an empty string to leave it to the address. A host
+ * name as the address would otherwise make a second host of the machine that sent the request.
+ */
+export function findHost(address: string, machine: Machine): string {
+  const isNamedByClient = parseIp(address) === undefined && machine.isUntrustedProxy !== true;
+  return machine.isIdentified || isNamedByClient ? machine.address : '';
+}
+
 /** Throws if `subject` would apply to a proxy, and so to all the machines behind it. */
 export function rejectUntrustedProxy(subject: string, machine: Machine): void {
   if (machine.isUntrustedProxy !== true) return;

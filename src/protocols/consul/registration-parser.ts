@@ -18,7 +18,7 @@ import {
   parseCheck,
   toDistinctChecks,
 } from './check-parser.js';
-import { type Machine, toInstanceId } from './machines.js';
+import { findHost, type Machine, toInstanceId } from './machines.js';
 import {
   dictionary,
   FLAG,
@@ -95,6 +95,7 @@ export function parseService(
     address,
     port: Port,
     zone: Meta.zone,
+    host: node?.name ?? findHost(address, machine),
     weight: Weights && fromConsulWeight(Weights.Passing),
     tags: toInstanceTags(Tags, Meta),
   });

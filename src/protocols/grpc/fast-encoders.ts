@@ -118,6 +118,7 @@ function writeOverride(writer: MessageWriter, field: number, override: Override)
   writer.text(tags.OVERRIDE_REASON, override.reason);
   writer.uint(tags.OVERRIDE_UNTIL, override.until);
   writer.uint(tags.OVERRIDE_REVISION, override.revision);
+  writer.text(tags.OVERRIDE_HOST, override.host ?? '');
   writer.end(start);
 }
 

@@ -10,6 +10,7 @@ import {
   parseInstanceFilter,
   SESSION_REGISTRATION_OPERATIONS,
 } from '../../api/catalog-operations.js';
+import { toAnnounceRequest } from '../../api/host-operations.js';
 import type { Principal } from '../../api/member-fanout.js';
 import {
   type CallerInfo,
@@ -386,6 +387,7 @@ const OPERATIONS: {
   instances: { ...CATALOG_OPERATIONS.Instances, field: 'instances' },
   register: { ...SESSION_REGISTRATION_OPERATIONS.register, field: 'register' },
   updateInstance: { ...SESSION_REGISTRATION_OPERATIONS.updateInstance, field: 'set' },
+  announceHost: { toRequest: toAnnounceRequest },
   getSession: { ...SESSION_OPERATIONS.Get, field: 'getSession' },
   deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
 };

@@ -105,8 +105,8 @@ function estimateSize({ path, data, override, extension }: Sized): number {
   return NODE_OVERHEAD_BYTES + bytes + UTF8_BYTES_PER_CHAR_MAX * characterCount;
 }
 
-function textLength({ action, actor, reason }: Override): number {
-  return action.length + actor.length + reason.length;
+function textLength({ action, actor, reason, host = '' }: Override): number {
+  return action.length + actor.length + reason.length + host.length;
 }
 
 /**

@@ -269,7 +269,9 @@ function withMinRevision(stat: NodeStat, revision: number): NodeStat {
  * differ from the one that the node will have once the drain ends, because clients assume that the
  * same revision means the same data.
  */
-function markDrained(node: TreeNode, { revision }: Override): TreeNode {
+function markDrained(node: TreeNode, { revision, host }: Override): TreeNode {
+  // The start and the end of a host's drain both raise the revision of the instance's health.
+  if (host !== undefined) return markDisabled(node);
   const { stat } = node;
   const modifyRevision = asRevision(Math.max(revision, stat.modifyRevision - 1));
   return markDisabled({ ...node, stat: { ...stat, modifyRevision } });

@@ -9,14 +9,17 @@ import { comparePaths, parentPath } from '../../model/path.js';
 import type { Sender, Tree } from '../../state/state-machine.js';
 import type { QueryResult } from '../read-query-types.js';
 
-interface Client {
+export interface Client {
   readonly identities: readonly string[];
   /** Root path of the client's namespace. */
   readonly root: string;
 }
 
 /** Returns the sender of a dry run: the client, without a session. */
-export function toDryRunSender({ kind }: CommandBody, { identities, root }: Client): Sender {
+export function toDryRunSender(
+  { kind }: Pick<CommandBody, 'kind'>,
+  { identities, root }: Client,
+): Sender {
   const namespace = toNamespaceName(root);
   return { kind, session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0, identities, namespace };
 }

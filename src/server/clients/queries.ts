@@ -36,6 +36,7 @@ import { INSTANCES_COUNTED_PER_PAGE_MAX } from '../limits.js';
 import type { PointRead, Query, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
+import { listHosts, previewDrain } from './host-queries.js';
 import type { InstanceCounts } from './instance-counts.js';
 import { listManagedNodes, toDryRunSender } from './managed-queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
@@ -295,6 +296,19 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
     },
   },
   managed: { requiredPermission: () => 'anyRole', execute: listManagedNodes },
+  hosts: {
+    ...CATALOG_QUERY_DEFAULTS,
+    execute: (tree, query, context) =>
+      listHosts(tree, { ...query, limit: pageLimit(query.limit) }, context),
+  },
+  previewDrain: {
+    // The preview of a host is authorized like its drain.
+    requiredPermission: ({ service }, { root }) =>
+      service === '' ? undefined : ['read', servicePath(qualifyName(root, service))],
+    aclPaths: ({ service }, root) =>
+      service === '' ? [] : [servicePath(qualifyName(root, service))],
+    execute: previewDrain,
+  },
   hostMaintenance: {
     requiredPermission: () => 'anyRole',
     execute: (tree, { host }, { root }) => {

@@ -10,8 +10,10 @@
  */
 
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
+import type { ExpireHost } from '../../model/host-commands.js';
 import type { SessionId } from '../../model/id-types.js';
 import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
+import { qualifyName } from '../../model/namespace.js';
 import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { OwnerReview } from '../../state/rbac/revocation.js';
@@ -310,7 +312,9 @@ export class SessionExpiryWheel {
 }
 
 interface ReaperDeps {
-  readonly state: { readonly tree: Pick<Tree, 'reapables' | 'expiringOverrides'> };
+  readonly state: {
+    readonly tree: Pick<Tree, 'reapables' | 'expiringOverrides' | 'expiringHosts'>;
+  };
   /** Returns a lower bound for the timestamp of the next log batch. */
   stampMs(): number;
   propose(body: LeaderCommand): void;
@@ -329,8 +333,8 @@ interface IdleTimer
 }
 
 /**
- * Leader task that deletes expired items: empty containers, TTL nodes, and overrides past their
- * `until`. Idle time is counted in credited session ticks, so pauses and clock jumps expire nothing
+ * Leader task that deletes expired items: empty containers, TTL nodes, overrides past their
+ * `until`, and the drains and down agents of hosts. Idle time is counted in credited session ticks, so pauses and clock jumps expire nothing
  * (guarantee S6), and a new leader restarts the count. Each tick scans a bounded batch of
  * candidates, and a pending deletion is never proposed twice.
  */
@@ -339,12 +343,15 @@ export class Reaper {
   readonly #options: ReaperOptions;
   readonly #scanNodes;
   readonly #scanOverrides;
+  readonly #scanHosts;
   /** Idle timers from the last complete scan, by path. */
   #previousScan = new Map<string, IdleTimer>();
   /** Idle timers from the scan in progress. Nodes that the scan does not find again are dropped. */
   #currentScan = new Map<string, IdleTimer>();
   /** Overrides whose expiry has been proposed but not applied. */
   readonly #expiringOverrides = new Set<string>();
+  /** Hosts for which an expiry has been proposed but not applied. */
+  readonly #expiringHosts = new Set<string>();
   readonly #clock: CreditedClock;
   #remainingBudget = 0;
 
@@ -354,6 +361,7 @@ export class Reaper {
     this.#clock = new CreditedClock(options.tickMs);
     this.#scanNodes = createIncrementalScan(() => deps.state.tree.reapables());
     this.#scanOverrides = createIncrementalScan(() => deps.state.tree.expiringOverrides());
+    this.#scanHosts = createIncrementalScan(() => deps.state.tree.expiringHosts());
   }
 
   /**
@@ -372,6 +380,10 @@ export class Reaper {
     this.#scanOverrides(this.#clock.now, (expiringOverride) =>
       this.#checkOverride(expiringOverride, stampMs),
     );
+    this.#scanHosts(
+      this.#clock.now,
+      ({ root, name, time }) => time > stampMs || this.#expireHost(root, name),
+    );
   }
 
   /**
@@ -385,6 +397,16 @@ export class Reaper {
 
   overrideApplied(body: ExpireOverride): void {
     this.#expiringOverrides.delete(toOverrideKey(body));
+  }
+
+  hostExpiryApplied({ root, host }: ExpireHost): void {
+    this.#expiringHosts.delete(qualifyName(root, host));
+  }
+
+  #expireHost(root: string, host: string): boolean {
+    if (this.#expiringHosts.has(qualifyName(root, host))) return true;
+    this.#expiringHosts.add(qualifyName(root, host));
+    return this.#propose({ kind: 'expireHost', root, host });
   }
 
   /**

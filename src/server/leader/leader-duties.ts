@@ -278,6 +278,7 @@ export class LeaderDuties {
   onLeaderCommandApplied(body: CommandBody): void {
     if (body.kind === 'reap') this.#reaper.reapApplied(body.path);
     else if (body.kind === 'expireOverride') this.#reaper.overrideApplied(body);
+    else if (body.kind === 'expireHost') this.#reaper.hostExpiryApplied(body);
     else if (body.kind === 'updateSuspect') this.#suspects.updateApplied(body);
     else if (body.kind === 'expireCheck') this.#checkTimers.expiryApplied(body);
   }

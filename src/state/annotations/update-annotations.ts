@@ -6,6 +6,7 @@
 import type { ApplyContext } from '../apply-context.js';
 import { annotateReusedAddresses } from './address-reuse.js';
 import { annotateFailOpen } from './fail-open.js';
+import { updateHostAnnotations } from './host-annotations.js';
 
 /** The rules in order. Each sees the annotations and the events of those before it. */
 const RULES: readonly ((context: ApplyContext) => void)[] = [
@@ -14,6 +15,9 @@ const RULES: readonly ((context: ApplyContext) => void)[] = [
 ];
 
 export function updateAnnotations(context: ApplyContext): void {
+  // This rule runs first and also without events, because a change of a host emits none itself.
+  updateHostAnnotations(context);
   if (context.events.length === 0) return;
   for (const rule of RULES) rule(context);
+  context.state.hostIndex.onEvents(context.events);
 }

@@ -21,6 +21,15 @@ import {
   requireGrant,
 } from '../rbac/required-permissions.js';
 import {
+  applyAnnounceHost,
+  applyDrainHost,
+  applyExpireHost,
+  applyRemoveHost,
+  applyUndrainHost,
+  authorizeAnnounce,
+  authorizeHostOperation,
+} from './hosts.js';
+import {
   applyExpireCheck,
   applyPutCheck,
   applyRemoveCheck,
@@ -114,6 +123,11 @@ const COMMAND_HANDLERS: {
   reviewInstance: { authorize: requireLeader, apply: applyReviewInstance },
   setOverride: { authorize: requireGrant('operate', serviceResource), apply: applyOverride },
   expireOverride: { authorize: requireLeader, apply: applyExpireOverride },
+  announceHost: { authorize: authorizeAnnounce, apply: applyAnnounceHost },
+  drainHost: { authorize: authorizeHostOperation, apply: applyDrainHost },
+  undrainHost: { authorize: authorizeHostOperation, apply: applyUndrainHost },
+  removeHost: { authorize: authorizeHostOperation, apply: applyRemoveHost },
+  expireHost: { authorize: requireLeader, apply: applyExpireHost },
   setSettings: { authorize: requireGrant('operate', serviceResource), apply: applySettings },
   setRule: { authorize: requireGrant('admin', namespaceResource), apply: applySetRule },
   removeRule: { authorize: requireGrant('admin', namespaceResource), apply: applyRemoveRule },

@@ -4,7 +4,7 @@
  * its own earlier registration, and requests that carry the old incarnation are then rejected.
  */
 
-import { decodeHostPort, instancePath, servicePath } from '../../codec/instance.js';
+import { decodeHostPort, decodeLocation, instancePath, servicePath } from '../../codec/instance.js';
 import { isSameExtensionSpec } from '../../codec/instance-extension.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
 import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
@@ -21,6 +21,7 @@ import { DELETE, type Override, WRITE } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { formatEndpoint } from '../departed-instances.js';
+import { resolveHost } from '../hosts/host-resolution.js';
 import { isBlocked } from '../instance-overrides.js';
 import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
@@ -67,9 +68,10 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
           isReplacement,
           endpoint: { address, port },
         });
-  // Look up any operator override (drain or block). It is stored by instance id, so it also applies
-  // to a new registration with that id.
-  const override = context.state.overrides.get(path);
+  // An override of the id or a drain of the host also applies to a new registration.
+  const { state } = context;
+  const location = state.hosts.hasRows(context.root) ? decodeLocation(data) : undefined;
+  const override = state.getOverride(path, location && resolveHost(state, path, location));
   const claim = { path, stat, tookOver: existing !== undefined };
   return { type: 'registered', ...claim, ...(override !== undefined && { override }) };
 }

@@ -38,6 +38,8 @@ export function applyRemoveNamespace(body: RemoveNamespace, context: ApplyContex
   quotas.removeWithin(root.path);
   overrides.removeWithin(root.path);
   context.state.hostMaintenance.removeWithin(root.path);
+  context.state.hosts.removeWithin(root.path);
+  context.state.hostIndex.removeWithin(root.path);
   context.state.suspects.removeWhere(({ path }) => extractNamespaceRoot(path) === root.path);
   valueHistory.removeNamespace(root.path);
   context.removeRoot(root);

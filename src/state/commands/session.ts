@@ -186,7 +186,7 @@ function endSession(session: SessionRecord, cause: SessionEndCause, context: App
   const nodes = sortByPath(session.ephemerals);
   const deleteCause = cause === 'expiry' ? (session.placeholderKind ?? cause) : cause;
   for (const node of nodes) context.delete(node, deleteCause);
-  context.state.removeSession(session);
+  context.state.removeSession(session, context.time);
   context.sessionChange = { type: 'ended', session: session.id, cause };
   return nodes.length;
 }

@@ -7,7 +7,7 @@
 
 import { withinFairShare } from '../../admission/fair-share.js';
 import type { RuleRow } from '../../codec/checkpoint-row.js';
-import { isAncestorOfInstances } from '../../codec/instance.js';
+import { isAncestorOfInstances, SERVICES_ROOT } from '../../codec/instance.js';
 import { formatGrant, grantCovers } from '../../codec/rbac-grant.js';
 import {
   type AccessMode,
@@ -22,6 +22,7 @@ import {
   type TokenRule,
   type Verb,
 } from '../../model/access.js';
+import { ALL_SERVICES } from '../../model/hosts.js';
 import { RULES_MAX } from '../../model/limits.js';
 import {
   extractNamespaceRoot,
@@ -30,7 +31,7 @@ import {
   toClientPath,
   toNamespaceRoot,
 } from '../../model/namespace.js';
-import { isWithin, parentPath, ROOT } from '../../model/path.js';
+import { isWithin, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import type { DirtyTracker, TrackedRow } from '../dirty-tracking.js';
 import { PERMISSION_CACHE_ENTRIES_MAX } from '../limits.js';
 import { NamespaceRules, type ResolvedGrant } from './namespace-rules.js';
@@ -296,6 +297,18 @@ export class RbacPolicy {
         (grant.verb === 'write' || grant.verb === 'admin') &&
         isWithin(parentPath(grant.path) ?? ROOT, clientPath),
     );
+  }
+
+  /** Returns the services that the client may operate, as in `HostDrain.services`. */
+  listOperatedServices(identities: readonly string[], root: string): readonly string[] {
+    const grants = this.#getGrants(identities, root);
+    if (grants.some((grant) => grantAllows(grant, 'operate', SERVICES_ROOT))) return [ALL_SERVICES];
+    const patterns = grants
+      .filter((grant) => grantAllows(grant, 'operate', grant.path))
+      // A pattern cannot express a single service whose name ends with an asterisk.
+      .filter(({ path }) => parentPath(path) === SERVICES_ROOT && !path.endsWith('*'))
+      .map(({ path, isPrefix }) => lastPathSegment(path) + (isPrefix ? '*' : ''));
+    return [...new Set(patterns)].sort();
   }
 
   /** Returns whether the client has any role in the namespace. */

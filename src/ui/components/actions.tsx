@@ -2,14 +2,14 @@
 
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import type { DrainImpact, DrainPreview, DrainTarget } from '../../model/hosts.js';
 import type { InstanceRow, ServiceRow } from '../../model/ui-views.js';
-import { apiPath, request, sendJson } from '../data/api-client.js';
+import { ApiError, apiPath, request, sendJson } from '../data/api-client.js';
 import { frame } from '../data/view-feed.js';
 import { formatCount } from '../format/number-format.js';
 import { formatMomentToMinute, memberClock } from '../format/time-format.js';
 import { formatCommand } from './cli-command.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
-import { isHealthyRow } from './health-display.js';
 import type { Toast } from './toasts.js';
 import { showToast } from './toasts.js';
 
@@ -39,25 +39,45 @@ export function formatUntil(choice: string): string {
   return ` until ${formatMomentToMinute(now + durationMs, now)}`;
 }
 
-/**
- * Opens the confirmation dialog for a drain. It warns beforehand if no instance would remain UP.
- */
-export function confirmDrain(service: ServiceRow, instances: readonly InstanceRow[]): void {
+/** Asks the cluster for the impact of a drain, and passes it to `show`. */
+export async function withDrainPreview(
+  target: Partial<DrainTarget>,
+  show: (preview: DrainPreview) => void,
+): Promise<void> {
+  try {
+    show(await (await sendJson('PUT', apiPath(['drain-preview']), target)).json());
+  } catch (error) {
+    showToast({ text: `Cannot drain: ${(error as Error).message}`, isError: true });
+  }
+}
+
+/** Shows why a drain needs confirmation, if it does. */
+export function DrainWarnings({ impacts }: Pick<DrainPreview, 'impacts'>) {
+  const warnings = impacts.map(({ warning }) => warning).filter((warning) => warning !== '');
+  return warnings.length === 0 ? null : <b>Afterwards, {warnings.join('; ')}.</b>;
+}
+
+export function toDrainBody({ reason, choice }: DialogInputs, force: boolean): object {
+  return { reason, force, ...(choice === '' ? {} : { for: choice }) };
+}
+
+/** Opens the confirmation dialog for a drain. It warns beforehand if the drain needs force. */
+export function confirmDrain({ name }: ServiceRow, instances: readonly InstanceRow[]): void {
   const ids = instances.map(({ id }) => id);
+  void withDrainPreview({ service: name, ids }, ({ impacts }) => showDrainDialog(impacts[0]!, ids));
+}
+
+function showDrainDialog(impact: DrainImpact, ids: readonly string[]): void {
+  const { service, remaining: remainingUp } = impact;
   const [firstId = ''] = ids;
-  const remainingUp = service.up - instances.filter(isHealthyRow).length;
-  const names = ids.map((id) => `${service.name}/${id}`);
-  const subject = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service.name}`;
-  const leavesNoneUp = remainingUp <= 0;
+  const names = ids.map((id) => `${service}/${id}`);
+  const subject = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service}`;
+  const force = impact.warning !== '';
   showConfirmDialog({
-    title: leavesNoneUp
-      ? `No instance of ${service.name} would remain UP`
-      : `Drain ${subject} in ${clusterName()}?`,
-    body: leavesNoneUp ? (
+    title: `Drain ${subject} in ${clusterName()}?`,
+    body: force ? (
       <p>
-        {ids.length === 1 ? `${firstId} is` : 'These are'} the last{' '}
-        {ids.length === 1 ? 'instance' : 'instances'} of {service.name} in {clusterName()} that{' '}
-        {ids.length === 1 ? 'is' : 'are'} UP. Callers would have no instance to call.
+        <DrainWarnings impacts={[impact]} />
       </p>
     ) : (
       <>
@@ -65,7 +85,7 @@ export function confirmDrain(service: ServiceRow, instances: readonly InstanceRo
           Callers stop sending {ids.length === 1 ? 'it' : 'them'} new requests within a second.{' '}
           {ids.length === 1 ? 'It keeps' : 'They keep'} running.{' '}
           <b>
-            {formatCount(remainingUp, 'instance')} of {service.name}{' '}
+            {formatCount(remainingUp, 'instance')} of {service}{' '}
             {remainingUp === 1 ? 'stays' : 'stay'} UP.
           </b>
         </p>
@@ -74,31 +94,36 @@ export function confirmDrain(service: ServiceRow, instances: readonly InstanceRo
     ),
     choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
     needsReason: () => true,
-    ...(leavesNoneUp ? { confirmText: service.name, isDestructive: true } : {}),
+    ...(force && { confirmText: service, isDestructive: true }),
     command: ({ reason, choice }) =>
-      formatCommand(['drain', ...names], { for: choice, reason: reason || 'REASON' }),
-    button: leavesNoneUp ? 'Drain anyway' : `Drain ${ids.length === 1 ? firstId : ids.length}`,
-    execute: (inputs) => drain(service.name, ids, inputs),
+      formatCommand(['drain', ...names, ...(force ? ['--force'] : [])], {
+        for: choice,
+        reason: reason || 'REASON',
+      }),
+    button: force ? 'Drain anyway' : `Drain ${ids.length === 1 ? firstId : ids.length}`,
+    execute: (inputs) => drain(service, ids, inputs, force),
   });
 }
 
 const toastKey = (service: string, ids: readonly string[]) => `${service}/${ids.join(' ')}`;
 
-export function drainInstance(
-  service: string,
-  id: string,
-  { reason, choice }: DialogInputs,
-): Promise<void> {
-  const body = { action: 'drain', reason, ...(choice === '' ? {} : { for: choice }) };
-  return sendJson('PUT', instanceApiPath(service, id, 'override'), body);
-}
-
+/** Drains the instances one by one. An error says how many were already drained. */
 async function drain(
   service: string,
   ids: readonly string[],
   inputs: DialogInputs,
+  force: boolean,
 ): Promise<Toast> {
-  for (const id of ids) await drainInstance(service, id, inputs);
+  const body = { action: 'drain', ...toDrainBody(inputs, force) };
+  for (const [i, id] of ids.entries()) {
+    await sendJson('PUT', instanceApiPath(service, id, 'override'), body).catch(
+      (error: ApiError) => {
+        if (i === 0) throw error;
+        const progress = `${i} of ${ids.length} instances were drained before ${id} failed`;
+        throw new ApiError(error.code, `${progress}: ${error.message}`, true);
+      },
+    );
+  }
   const subject =
     ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances of ${service}`;
   return {
@@ -116,7 +141,8 @@ export async function undrain(service: string, ids: readonly string[]): Promise<
   try {
     for (const id of ids) await sendJson('DELETE', instanceApiPath(service, id, 'override'));
     const subject = ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances`;
-    const text = `${subject} ${ids.length === 1 ? 'is' : 'are'} no longer drained or blocked.`;
+    // The instance may still be drained with its host.
+    const text = `The drain or block of ${subject} is lifted.`;
     showToast({ text, dedupeKey: toastKey(service, ids) });
   } catch (error) {
     showToast({ text: `Undrain failed: ${(error as Error).message}`, isError: true });

@@ -2,6 +2,7 @@
 import type { DisplayState } from '../../model/instance.js';
 import type { InstanceRow } from '../../model/ui-views.js';
 import { formatActor } from '../data/actor-name.js';
+import { buildHref } from '../router.js';
 import { Icon, type IconName } from './status-icons.js';
 import { Moment } from './time-display.js';
 
@@ -28,9 +29,14 @@ export function OverrideNote({
 }: {
   readonly override: NonNullable<InstanceRow['override']>;
 }) {
-  const { action, actor, reason, until } = override;
+  const { action, actor, reason, until, host } = override;
   return (
     <p class="override-note">
+      {host !== undefined && (
+        <>
+          host <a href={buildHref('hosts', [host])}>{host}</a>{' '}
+        </>
+      )}
       {action === 'drain' ? 'drained' : 'blocked'} by {formatActor(actor)}
       {reason && <>: “{reason}”</>}
       {until > 0 && (

@@ -75,8 +75,8 @@ export function apiPath(parts: readonly string[], query: Query = {}): string {
   return withQuery(`${API}${parts.map(encodeURIComponent).join('/')}`, query);
 }
 
-export async function sendJson(method: string, path: string, body?: object): Promise<void> {
-  await request(path, {
+export function sendJson(method: string, path: string, body?: object): Promise<Response> {
+  return request(path, {
     method,
     headers: { 'content-type': 'application/json' },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),

@@ -161,8 +161,11 @@ test('no request fails in a deploy or a cluster outage, and restarting agents re
   await untilCalled(callers, servers);
   const readInstances = () => site.list<{ incarnation: number }>('instances', 'web');
   for (const host of HOSTS) site.startMember(host);
-  const hasThreeSessions = async () => (await site.list('hosts').catch(() => [])).length === 3;
-  await until(hasThreeSessions, 'all agents are listed', WAIT_MS);
+  const areAgentsUp = async () => {
+    const hosts = await site.list<{ agents: { up: boolean }[] }>('hosts').catch(() => []);
+    return hosts.filter(({ agents }) => agents.some(({ up }) => up)).length === 3;
+  };
+  await until(areAgentsUp, 'all agents are up', WAIT_MS);
   // The sessions from before the outage expire within one timeout.
   await sleep(OUTAGE_MS / 2 + 2_000);
   await site.untilUp(3);

@@ -156,7 +156,7 @@ async function runScenario(): Promise<typeof scenarioResult> {
   const registerViaSdk = () =>
     client.register('web', { port: p3, address: '127.0.0.1' }, { id: 'sdk' });
   await story.expectChange('one joins by the SDK', registerViaSdk, { healthy: [p0, p1, p2, p3] });
-  const drainInstance = () => client.admin.drain('web', 'sdk');
+  const drainInstance = () => client.admin.drain('web', 'sdk', { force: true });
   await story.expectChange('it is drained', drainInstance, {
     healthy: [p0, p1, p2],
     unhealthy: [p3],

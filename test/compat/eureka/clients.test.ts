@@ -130,7 +130,7 @@ beforeAll(async () => {
   await untilSeen(2, 3, 4);
   const { instances } = await sdkClient.instances('web');
   const drained = instances.find(({ address }) => address === '127.0.1.2')!;
-  await sdkClient.admin.drain('web', drained.id, { reason: 'deploy' });
+  await sdkClient.admin.drain('web', drained.id, { reason: 'deploy', force: true });
   await untilSeen(3, 4);
   for (const name of ['r1', 'r2']) {
     await cluster.kill(name);

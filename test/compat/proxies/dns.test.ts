@@ -68,7 +68,7 @@ test('proxies that use DNS discovery lose no request while servers and members c
   await runPhase('SIGTERM', () => servers[0]!.kill('SIGTERM'));
   const { instances } = await client.instances('web');
   const drained = instances.find(({ address }) => address === '127.0.1.2')!;
-  await runPhase('drain', () => client.admin.drain('web', drained.id));
+  await runPhase('drain', () => client.admin.drain('web', drained.id, { force: true }));
   await runPhase('death', () => servers[2]!.kill('SIGKILL'));
   await runPhase('a member dies', () => cluster.kill('r3'));
   await runPhase('one member is left', () => cluster.kill('r2'));

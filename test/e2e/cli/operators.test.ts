@@ -308,7 +308,7 @@ describe('drain', () => {
     const { code, err } = await run('drain', ...targets, '--reason', 'x');
     expect(code).toBe(1);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-      "error: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 1 subscriber
+      "error: no instance of web would remain UP
         hint: start other instances first, or add --force"
     `);
     expect(err).toContain('--force');

@@ -3,6 +3,7 @@ import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { formatAgentLabel } from '../../../src/model/session.js';
+import { announceHost } from '../../support/agent/announce-host.js';
 import {
   findAccessibilityViolations,
   measureHorizontalOverflow,
@@ -44,12 +45,15 @@ async function checkLayout(page: Page): Promise<void> {
 }
 
 async function listDrained(): Promise<string[]> {
-  const overrides = await uiFixture().client.admin.overrides();
-  return overrides.map(({ service, id }) => `${service}/${id}`).sort();
+  const instances = (await uiFixture().client.admin.hosts()).flatMap((host) => host.instances);
+  return instances
+    .filter(({ overridden }) => overridden)
+    .map(({ service, id }) => `${service}/${id}`);
 }
 
 test('a host shows its checks, and is drained after a preview of the impact and undrained', async () => {
-  const [one, two] = [connectAs(formatAgentLabel('node1')), connectAs(formatAgentLabel('node2'))];
+  const [one, two] = [connectAs('one'), connectAs('two')];
+  const stopAgent = await announceHost(uiFixture().cluster.endpoints, 'node1', '10.0.0.1');
   await one.register('web', at(1), { id: 'node1' });
   await one.register('search', at(1, 9200), { id: 'node1', checks: FAILING_CHECKS });
   await two.register('web', at(2), { id: 'node2' });
@@ -65,30 +69,34 @@ test('a host shows its checks, and is drained after a preview of the impact and 
   await page.getByRole('row', { name: 'web 2 1' }).waitFor();
   await page.getByLabel('Reason').fill('reboot');
   await checkLayout(page);
-  await page.getByRole('button', { name: 'Drain 2 instances' }).click();
+  await page.getByRole('button', { name: 'Drain node1' }).click();
   await page.getByText('2 DRAINING').waitFor();
   expect(await listDrained()).toEqual(['search/node1', 'web/node1']);
   await page.getByRole('button', { name: 'Undrain host' }).click();
-  await page.getByRole('button', { name: 'Undrain 2 instances' }).click();
+  await page.getByRole('button', { name: 'Undrain node1' }).click();
   await page.getByText('1 of 2 UP').waitFor();
   expect(await listDrained()).toEqual([]);
   expect(browserErrors).toEqual([]);
+  await stopAgent();
+  await page.getByRole('button', { name: 'Remove host' }).click();
+  await page.getByRole('button', { name: 'Remove node1' }).click();
+  await page.getByRole('link', { name: '10.0.0.1' }).waitFor();
 });
 
 test('a drain is rejected if the host became the last one of a service while its dialog was open', async () => {
   const other = connectAs('other');
   await other.register('cart', at(5), { id: 'b' });
-  await connectAs(formatAgentLabel('node4')).register('cart', at(4), { id: 'a' });
+  await connectAs('cart').register('cart', at(4), { id: 'a', host: 'node4' });
   const { page } = await uiFixture().open('hosts/node4');
   await page.getByRole('button', { name: 'Drain host' }).click();
   await page.getByLabel('Reason').fill('reboot');
   await other.close();
-  await page.getByRole('button', { name: 'Drain 1 instance' }).click();
-  await page.getByRole('alert').getByText('have changed').waitFor();
+  await page.getByRole('button', { name: 'Drain node4' }).click();
+  await page.getByRole('alert').getByText('no instance of cart').waitFor();
   expect(await listDrained()).not.toContain('cart/a');
   await page.reload();
   await page.getByRole('button', { name: 'Drain host' }).click();
-  await page.getByText('No instance of cart would remain UP').waitFor();
+  await page.getByText('no instance of cart would remain UP').waitFor();
   expect(await page.getByRole('button', { name: 'Drain anyway' }).isDisabled()).toBe(true);
 });
 

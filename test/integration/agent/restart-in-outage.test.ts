@@ -76,7 +76,7 @@ async function registerWithSdk(client: Client): Promise<void> {
   const fields = toSplitFields({ tag: 'version', value: '8', weight: 20, seed: 's' });
   await client.admin.setService('db', { fields });
   await register('web', 3, { z: '1', a: '' });
-  await client.admin.drain('web', 'i3', { actor: 'ann', reason: 'repair' });
+  await client.admin.drain('web', 'i3', { actor: 'ann', reason: 'repair', force: true });
 }
 
 type RunningAgent = Pick<Agent, 'addresses' | 'close'>;

@@ -285,7 +285,7 @@ describe('operators', () => {
 
   test('`rollcall why` does not attribute the DOWN of a failing check to a drained instance itself', async () => {
     await registerFailing('drained');
-    await fixture.client.admin.drain('drained', 'a');
+    await fixture.client.admin.drain('drained', 'a', { force: true });
     expect(await fixture.rollcall('why drained/a')).toContain('without the drain it would be DOWN');
   });
 

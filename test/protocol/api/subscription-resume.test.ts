@@ -82,7 +82,7 @@ test.each<[string, (service: string) => Promise<unknown>]>([
   ['deregister', (service) => client.deregister(service, 'a')],
 ])('a newly loaded view knows of an %s that was the last change', async (service, change) => {
   await register(service, 'a');
-  await client.admin.drain(service, 'a');
+  await client.admin.drain(service, 'a', { force: true });
   await register(service, 'b');
   const before = await read(service);
   const catalogBefore = await createCache().readAll(READER);

@@ -72,7 +72,7 @@ test.each([
 test('a drained service shows no passing check', async () => {
   await register('drained');
   const { id } = (await consul.client.instances('drained')).instances[0]!;
-  await consul.client.admin.drain('drained', id, { reason: 'move' });
+  await consul.client.admin.drain('drained', id, { reason: 'move', force: true });
   expect((await get('health/checks/drained')).body).toMatchObject([
     { CheckID: 'drained-ttl', Status: 'critical', Output: 'DRAINING: move' },
   ]);

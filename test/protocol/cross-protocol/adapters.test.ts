@@ -154,7 +154,7 @@ test("Consul's agent endpoints return the registered weight and status, not the 
   const body = JSON.stringify({ Name: 'own', Port: 80, Weights: { Passing: 3 }, Check });
   await request(CONSUL, '/v1/agent/service/register', { method: 'PUT', body });
   await client.register('own', { address: '10.0.0.2', port: 80 });
-  await client.admin.drain('own', 'own@127.0.0.1', { reason: 'test' });
+  await client.admin.drain('own', 'own@127.0.0.1', { reason: 'test', force: true });
   expect(await getJson(CONSUL, '/v1/health/checks/own')).toContainEqual(
     expect.objectContaining({ ServiceID: 'own', Status: 'critical' }),
   );

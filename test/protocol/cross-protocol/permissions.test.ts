@@ -70,7 +70,7 @@ async function createFixtures(): Promise<void> {
   }
   for (const service of ['web', 'db']) {
     await other.register(service, TARGET, { id: 'a', static: true });
-    await other.admin.drain(service, 'b');
+    await other.admin.drain(service, 'b', { force: true });
   }
   await other.admin.setQuota('/config', { maxNodes: 10_000 });
   await other.admin.setQuota('/', { maxNodes: 1_000_000 });

@@ -244,7 +244,7 @@ test('an instance registered through ZooKeeper reads its own node as enabled eve
 
 test('no protocol routes to an instance that an operator has drained, until it is undrained', async () => {
   await setSplitWeight(undefined);
-  await client.admin.drain('web', NEW_ADDRESS);
+  await client.admin.drain('web', NEW_ADDRESS, { force: true });
   const consulPassing = async (): Promise<string[]> =>
     Object.keys(await WEIGHTED_READERS.consul!());
   const eurekaUp = async (): Promise<string[]> => {
@@ -294,7 +294,7 @@ test('ZooKeeper watches fire on drain and undrain, also for a client that reconn
     const disconnectedClient = await connectZooKeeper();
     const { zxid } = await disconnectedClient.do(...exists(path));
     disconnectedClient.close();
-    await client.admin[action]('web', NEW_ADDRESS);
+    await client.admin[action]('web', NEW_ADDRESS, action === 'drain' ? { force: true } : {});
     for (const connection of [zkClient, cache])
       expect(await connection.event()).toBe(`dataChanged ${path}`);
     const reconnectedClient = await connectZooKeeper({

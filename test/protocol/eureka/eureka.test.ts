@@ -209,7 +209,7 @@ test("a status set through the Eureka API is returned, but does not undo an oper
   expect(await status()).toBe('OUT_OF_SERVICE');
   await request('PUT', `${path}/status?value=UP`);
   expect(await status()).toBe('UP');
-  await client.admin.drain('states', 'h1:orders:8080', { reason: 'deploy' });
+  await client.admin.drain('states', 'h1:orders:8080', { reason: 'deploy', force: true });
   await request('PUT', `${path}/status?value=UP`);
   expect(await status()).toBe('OUT_OF_SERVICE');
 });

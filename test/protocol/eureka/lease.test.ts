@@ -62,7 +62,7 @@ test("heartbeats extend a long lease with one write in five minutes, which does 
     return instances[0]!.revision;
   };
   await eureka.register({ leaseInfo: { durationInSecs: 10_000 } });
-  await client.admin.drain('web', 'a', { reason: 'deploy' });
+  await client.admin.drain('web', 'a', { reason: 'deploy', force: true });
   const revisions = [await read()];
   for (const waitMs of [290_000, 20_000, 20_000]) {
     await harness.time.advance(waitMs);

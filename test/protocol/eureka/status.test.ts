@@ -57,7 +57,7 @@ test('deleting an override without a value makes the client register again', asy
 test("deleting an override does not undo an operator's drain", async () => {
   const { eureka, client } = await startEurekaMember();
   await eureka.register();
-  await client.admin.drain('web', 'a', { reason: 'deploy' });
+  await client.admin.drain('web', 'a', { reason: 'deploy', force: true });
   await eureka.send(TAKE_OUT);
   expect(await eureka.getStatusCode('DELETE /apps/WEB/a/status?value=UP')).toBe(200);
   expect(await getStatuses(eureka)).toEqual(['OUT_OF_SERVICE', 'UNKNOWN']);

@@ -213,7 +213,11 @@ describe('services', () => {
 
   it("an operator's drain applies to any instance that later registers under that ID, until the drain is deleted", async () => {
     const drain = { service: 'o', id: 'x', action: 'drain', actor: 'ann', reason: 'kernel' };
-    const { revision } = await harness.call(Catalog.SetOverride, { ...drain, until: 0 });
+    const { revision } = await harness.call(Catalog.SetOverride, {
+      ...drain,
+      until: 0,
+      force: true,
+    });
     const override = { action: 'drain', actor: 'ann', reason: 'kernel', until: 0, revision };
     const instance = { service: 'o', id: 'x', port: 1 };
     const registered = await harness.call(Catalog.Register, { ...instance, static: true });

@@ -37,7 +37,12 @@ beforeAll(async () => {
   await harness.call(services.Catalog.Register, instance);
   await harness.call(services.Catalog.Register, { ...instance, id: 'b' });
   await harness.call(services.Catalog.Deregister, { service: EXISTING, id: 'b' });
-  await harness.call(services.Catalog.SetOverride, { service: EXISTING, id: 'a', action: 'drain' });
+  await harness.call(services.Catalog.SetOverride, {
+    service: EXISTING,
+    id: 'a',
+    action: 'drain',
+    force: true,
+  });
   await harness.call(services.Tree.SetQuota, { path: `/${EXISTING}`, maxNodes: 9 });
   const stream = harness.stream();
   stream.send({

@@ -21,7 +21,12 @@ const instanceStates = async (service: string) =>
 test('the REST API drains an instance for a given time, and undrains it', async () => {
   await http.put('/services/web/instances/a', { port: 1 });
   const path = '/services/web/instances/a/override';
-  const drained = await http.put(path, { action: 'drain', for: '1h', reason: 'new disk' });
+  const drained = await http.put(path, {
+    action: 'drain',
+    for: '1h',
+    reason: 'new disk',
+    force: true,
+  });
   expect(drained).toMatchObject({ status: 200, body: { revision: expect.any(Number) } });
   expect(await instanceStates('web')).toEqual(['DRAINING']);
   const [{ override }] = (await http.request('/services/web')).body.instances;

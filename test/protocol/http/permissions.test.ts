@@ -43,7 +43,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-const drainBody = JSON.stringify({ action: 'drain', reason: 'test' });
+const drainBody = JSON.stringify({ action: 'drain', reason: 'test', force: true });
 const OVERRIDE_PATH = '/services/web/instances/none/override';
 
 /**

@@ -208,6 +208,7 @@ test('the hand-written JSON encoding of an instance equals the JSON form of its 
     url: 'http://h:1',
     weight: 100,
     zone: 'z',
+    host: 'node1',
     tags: { a: 'b' },
     state: 'UP',
     sequence: 1,

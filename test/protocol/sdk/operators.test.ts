@@ -137,7 +137,7 @@ describe('an override', () => {
     const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     onTestFinished(() => registration.close());
-    await client.admin.drain(service, 'one', { reason: 'upgrade' });
+    await client.admin.drain(service, 'one', { reason: 'upgrade', force: true });
     const [instance] = (await client.instances(service)).instances;
     expect(instance).toMatchObject({ state: 'DRAINING', overridden: true });
     const [override] = await client.admin.overrides({ service });

@@ -200,7 +200,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
       await setMinimumHealthy('watched', isListed ? 100 : 0);
       await waitUntilListed('watched', isListed);
     }
-    await client.admin.drain('watched', 'live');
+    await client.admin.drain('watched', 'live', { force: true });
     await client.admin.undrain('watched', 'live');
     const otherEvents = (await events()).flat().filter((event) => !event.endsWith('/live'));
     expect(otherEvents).toEqual([]);

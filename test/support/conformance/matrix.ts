@@ -184,7 +184,12 @@ async function applySituations(
     for (const [id, steps] of Object.entries(situation.managed ?? {}))
       for (const step of steps)
         await putToConsul(listeners, MANAGED_STEP_PATHS[step](consulIdFor(situation, id)));
-    for (const id of situation.drained ?? []) await client.admin.drain(service, id);
+    for (const id of situation.drained ?? [])
+      await client.admin.drain(service, id, { force: true });
+    for (const id of situation.hostDrained ?? [])
+      await client.admin.drainHost(instanceAddress(situation, id), { force: true });
+    for (const id of situation.hostUndrained ?? [])
+      await client.admin.undrainHost(instanceAddress(situation, id));
     for (const id of situation.deregistered ?? [])
       await client.deregister(service, id).catch(ignoreIfAppliedEarlier);
   };

@@ -40,6 +40,9 @@ export interface Situation {
   readonly managed?: Readonly<Record<string, readonly ManagedStep[]>>;
   /** Instances that an operator drains. */
   readonly drained?: Ids;
+  /** Instances whose hosts an operator then drains, and those whose hosts are undrained again. */
+  readonly hostDrained?: Ids;
+  readonly hostUndrained?: Ids;
   readonly deregistered?: Ids;
   /** Instances that stop sending heartbeats and time out. */
   readonly timedOut?: Ids;
@@ -84,6 +87,8 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'one draining', instances: ABC, updates: { c: DRAINING }, shares: HALVES },
   { name: 'one drained', instances: ABC, drained: ['c'], shares: HALVES },
   { name: 'only drained left', instances: AB, drained: AB, shares: {} },
+  { name: 'one host drained', instances: ABC, hostDrained: ['c'], shares: HALVES },
+  { name: 'hosts undrained, one drain stays', instances: ABC, drained: ['c'], hostDrained: ['b', 'c'], hostUndrained: ['b', 'c'], shares: HALVES },
   { name: 'one down', instances: ABC, updates: { c: DOWN }, shares: HALVES },
   { name: 'most down', instances: ABC, updates: { b: DOWN, c: DOWN }, shares: { a: 100 } },
   { name: 'all down', instances: AB, updates: { a: DOWN, b: DOWN }, shares: {} },
@@ -123,6 +128,7 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'all timed out', instances: ABC, timedOut: ABC, shares: THIRDS, suspects: ABC },
   { name: 'all timed out, suspects turned off', instances: ABC, suspectTimeoutMs: 0, timedOut: ABC, shares: {} },
   { name: 'all timed out, one drained and one at weight 0', instances: ABCD, updates: { c: ZERO }, drained: ['d'], timedOut: ABCD, shares: HALVES, suspects: AB },
+  { name: 'all timed out, one host drained', instances: ABCD, hostDrained: ['d'], timedOut: ABCD, shares: THIRDS, suspects: ABC },
   { name: 'at the minimum healthy', instances: ABCD, minimumHealthy: 50, timedOut: ['c', 'd'], shares: HALVES },
   { name: 'below the minimum healthy', instances: ABC, minimumHealthy: 50, timedOut: AB, shares: THIRDS, suspects: AB },
   { name: 'below the minimum healthy by failures and drains', instances: ABC, minimumHealthy: 50, updates: { b: DOWN }, drained: ['c'], shares: { a: 100 } },

@@ -158,6 +158,7 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
       state: isDrained ? 'DRAINING' : 'UP',
       isSuspect: false,
       address: `10.0.0.${host}`,
+      host: `host${host}`,
       port: 8080,
       url: `http://10.0.0.${host}:8080`,
       zone: 'abc'[i % 3]!,
@@ -183,6 +184,7 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
 
 const SAMPLE_HOST: HostRow = {
   name: 'host1',
+  agents: [],
   state: 'UP',
   instances: 0,
   up: 0,
@@ -295,13 +297,11 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       accessNotice: '',
       settings: { policy: 'p2c', minimumHealthy: 0, fields: { expected: '12' }, revision: 7 },
     },
-    hosts: { frame: viewMetadata, rows: [SAMPLE_HOST], matching: 1, all: 1, accessNotice: '' },
+    hosts: { frame: viewMetadata, rows: [SAMPLE_HOST], matching: 1, all: 1 },
     host: {
       frame: viewMetadata,
       host: SAMPLE_HOST,
       instances: [],
-      drainImpacts: [],
-      accessNotice: '',
     },
     tree: {
       frame: viewMetadata,

@@ -43,9 +43,9 @@ describe('connect', () => {
     });
   });
 
-  test('the SDK exports only connect, ids, isRollcallError and RollcallError as values', () => {
+  test('the SDK exports only connect, getHostName, ids, isRollcallError and RollcallError as values', () => {
     expectTypeOf<keyof typeof surface>().toEqualTypeOf<
-      'connect' | 'ids' | 'isRollcallError' | 'RollcallError'
+      'connect' | 'getHostName' | 'ids' | 'isRollcallError' | 'RollcallError'
     >();
   });
 });

@@ -93,7 +93,7 @@ function encodeContent(id: string, content: Content): Uint8Array {
 }
 
 function override({ id, action }: { readonly id: string; readonly action: string }): CommandBody {
-  const overrideFields = { service: SERVICE, id, actor: 'op', reason: '', until: 0 };
+  const overrideFields = { service: SERVICE, id, actor: 'op', reason: '', until: 0, force: true };
   return { kind: 'setOverride', ...overrideFields, action } as CommandBody;
 }
 

@@ -17,6 +17,7 @@ const INSTANCE_FIELDS = [
   'state',
   'revision',
   'ports',
+  'host',
 ];
 
 describe('JSON rows', () => {

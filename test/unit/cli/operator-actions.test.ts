@@ -13,7 +13,6 @@ import { describeRemovedNodes } from '../../../src/cli/commands/sessions.js';
 import { describeQuota, UsageAggregator } from '../../../src/cli/commands/tree/quota.js';
 import { splitCommand } from '../../../src/cli/commands/tree/write.js';
 import {
-  checkInstancesRemain,
   describeImpact,
   getOverrideExpiry,
   toInstanceNames,
@@ -22,7 +21,14 @@ import { instance } from '../../support/builders/instance.js';
 import { departure, NOW } from './why/departures.js';
 
 describe('impact of an operator action', () => {
-  const impact = { service: 'web', up: 3, remaining: 2, subscribers: 14, drainWaitMs: 250 };
+  const impact = {
+    service: 'web',
+    up: 3,
+    remaining: 2,
+    warning: '',
+    subscribers: 14,
+    drainWaitMs: 250,
+  };
 
   it('the impact summary shows how many instances remain UP and how many subscribers are affected', () => {
     expect(describeImpact(impact)).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 14 subscribers"`);
@@ -32,25 +38,6 @@ describe('impact of an operator action', () => {
     expect(describeImpact({ ...impact, up: 0, remaining: 0 })).toMatchInlineSnapshot(
       `"web: none was UP; 14 subscribers"`,
     );
-  });
-
-  it('rejects an action that would leave a service with no UP instance', () => {
-    const lastInstanceImpact = { ...impact, up: 1, remaining: 0 };
-    expect(() =>
-      checkInstancesRemain([impact, lastInstanceImpact], 'drain'),
-    ).toThrowErrorMatchingInlineSnapshot(
-      `[Exit: this would drain the only instance that is UP: web: 0 of 1 remain UP; 14 subscribers]`,
-    );
-    const allInstancesImpact = { ...impact, remaining: 0 };
-    expect(() =>
-      checkInstancesRemain([allInstancesImpact], 'drain'),
-    ).toThrowErrorMatchingInlineSnapshot(
-      `[Exit: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 14 subscribers]`,
-    );
-  });
-
-  it('a drain is allowed without --force if one instance of the service remains UP, or if none was UP before', () => {
-    checkInstancesRemain([impact, { ...impact, up: 0, remaining: 0 }], 'drain');
   });
 
   it('the impact of closing a session counts its nodes and the instances among them', () => {

@@ -26,6 +26,7 @@ const anySpec: fc.Arbitrary<InstanceSpec> = fc.record({
   basePath: fc.webPath(),
   weight: fc.nat(),
   zone: fc.string({ maxLength: 8 }),
+  host: fc.constantFrom('', 'Node 1'),
   tags: fc.dictionary(key, fc.string({ maxLength: 8 }), { noNullPrototype: true }),
   state: fc.constantFrom('STARTING', 'UP', 'DRAINING', 'DOWN' as const),
   registeredAt: fc.nat(),

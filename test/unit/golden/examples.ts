@@ -360,6 +360,21 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     reason: 'kernel',
     identities: ['token:web'],
   },
+  'a drained host': {
+    table: 'host',
+    root: STAGING,
+    name: 'node1',
+    agents: [{ address: '10.0.0.1', session: asSessionId(9), since: 5, revision: toRevision(10) }],
+    identities: ['token:node1'],
+    drain: {
+      ...AUTHOR,
+      until: 7,
+      revision: toRevision(11),
+      services: ['web*'],
+      identities: ['token:ops'],
+      addresses: ['10.0.0.1'],
+    },
+  },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -582,6 +597,11 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   },
   'the review of a managed instance': { kind: 'reviewInstance', path: '/services/web/vm-1-80' },
   'a cancelled write': { kind: 'cancel' },
+  'the announcement of a host': { kind: 'announceHost', host: 'node1', address: '10.0.0.1' },
+  'the drain of a host': { kind: 'drainHost', host: 'node1', ...AUTHOR, until: 7, force: true },
+  'the undrain of a host': { kind: 'undrainHost', host: 'node1', ...AUTHOR },
+  'the removal of a host': { kind: 'removeHost', host: 'node1', ...AUTHOR },
+  'the expiry of a host': { kind: 'expireHost', root: STAGING, host: 'node1' },
 };
 /**
  * The namespace of each example command, by name. Commands that are not listed use the default

@@ -51,11 +51,17 @@ const change: fc.Arbitrary<CommandBody> = fc.oneof(
   fc
     .record({ service, id })
     .map((target) => ({ kind: 'deregister', ...target, incarnation: 0, ...AUDIT_INFO }) as never),
-  fc
-    .record({ service, id, action: fc.constantFrom('drain', 'deregister', 'lift') })
-    .map(
-      (target) => ({ kind: 'setOverride', ...target, actor: 'ann', reason: '', until: 0 }) as never,
-    ),
+  fc.record({ service, id, action: fc.constantFrom('drain', 'deregister', 'lift') }).map(
+    (target) =>
+      ({
+        kind: 'setOverride',
+        ...target,
+        actor: 'ann',
+        reason: '',
+        until: 0,
+        force: true,
+      }) as never,
+  ),
   service.map(
     (serviceName) =>
       ({ kind: 'setSettings', service: serviceName, version: -1, ...SETTINGS }) as const,

@@ -340,6 +340,7 @@ describe('namespace lifecycle', () => {
     const until = 1_790_000_000_000 + solo.nowMs + 3_000;
     const drain = {
       kind: 'setOverride',
+      force: true,
       action: 'drain',
       actor: 'ann',
       reason: '',

@@ -292,7 +292,13 @@ describe('admin queries', () => {
   it('operator actions (drain, quota, deregister) appear in the audit log and in the override, deregistration and quota listings', () => {
     const { driver, runQuery } = setUp();
     driver.apply(register('web', 'a', { isStatic: true }));
-    const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
+    const drain = {
+      kind: 'setOverride',
+      force: true,
+      service: 'web',
+      id: 'a',
+      action: 'drain',
+    } as const;
     driver.apply({ ...drain, actor: 'ann', reason: 'deploy', until: 0 });
     const limits = { nodes: 10, bytes: 0 };
     driver.apply({ kind: 'setQuota', path: '/services', limits, actor: 'bob', reason: '' });

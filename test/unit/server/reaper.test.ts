@@ -7,6 +7,7 @@ import type { CommandBody, SetOverride } from '../../../src/model/command.js';
 import { Reaper } from '../../../src/server/leader/expiry-timers.js';
 import { REAPS_PER_TICK_MAX } from '../../../src/server/limits.js';
 import { create, Driver, register, remove, set } from '../../support/state/driver.js';
+import { drainHost } from '../../support/state/hosts.js';
 import { rev } from './support.js';
 
 const TICK_MS = 100;
@@ -39,6 +40,7 @@ class Fixture {
       this.driver.apply(body);
       if (body.kind === 'reap') this.reaper.reapApplied(body.path);
       if (body.kind === 'expireOverride') this.reaper.overrideApplied(body);
+      if (body.kind === 'expireHost') this.reaper.hostExpiryApplied(body);
     }
   }
 
@@ -186,7 +188,7 @@ describe('reaping of many nodes', () => {
       for (let i = 0; i < 100_000; i++, scannedCount++)
         yield { ...idle, path: `/${i}`, createRevision: rev(1), createCount: 0, ttlMs: 600_000 };
     };
-    const state = { tree: { reapables, expiringOverrides: () => [] } };
+    const state = { tree: { reapables, expiringOverrides: () => [], expiringHosts: () => [] } };
     const propose = () => expect.unreachable();
     const deps = { state, stampMs: () => 0, propose };
     const reaper = new Reaper(deps, { tickMs: TICK_MS, containerIdleMs: IDLE_MS });
@@ -223,6 +225,22 @@ describe('expiry of overrides', () => {
     fixture.stampMs = 5_000;
     fixture.advance(SCAN_INTERVAL_MS);
     expect(activeOverrideIds(fixture)).toEqual(['b', 'c']);
+  });
+
+  it("the expiry of a host's drain is proposed once, and again for a drain that replaced it", () => {
+    const fixture = new Fixture();
+    fixture.stampMs = fixture.driver.time;
+    fixture.apply(drainHost('one', { until: fixture.stampMs }));
+    fixture.isHoldingProposals = true;
+    fixture.advance(3 * SCAN_INTERVAL_MS);
+    expect(fixture.proposed).toHaveLength(1);
+    fixture.apply(drainHost('one', { until: fixture.stampMs + 60_000 }));
+    fixture.applyProposed();
+    fixture.advance(SCAN_INTERVAL_MS);
+    expect(fixture.proposed).toEqual([]);
+    fixture.stampMs += 60_000;
+    fixture.advance(SCAN_INTERVAL_MS);
+    expect(fixture.proposed).toEqual([{ kind: 'expireHost', root: '/', host: 'one' }]);
   });
 
   it("an override's expiry is proposed once, and does not remove an override that was set again meanwhile", () => {

@@ -61,7 +61,7 @@ it('an instance drained by an operator override is counted as draining', () => {
     reason: '',
     until: 0,
   } as const;
-  apply({ kind: 'setOverride', ...override });
+  apply({ kind: 'setOverride', force: true, ...override });
   expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, draining: 1 });
 });
 

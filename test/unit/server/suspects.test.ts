@@ -395,7 +395,7 @@ describe('the protection threshold', () => {
     fleet.configure({ minimumHealthy: 100 });
     const servers = [...fleet.start('web', 'ab'), ...fleet.start('web', 'c', { state: 'DOWN' })];
     const override = { service: 'web', id: 'a', actor: 'ann', reason: '', until: 0 };
-    fleet.writeAsOperator({ kind: 'setOverride', action: 'drain', ...override });
+    fleet.writeAsOperator({ kind: 'setOverride', force: true, action: 'drain', ...override });
     fleet.stopHeartbeats(servers);
     expect(fleet.list()).toBe('b?');
     fleet.writeAsOperator({ kind: 'setOverride', action: 'lift', ...override });

@@ -153,7 +153,13 @@ describe('starting a watch', () => {
 describe('a resumed watch of one node', () => {
   const PATH = '/services/web/a';
   const registration = register('web', 'a', { isStatic: true });
-  const drain = { kind: 'setOverride', ...INSTANCE_A, action: 'drain', until: 0 } as const;
+  const drain = {
+    kind: 'setOverride',
+    force: true,
+    ...INSTANCE_A,
+    action: 'drain',
+    until: 0,
+  } as const;
 
   it('is live at once if only other nodes have changed', () => {
     const fixture = new WatchFixture();

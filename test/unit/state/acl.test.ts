@@ -63,7 +63,14 @@ describe('ACL permissions', () => {
     },
   );
 
-  const override = { kind: 'setOverride', service: 'web', id: 'x', actor: '', reason: '' } as const;
+  const override = {
+    kind: 'setOverride',
+    force: true,
+    service: 'web',
+    id: 'x',
+    actor: '',
+    reason: '',
+  } as const;
   it.each([
     ['deregister', DELETE],
     ['drain', WRITE],

@@ -392,7 +392,14 @@ it('namespaces are restored from a checkpoint with their nodes, sessions, quotas
   const session = { session: 2, epoch: 1, ...staging };
   driver.execute(register('web', 'a'), session);
   driver.execute(setQuota('/', { nodes: 9 }), staging);
-  const override = { kind: 'setOverride', service: 'web', id: 'a', reason: '', until: 0 } as const;
+  const override = {
+    kind: 'setOverride',
+    force: true,
+    service: 'web',
+    id: 'a',
+    reason: '',
+    until: 0,
+  } as const;
   driver.execute({ ...override, actor: 'ann', action: 'drain' }, staging);
   const rule = { kind: 'holder', roles: ['caller'] } as const;
   driver.execute({ kind: 'setRule', name: 'cert:ann', rule, ...auditInfo }, staging);

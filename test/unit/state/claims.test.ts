@@ -246,6 +246,7 @@ describe('an operator’s override', () => {
     options: Partial<SetOverride> = {},
   ): SetOverride => ({
     kind: 'setOverride',
+    force: true,
     service: 'web',
     id: 'a',
     action,

@@ -57,7 +57,13 @@ describe('the state of an instance', () => {
     const driver = withManaged('x');
     driver.execute(report('x', 'critical'));
     const { checks } = readInstance(driver)!;
-    const override = { kind: 'setOverride', service: 'web', id: 'a', until: 0 } as const;
+    const override = {
+      kind: 'setOverride',
+      force: true,
+      service: 'web',
+      id: 'a',
+      until: 0,
+    } as const;
     driver.execute({ ...override, ...AUDIT_INFO, action: 'drain' });
     driver.execute(setMaintenance('kernel'));
     expect(stateOf(driver)).toBe('DRAINING');

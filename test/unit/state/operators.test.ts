@@ -135,6 +135,7 @@ describe('the settings of a service', () => {
 describe('an override with an expiry time', () => {
   const override = (options: Partial<SetOverride> = {}): SetOverride => ({
     kind: 'setOverride',
+    force: true,
     service: 'web',
     id: 'a',
     action: 'drain',
@@ -215,7 +216,7 @@ describe('the audit log', () => {
     const session = driver.open();
     driver.execute(register('web', 'a'), { session, epoch: 1 });
     const target = { service: 'web', id: 'a', actor: 'ann', reason: 'r', until: 0 };
-    driver.execute({ kind: 'setOverride', ...target, action: 'drain' });
+    driver.execute({ kind: 'setOverride', force: true, ...target, action: 'drain' });
     driver.execute({ kind: 'setOverride', ...target, action: 'lift' });
     driver.execute({ kind: 'setOverride', ...target, action: 'lift' });
     driver.execute({
@@ -246,6 +247,7 @@ describe('the audit log', () => {
       const action = i % 2 === 0 ? 'drain' : 'lift';
       driver.execute({
         kind: 'setOverride',
+        force: true,
         service: 's',
         id: `${i >> 1}`,
         action,

@@ -29,7 +29,13 @@ import {
   setRule,
 } from '../../support/state/rbac-driver.js';
 
-const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
+const drain = {
+  kind: 'setOverride',
+  force: true,
+  service: 'web',
+  id: 'a',
+  action: 'drain',
+} as const;
 const override = { ...drain, actor: 'ann', reason: '', until: 0 };
 const settings = {
   kind: 'setSettings',

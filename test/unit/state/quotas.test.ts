@@ -212,7 +212,7 @@ describe('a quota', () => {
 
 const drain = (id: string): CommandBody => {
   const noActor = { actor: '', reason: '', until: 0 };
-  return { kind: 'setOverride', service: 'web', id, action: 'drain', ...noActor };
+  return { kind: 'setOverride', force: true, service: 'web', id, action: 'drain', ...noActor };
 };
 
 it.each([

@@ -206,6 +206,7 @@ const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(
     actor: fc.constant('w'),
     reason: fc.constant('r'),
     until: fc.constant(0),
+    force: fc.constant(true as const),
   }),
   fc.record({
     kind: fc.constant('expireOverride' as const),

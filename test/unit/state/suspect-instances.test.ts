@@ -290,7 +290,13 @@ describe('a registration under the id of a listed suspect', () => {
 
 describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing) => {
   const data = encodeInstance(spec({ service: 'web', id: 'b', address: '10.0.0.1', port: 1 }));
-  const override = { kind: 'setOverride', service: 'web', id: 'a', actor: 'ann' } as const;
+  const override = {
+    kind: 'setOverride',
+    force: true,
+    service: 'web',
+    id: 'a',
+    actor: 'ann',
+  } as const;
 
   it.each<[string, CommandBody]>([
     ['its id is registered at another port', register('web', 'a', { port: 2, isStatic: true })],

@@ -45,7 +45,11 @@ export function addAgent(program: Command): void {
     .child('agent', 'register, check, discover and call services for the programs on this host')
     .option('--services <dir>', 'directory of service files: *.yaml, and *.json as for Consul')
     .option('--data-dir <dir>', DATA_DIR_HELP)
-    .option('--name <name>', 'unique name of this host (default: its host name)', parseName)
+    .option(
+      '--name <name>',
+      'unique name of this host (default: ROLLCALL_HOST, else its host name)',
+      parseName,
+    )
     .option('--address <host>', 'address of this host for callers (default: detected)', parseHost)
     .option('--zone <zone>', 'zone of this host, for its instances and its proxy')
     .duration(
@@ -103,7 +107,7 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
       `use ${describeDuration(SESSION_TIMEOUT_MS_MIN)} to ${describeDuration(SESSION_TIMEOUT_MS_MAX)}`,
     );
   const settings = {
-    host: flags.name ?? hostname(),
+    host: flags.name ?? (process.env.ROLLCALL_HOST || hostname()),
     address: flags.address,
     servicesDir: flags.services && resolve(flags.services),
     dataDir: getDataDir(command),

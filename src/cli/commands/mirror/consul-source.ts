@@ -195,6 +195,7 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): S
     id: toCatalogId(id, Node.Node),
     address: Service.Address || Node.Address,
     zone: meta.zone,
+    host: Node.Node,
     weight: fromConsulWeight(Weights?.Passing ?? 1),
     tags: toInstanceTags(tags, meta),
     state: isDown ? 'DOWN' : 'UP',

@@ -40,6 +40,7 @@ const OTHER_VARIABLES = [
   'ROLLCALL_TOKEN_FILE',
   'ROLLCALL_CONTEXT',
   'ROLLCALL_NAMESPACE',
+  'ROLLCALL_HOST',
 ];
 
 export interface LoadedSettings {

@@ -28,6 +28,8 @@ export const serializeInstance = memoizeWeakOnReuse((instance: Instance): string
   const fields: Record<string, unknown> = {};
   for (const name of instanceFieldNames)
     fields[name] = instance[name] ?? OPTIONAL_FIELD_DEFAULTS[name];
+  if (instance.override)
+    fields.override = { ...instance.override, host: instance.override.host ?? '' };
   fields.checks = instance.checks?.map(toCheckFields) ?? [];
   return JSON.stringify(fields);
 });

@@ -123,7 +123,7 @@ const SERVICE_ROUTES: readonly Route[] = [
     'drains an instance, or blocks its registration',
     {
       rpc: 'SetOverride',
-      query: ['action', 'actor', 'reason'],
+      query: ['action', 'actor', 'reason', 'force'],
       extraParams: { for: OVERRIDE_DURATION },
       mapParams: convertForToUntil,
       operation: CATALOG_OPERATIONS.SetOverride,
@@ -143,6 +143,40 @@ const SERVICE_ROUTES: readonly Route[] = [
     query: ['service', 'after', 'limit'],
     operation: CATALOG_OPERATIONS.Overrides,
   }),
+];
+
+const HOST_ROUTES: readonly Route[] = [
+  operationRoute('GET /hosts', 'hosts, with their agents and instances; ?host=NAME for one', {
+    rpc: 'Hosts',
+    query: ['host', 'after', 'limit'],
+    operation: CATALOG_OPERATIONS.Hosts,
+  }),
+  operationRoute('DELETE /hosts/{host}', 'removes a host whose agent is down, with its drain', {
+    rpc: 'RemoveHost',
+    query: ['actor', 'reason'],
+    operation: CATALOG_OPERATIONS.RemoveHost,
+  }),
+  operationRoute('PUT /hosts/{host}/drain', 'drains the present and later instances of a host', {
+    rpc: 'DrainHost',
+    query: ['actor', 'reason', 'force'],
+    extraParams: { for: OVERRIDE_DURATION },
+    mapParams: convertForToUntil,
+    operation: CATALOG_OPERATIONS.DrainHost,
+  }),
+  operationRoute('DELETE /hosts/{host}/drain', 'lifts the drain of a host', {
+    rpc: 'UndrainHost',
+    query: ['actor', 'reason'],
+    operation: CATALOG_OPERATIONS.UndrainHost,
+  }),
+  operationRoute(
+    'PUT /drain-preview',
+    'the impact of draining a host or instances; changes nothing',
+    {
+      rpc: 'PreviewDrain',
+      query: ['host', 'service'],
+      operation: CATALOG_OPERATIONS.PreviewDrain,
+    },
+  ),
 ];
 
 const WRITE_RESULT_SCHEMA: JsonSchema = objectSchema({
@@ -278,6 +312,7 @@ const OPERATOR_ROUTES: readonly Route[] = [
 
 export const ROUTES: readonly Route[] = [
   ...SERVICE_ROUTES,
+  ...HOST_ROUTES,
   ...PROMETHEUS_ROUTES,
   ...NODE_ROUTES,
   ...ACTIVITY_ROUTES,

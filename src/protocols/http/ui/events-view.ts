@@ -9,6 +9,7 @@ import {
   type TimelineEvent,
 } from '../../../format/cluster-events.js';
 import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
+import { HOST_AUDIT_ACTIONS } from '../../../model/audit-records.js';
 import { getHealthEventKey } from '../../../model/cluster-events.js';
 import { NO_INDEX } from '../../../model/id-types.js';
 import type { EventRow, EventsView } from '../../../model/ui-views.js';
@@ -125,12 +126,15 @@ function getEventKey(event: TimelineEvent): string {
 
 /** Operator actions on instances, whose subject is "service/id". */
 export const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
+const HOST_ACTIONS = new Set<string>(HOST_AUDIT_ACTIONS);
 const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
 
 function getEventRoute(event: TimelineEvent): string {
   if (event.type === 'audit') {
     const { action, subject } = event.entry;
     if (INSTANCE_ACTIONS.has(action)) return toServiceRoute(subject.split('/')[0]!);
+    if (action === 'hostRemove') return 'hosts';
+    if (HOST_ACTIONS.has(action)) return `hosts/${encodeURIComponent(subject)}`;
     if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
     return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
   }

@@ -10,6 +10,7 @@ import {
   summarizeHealth,
 } from '../../../format/instance-health.js';
 import { RollcallError } from '../../../model/errors.js';
+import { getHostName } from '../../../model/hosts.js';
 import type { Instance } from '../../../model/instance.js';
 import type { InstanceRow, ServicePageView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
@@ -121,6 +122,7 @@ async function toInstanceRows(
       version: tags.version ?? '',
       joined: stat?.createTime ?? instance.registeredAt,
       session: stat?.owner ?? 0,
+      host: getHostName(instance),
       ...(override && { override: toOverrideRow(override) }),
       ...toHealthFields(instance),
       ...(calls && { calls }),
@@ -142,6 +144,12 @@ function toHealthFields(instance: Instance): Pick<InstanceRow, 'health' | 'failu
     : { health: summarizeHealth(instance, SUMMARY_CHARACTERS_MAX), failures };
 }
 
-export function toOverrideRow({ action, until, actor, reason }: NonNullable<Instance['override']>) {
-  return { action, until, actor, reason };
+export function toOverrideRow({
+  action,
+  until,
+  actor,
+  reason,
+  host,
+}: NonNullable<Instance['override']>) {
+  return { action, until, actor, reason, ...(host !== undefined && { host }) };
 }

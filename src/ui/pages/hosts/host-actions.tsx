@@ -1,81 +1,90 @@
-/** The dialogs that drain and undrain all instances of a host. */
-import { type DrainImpact, leavesNoneUp } from '../../../model/drain-impact.js';
-import type { HostInstanceRow, HostView } from '../../../model/ui-views.js';
+/** The dialogs that drain, undrain and remove a host. */
+import { DRAIN_LIMITS } from '../../../format/hosts.js';
+import type { DrainImpact, DrainPreview } from '../../../model/hosts.js';
+import type { HostRow } from '../../../model/ui-views.js';
 import {
   clusterName,
-  drainInstance,
+  DrainWarnings,
   formatUntil,
-  instanceApiPath,
   OVERRIDE_DURATIONS,
+  toDrainBody,
+  withDrainPreview,
 } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { OverrideNote } from '../../components/instance-state.js';
-import { ApiError, request, sendJson } from '../../data/api-client.js';
-import { formatCount, formatInteger } from '../../format/number-format.js';
-import { withQuery } from '../../router.js';
+import { apiPath, sendJson } from '../../data/api-client.js';
+import { formatInteger } from '../../format/number-format.js';
+import { buildHref } from '../../router.js';
 
-const toName = ({ service, id }: HostInstanceRow): string => `${service}/${id}`;
+export function confirmHostDrain({ name }: HostRow): void {
+  void withDrainPreview({ host: name }, showDrainDialog);
+}
 
-/** Instances that are already drained keep their own reason and expiry. */
-export function confirmHostDrain(view: HostView): void {
-  const { host, instances, drainImpacts } = view;
-  const targets = instances.filter(({ override }) => override === undefined);
-  const emptied = drainImpacts.filter(leavesNoneUp).map(({ service }) => service);
-  const isDestructive = emptied.length > 0;
-  const isWholeAgent = host.agent !== undefined && targets.length === instances.length;
-  const selection = isWholeAgent ? ['--host', host.name] : targets.map(toName);
+function showDrainDialog({ host, impacts }: DrainPreview): void {
+  const force = impacts.some(({ warning }) => warning !== '');
   showConfirmDialog({
-    title: `Drain ${host.name} in ${clusterName()}?`,
+    title: `Drain ${host} in ${clusterName()}?`,
     body: (
       <>
         <p>
-          Callers stop sending new requests to {formatCount(targets.length, 'instance')}. No process
-          is stopped. {isDestructive && <b>No instance of {emptied.join(', ')} would remain UP.</b>}
+          Callers stop picking its instances, including those that register later. No process is
+          stopped. <DrainWarnings impacts={impacts} />
         </p>
-        <ImpactTable impacts={drainImpacts} />
+        {impacts.length > 0 && <ImpactTable impacts={impacts} />}
+        <p class="faint">A drain does not move {DRAIN_LIMITS.join('; ')}.</p>
       </>
     ),
     choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
     needsReason: () => true,
-    ...(isDestructive && { confirmText: host.name, isDestructive }),
+    ...(force && { confirmText: host, isDestructive: true }),
     command: ({ reason, choice }) =>
-      formatCommand(['drain', ...selection, ...(isDestructive ? ['--force'] : [])], {
+      formatCommand(['drain', '--host', host, ...(force ? ['--force'] : [])], {
         for: choice,
         reason: reason || 'REASON',
       }),
-    button: isDestructive ? 'Drain anyway' : `Drain ${formatCount(targets.length, 'instance')}`,
+    button: force ? 'Drain anyway' : `Drain ${host}`,
     execute: async (inputs) => {
-      await checkUnchanged(view);
-      await applyToEach(targets, ({ service, id }) => drainInstance(service, id, inputs));
-      return {
-        text: `${host.name} is drained${formatUntil(inputs.choice)}.`,
-        dedupeKey: host.name,
-      };
+      await sendJson('PUT', apiPath(['hosts', host, 'drain']), toDrainBody(inputs, force));
+      return { text: `${host} is drained${formatUntil(inputs.choice)}.`, dedupeKey: host };
     },
   });
 }
 
-export function confirmHostUndrain(view: HostView): void {
-  const { host, instances } = view;
-  const targets = instances.filter(({ override }) => override !== undefined);
-  const selection = host.agent === undefined ? targets.map(toName) : ['--host', host.name];
+export function confirmHostUndrain({ name, drain }: HostRow): void {
   showConfirmDialog({
-    title: `Undrain ${host.name} in ${clusterName()}?`,
-    body: targets.map((row) => (
-      <div key={toName(row)}>
-        <bdi>{toName(row)}</bdi>
-        <OverrideNote override={row.override!} />
-      </div>
-    )),
-    command: ({ reason }) => formatCommand(['undrain', ...selection], { reason }),
-    button: `Undrain ${formatCount(targets.length, 'instance')}`,
+    title: `Undrain ${name} in ${clusterName()}?`,
+    body: (
+      <>
+        <OverrideNote override={{ ...drain!, action: 'drain' }} />
+        <p>Instances that have a drain of their own stay drained.</p>
+      </>
+    ),
+    command: ({ reason }) => formatCommand(['undrain', '--host', name], { reason }),
+    button: `Undrain ${name}`,
     execute: async ({ reason }) => {
-      await checkUnchanged(view);
-      await applyToEach(targets, ({ service, id }) =>
-        sendJson('DELETE', withQuery(instanceApiPath(service, id, 'override'), { reason })),
-      );
-      return { text: `${host.name} is no longer drained.`, dedupeKey: host.name };
+      await sendJson('DELETE', apiPath(['hosts', name, 'drain'], { reason }));
+      return { text: `${name} is no longer drained.`, dedupeKey: name };
+    },
+  });
+}
+
+export function confirmHostRemoval({ name, drain }: HostRow): void {
+  showConfirmDialog({
+    title: `Remove ${name} from ${clusterName()}?`,
+    body: (
+      <p>
+        Its instances stay registered. {drain && <b>Its drain is lifted.</b>} It is listed again if
+        its agent returns.
+      </p>
+    ),
+    command: ({ reason }) => formatCommand(['hosts', 'remove', name], { reason }),
+    button: `Remove ${name}`,
+    isDestructive: true,
+    execute: async ({ reason }) => {
+      await sendJson('DELETE', apiPath(['hosts', name], { reason }));
+      location.hash = buildHref('hosts');
+      return { text: `${name} was removed.`, dedupeKey: name };
     },
   });
 }
@@ -97,7 +106,7 @@ function ImpactTable({ impacts }: { readonly impacts: readonly DrainImpact[] }) 
               <bdi>{impact.service}</bdi>
             </th>
             <td class="number">{formatInteger(impact.up)}</td>
-            <td class={leavesNoneUp(impact) ? 'number bad' : 'number'}>
+            <td class={impact.warning !== '' ? 'number bad' : 'number'}>
               {formatInteger(impact.remaining)}
             </td>
           </tr>
@@ -105,39 +114,4 @@ function ImpactTable({ impacts }: { readonly impacts: readonly DrainImpact[] }) 
       </tbody>
     </table>
   );
-}
-
-/**
- * Returns what an operator's decision depends on: the instances, their overrides, and the services
- * that a drain would leave without an UP instance. Other counts change constantly in a large cluster.
- */
-function getFingerprint({ instances, drainImpacts }: HostView): string {
-  const rows = instances.map((row) => JSON.stringify([toName(row), row.override])).sort();
-  const emptied = drainImpacts.filter(leavesNoneUp).map(({ service }) => service);
-  return JSON.stringify([rows, emptied.sort()]);
-}
-
-/** Throws if the host has changed since the dialog was opened. */
-async function checkUnchanged(view: HostView): Promise<void> {
-  const { name, agent } = view.host;
-  // The unique parameter makes the member build the view now, instead of returning a cached one.
-  const query = { name, by: agent === undefined ? 'address' : '', nonce: `${Math.random()}` };
-  const current: HostView = await (await request(withQuery('views/host', query))).json();
-  if (getFingerprint(current) === getFingerprint(view)) return;
-  const message = `The instances of ${name} or the impact have changed. Cancel, and review them again.`;
-  throw new ApiError('BAD_VERSION', message, false);
-}
-
-/** Changes the instances one by one. An error says how many were already changed. */
-async function applyToEach(
-  rows: readonly HostInstanceRow[],
-  apply: (row: HostInstanceRow) => Promise<void>,
-): Promise<void> {
-  for (const [i, row] of rows.entries()) {
-    await apply(row).catch((error: ApiError) => {
-      if (i === 0) throw error;
-      const progress = `${i} of ${rows.length} instances were changed before ${toName(row)} failed`;
-      throw new ApiError(error.code, `${progress}: ${error.message}`, true);
-    });
-  }
 }

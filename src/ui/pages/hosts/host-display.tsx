@@ -14,28 +14,28 @@ const ICON_BY_STATE: Readonly<Record<HostState, IconName>> = {
 };
 
 export function HostIcon({ host }: { readonly host: HostRow }) {
-  return <Icon name={host.instances === 0 ? 'note' : ICON_BY_STATE[host.state]} />;
+  const icon = ICON_BY_STATE[host.state];
+  return <Icon name={icon === 'healthy' && host.instances === 0 ? 'note' : icon} />;
 }
 
 /** Formats a host's instance counts, such as "2 of 3 UP". */
 export function formatHostState({ state, up, instances }: HostRow): string {
-  if (instances === 0) return 'no instances';
+  if (instances === 0) return state === 'DRAINING' ? 'drained, no instances' : 'no instances';
   if (state === 'DRAINING') return `${formatInteger(instances)} DRAINING`;
   return `${formatInteger(up)} of ${formatInteger(instances)} UP`;
 }
 
-export function AgentStatus({ host: { agent } }: { readonly host: HostRow }) {
-  if (agent === undefined) return <>none</>;
-  if (agent.isDetached) {
-    return (
-      <>
-        <Icon name="risk" /> disconnected
-      </>
-    );
-  }
+export function AgentStatus({ host: { agents } }: { readonly host: HostRow }) {
+  if (agents.length === 0) return <>none</>;
   return (
     <>
-      connected to {agent.member}, registered <Age of={agent.since} key={agent.since} /> ago
+      {agents.map(({ address, isUp, since }, i) => (
+        <span key={`${address} ${since}`}>
+          {i > 0 && '; '}
+          {!isUp && <Icon name="risk" />}
+          {isUp ? 'up' : 'down'} for <Age of={since} /> at {address}
+        </span>
+      ))}
     </>
   );
 }

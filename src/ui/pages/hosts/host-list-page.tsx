@@ -13,7 +13,7 @@ export function HostsPage() {
   const { find = '', from = '' } = currentRoute.value.query;
   const { view, isPrevious } = useView('hosts', { find, from });
   if (view === undefined) return <Loading />;
-  const { rows, matching, all, accessNotice } = view;
+  const { rows, matching, all } = view;
   return (
     <>
       <div class="head">
@@ -23,7 +23,6 @@ export function HostsPage() {
           {formatInteger(all)}
         </p>
       </div>
-      {accessNotice !== '' && <p class="faint">{accessNotice}</p>}
       <div class="filters">
         <Filter label="Filter by host or service" />
       </div>
@@ -44,8 +43,8 @@ export function HostsPage() {
   );
 }
 
-function toHostHref({ name, agent }: HostRow): string {
-  return buildHref('hosts', [name], { by: agent === undefined ? 'address' : '' });
+function toHostHref({ name }: HostRow): string {
+  return buildHref('hosts', [name]);
 }
 
 function HostTable({ view, isPrevious }: Listing<HostsView>) {
@@ -53,7 +52,6 @@ function HostTable({ view, isPrevious }: Listing<HostsView>) {
   const { find, from } = currentRoute.value.query;
   const subject = `${find} ${from} ${isPrevious}`;
   const { rows, updateNotice } = useStableList(tableRef, view.rows, toHostHref, subject);
-  const showsAgents = view.accessNotice === '';
   return (
     <>
       {updateNotice}
@@ -63,12 +61,12 @@ function HostTable({ view, isPrevious }: Listing<HostsView>) {
             <th>Host</th>
             <th>Instances</th>
             <th class="wide">Services</th>
-            {showsAgents && <th class="wide">Agent</th>}
+            <th class="wide">Agent</th>
           </tr>
         </thead>
         <tbody>
           {rows.map((row) => (
-            <HostTableRow key={toHostHref(row.row)} {...row} showsAgents={showsAgents} />
+            <HostTableRow key={toHostHref(row.row)} {...row} />
           ))}
         </tbody>
       </table>
@@ -77,11 +75,7 @@ function HostTable({ view, isPrevious }: Listing<HostsView>) {
   );
 }
 
-function HostTableRow({
-  row,
-  isRemoved,
-  showsAgents,
-}: StableRow<HostRow> & { readonly showsAgents: boolean }) {
+function HostTableRow({ row, isRemoved }: StableRow<HostRow>) {
   const { name, services, totalServices, failure } = row;
   const hiddenCount = totalServices - services.length;
   return (
@@ -102,11 +96,9 @@ function HostTableRow({
         <bdi>{services.join(', ')}</bdi>
         {hiddenCount > 0 && <span class="faint"> and {formatInteger(hiddenCount)} more</span>}
       </td>
-      {showsAgents && (
-        <td class="wide faint">
-          <AgentStatus host={row} />
-        </td>
-      )}
+      <td class="wide faint">
+        <AgentStatus host={row} />
+      </td>
     </tr>
   );
 }

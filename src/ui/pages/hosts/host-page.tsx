@@ -1,20 +1,20 @@
 /** The page of one host: its agent, its instances and their checks. */
-import type { HostInstanceRow, HostView } from '../../../model/ui-views.js';
+import { describeDrainScope, describeSharedName } from '../../../format/hosts.js';
+import type { HostInstanceRow, HostRow } from '../../../model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
 import { Icon } from '../../components/status-icons.js';
 import { useView } from '../../data/view-feed.js';
 import { formatInteger } from '../../format/number-format.js';
-import { buildHref, currentRoute } from '../../router.js';
+import { buildHref } from '../../router.js';
 import { Loading } from '../overview-page.js';
-import { confirmHostDrain, confirmHostUndrain } from './host-actions.js';
+import { confirmHostDrain, confirmHostRemoval, confirmHostUndrain } from './host-actions.js';
 import { AgentStatus, formatHostState, HostIcon } from './host-display.js';
 
 export function HostPage({ name }: { readonly name: string }) {
-  const { by = '' } = currentRoute.value.query;
-  const { view } = useView('host', { name, by }, `${by} ${name}`);
+  const { view } = useView('host', { name }, name);
   if (view === undefined) return <Loading />;
-  const { host, instances, frame, accessNotice } = view;
+  const { host, instances, frame } = view;
   const isComplete = instances.length === host.instances;
   return (
     <>
@@ -27,17 +27,9 @@ export function HostPage({ name }: { readonly name: string }) {
           <bdi>{name}</bdi>
         </h1>
         <p>{formatHostState(host)}</p>
-        {frame.may.operate && isComplete && <HostButtons view={view} />}
+        {frame.may.operate && <HostButtons host={host} />}
       </div>
-      <p class="faint">
-        {host.agent === undefined ? (
-          accessNotice || 'These instances have this address, and were not registered by an agent.'
-        ) : (
-          <>
-            Agent: <AgentStatus host={host} />
-          </>
-        )}
-      </p>
+      <HostStatus host={host} />
       {instances.length > 0 && (
         <table class="host-instances">
           <thead>
@@ -57,23 +49,38 @@ export function HostPage({ name }: { readonly name: string }) {
       )}
       {!isComplete && (
         <p class="pages">
-          {formatInteger(instances.length)} of {formatInteger(host.instances)} shown. A host with
-          this many instances can be drained only with the CLI.
+          {formatInteger(instances.length)} of {formatInteger(host.instances)} shown.
         </p>
       )}
     </>
   );
 }
 
-function HostButtons({ view }: { readonly view: HostView }) {
-  const { instances } = view;
+function HostStatus({ host }: { readonly host: HostRow }) {
+  const { drain } = host;
+  const warnings = [drain && describeDrainScope(drain), describeSharedName(host)];
+  return (
+    <>
+      <p class="faint">
+        Agent: <AgentStatus host={host} />
+      </p>
+      {drain && <OverrideNote override={{ ...drain, action: 'drain' }} />}
+      {warnings.map((warning) => warning && <p key={warning}>{warning}</p>)}
+    </>
+  );
+}
+
+function HostButtons({ host }: { readonly host: HostRow }) {
+  const { agents, drain } = host;
   return (
     <div class="right buttons">
-      {instances.some(({ override }) => override !== undefined) && (
-        <ActionButton onClick={() => confirmHostUndrain(view)}>Undrain host</ActionButton>
+      {agents.length > 0 && !agents.some(({ isUp }) => isUp) && (
+        <ActionButton onClick={() => confirmHostRemoval(host)}>Remove host</ActionButton>
       )}
-      {instances.some(({ override }) => override === undefined) && (
-        <ActionButton onClick={() => confirmHostDrain(view)}>Drain host</ActionButton>
+      {drain === undefined ? (
+        <ActionButton onClick={() => confirmHostDrain(host)}>Drain host</ActionButton>
+      ) : (
+        <ActionButton onClick={() => confirmHostUndrain(host)}>Undrain host</ActionButton>
       )}
     </div>
   );

@@ -294,7 +294,8 @@ function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: S
   const { id, override } = row;
   const { service, frame } = view;
   if (!frame.may.operate) return null;
-  if (override !== undefined) {
+  // The drain of a host is lifted on its page.
+  if (override !== undefined && override.host === undefined) {
     return (
       <ActionButton onClick={() => void undrain(service.name, [id])}>
         Undrain<span class="visually-hidden"> {id}</span>
@@ -328,6 +329,14 @@ function InstanceDetails({
       <dl class="properties">
         <DetailItem name="Address" text={`${address}:${port}`} canCopy />
         <DetailItem name="URL" text={url} canCopy />
+        <div>
+          <dt>Host</dt>
+          <dd class="code">
+            <a href={buildHref('hosts', [row.host])}>
+              <bdi>{row.host}</bdi>
+            </a>
+          </dd>
+        </div>
         <DetailItem name="Zone" text={zone} />
         <DetailItem name="Version" text={version} />
         <DetailItem name="Weight" text={String(weight)} />

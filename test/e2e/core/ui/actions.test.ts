@@ -76,7 +76,7 @@ test('draining the last instance of a service requires typing the service name',
   const { page } = await open('services/lone', { viewport: NARROW_VIEWPORT });
   await page.getByRole('button', { name: 'Drain only' }).click();
   const dialog = page.getByRole('dialog');
-  await dialog.getByText('No instance of lone would remain UP').waitFor();
+  await dialog.getByText('no instance of lone would remain UP').waitFor();
   await dialog.getByLabel('Reason').fill('test');
   const confirmButton = dialog.getByRole('button', { name: 'Drain anyway' });
   expect(await confirmButton.isDisabled()).toBe(true);
@@ -144,7 +144,7 @@ test('the web UI renders untrusted text literally, never as HTML, and without ov
     .join('/');
   const drained = await fetch(`http://${httpAddress}/api/v1/${apiPath}`, {
     method: 'PUT',
-    body: JSON.stringify({ action: 'drain', reason: text, actor: text }),
+    body: JSON.stringify({ action: 'drain', reason: text, actor: text, force: true }),
   });
   expect(drained.status).toBe(200);
   await client.create('/strange', '');

@@ -27,7 +27,7 @@ const hasInstances = async (client: Client, service: string) =>
 
 test('serve registers all instance fields that are passed as options', async () => {
   const addressFields = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
-  const otherFields = { basePath: '/api', weight: 7, zone: 'a', tags: { v: '2' } };
+  const otherFields = { basePath: '/api', weight: 7, zone: 'a', host: 'node1', tags: { v: '2' } };
   const fields: RegistrationFields = { ...addressFields, ...otherFields, state: 'DRAINING' };
   await stage.serve('said', createHelloServer(), fields);
   expect(await stage.find('said')).toMatchObject(fields);

@@ -122,7 +122,7 @@ test('a client with only the register permission can use RegisterStream and is n
   };
   const first = registerStream({ id: 'a', port: 1 });
   await until(() => first.messages.length > 0, 'the instance is registered');
-  await admin.admin.drain('web-pay', 'a');
+  await admin.admin.drain('web-pay', 'a', { force: true });
   await until(() => first.messages.length > 1, 'the stream reports the drain');
   const second = registerStream({ id: 'a', port: 2, takeover: true });
   await until(

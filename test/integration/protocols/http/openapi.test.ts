@@ -111,7 +111,9 @@ function arbitraryValue(schema: Schema): fc.Arbitrary<unknown> {
 const BODIES: Readonly<Record<string, object>> = {
   '{id}': { address: '10.0.0.1', port: 80 },
   settings: { fields: { expected: '2' } },
-  override: { action: 'drain', reason: 'test', for: '1h' },
+  override: { action: 'drain', reason: 'test', for: '1h', force: true },
+  drain: { reason: 'test', for: '1h', force: true },
+  'drain-preview': { service: 'web', ids: ['a'] },
 };
 
 const validBody = (path: string): string => JSON.stringify(BODIES[path.split('/').at(-1)!] ?? {});

@@ -1,6 +1,5 @@
 /** Tests that the web UI's graphs, hosts and callers show only what the viewer may read. */
 import { expect, onTestFinished, test } from 'vitest';
-import { formatAgentLabel } from '../../../../src/model/session.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
@@ -22,16 +21,17 @@ async function setUp() {
 const ADDRESS = { address: '10.0.0.1', port: 80 };
 const GRAPHS = 'service?name=web&graphs=true&links=true';
 
-test("a reader of one service sees nothing of other services, agents or callers, even after an operator's request", async () => {
+test("a reader of one service sees nothing of other services, hosts or callers, even after an operator's request", async () => {
   const { getView, connectWith } = await setUp();
   const { access } = connectWith().admin;
   await access.setRole('web-reader', ['read web']);
   const reader = await access.createToken('ann', { roles: ['web-reader'] });
   const token = await access.createToken('root', { roles: ['admin'] });
-  const agent = connectWith({ token, label: formatAgentLabel('secret-host') });
+  const agent = connectWith({ token });
   await agent.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
   for (const service of ['web', 'secret-db']) await agent.register(service, ADDRESS, { id: 'a' });
-  await agent.admin.drain('secret-db', 'a');
+  await agent.admin.drain('secret-db', 'a', { force: true });
+  await agent.admin.drainHost('secret-host', { force: true });
   await connectWith({ token, label: 'secret-caller' }).discover('web').ready();
   const bearer = (value: string) => ({ authorization: `Bearer ${value}` });
   for (const path of ['services', 'hosts', GRAPHS]) {
@@ -40,9 +40,8 @@ test("a reader of one service sees nothing of other services, agents or callers,
     expect(JSON.parse(view).frame.may.operate).toBe(false);
     expect(view).not.toContain('secret');
   }
-  expect(JSON.parse(await getView('host?name=10.0.0.1&by=address', bearer(reader)))).toMatchObject({
+  expect(JSON.parse(await getView('host?name=10.0.0.1', bearer(reader)))).toMatchObject({
     instances: [{ service: 'web' }],
-    drainImpacts: [{ service: 'web' }],
   });
   for (const [path, code] of [
     ['host?name=secret-host', 'NO_NODE'],
@@ -53,7 +52,8 @@ test("a reader of one service sees nothing of other services, agents or callers,
 
 test('the views of a namespace show nothing of another, or of a removed one with the same name', async () => {
   const { getView, connectWith } = await setUp();
-  const operator = connectWith({ label: formatAgentLabel('secret-host') });
+  const operator = connectWith();
+  await operator.admin.drainHost('secret-host', { force: true });
   await operator.register('web', ADDRESS, { id: 'a', tags: { version: 'secret-default' } });
   await operator.admin.createNamespace('team');
   const former = connectWith({ namespace: 'team' });

@@ -5,6 +5,7 @@ import { InstanceState } from '../../../../src/gen/index.js';
 import { formatAgentLabel } from '../../../../src/model/session.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { announceHost } from '../../../support/agent/announce-host.js';
 import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
@@ -25,58 +26,75 @@ async function setUp() {
 
 const at = (address: string) => ({ address, port: 80 });
 
-test('the host views list agents with their instances and checks, and other instances by address', async () => {
-  const { request, getView, connectAs } = await setUp();
+test('the host views list each host with its agent, its instances and their checks', async () => {
+  const { harness, request, getView, connectAs } = await setUp();
   const checks = [{ id: 'disk', status: 'critical', output: 'no space\nleft' }] as const;
-  await connectAs(formatAgentLabel('one')).register('web', at('10.0.0.1'), { id: 'a' });
-  await connectAs(formatAgentLabel('one')).register('db', at('10.0.0.1'), { id: 'a', checks });
-  await connectAs(formatAgentLabel('idle')).session();
-  await connectAs('shop').register('web', at('10.0.0.1'), { id: 'b' });
+  const client = connectAs('shop');
+  await client.register('web', at('10.0.0.1'), { id: 'a' });
+  await client.register('db', at('172.17.0.2'), { id: 'a', host: 'ONE', checks });
+  await client.register('web', at('10.0.0.2'), { id: 'b' });
+  await announceHost([harness.address], 'one', '10.0.0.1');
+  await announceHost([harness.address], 'idle', '10.0.0.9');
   expect((await getView('hosts')).rows).toMatchObject([
     { name: 'one', state: 'DEGRADED', up: 1, failure: 'db: disk critical: no space left' },
-    { name: '10.0.0.1', state: 'UP', services: ['web'] },
-    { name: 'idle', instances: 0, agent: { member: 'a', isDetached: false } },
+    { name: '10.0.0.2', state: 'UP', services: ['web'], agents: [] },
+    { name: 'idle', instances: 0, agents: [{ address: '10.0.0.9', isUp: true }] },
   ]);
   expect(await getView('hosts', 'find=DB')).toMatchObject({ rows: [{ name: 'one' }], all: 3 });
   expect((await getView('host', 'name=one')).instances).toMatchObject([
     { service: 'db', state: 'DOWN', checks: [{ status: 'critical', output: 'no space left' }] },
     { service: 'web', id: 'a', state: 'UP' },
   ]);
-  expect((await getView('host', 'name=10.0.0.1&by=address')).instances).toMatchObject([
-    { id: 'b' },
-  ]);
   expect((await request('host?name=10.0.0.1')).status).toBe(404);
 });
 
-test('the impact of draining a host leaves out the instances that are already drained', async () => {
-  const { getView, connectAs } = await setUp();
-  const agent = connectAs(formatAgentLabel('one'));
-  for (const service of ['web', 'db', 'mail']) await agent.register(service, at('h'), { id: 'a' });
-  await connectAs('shop').register('web', at('other'), { id: 'b' });
-  await agent.admin.drain('mail', 'a');
-  expect((await getView('host', 'name=one')).drainImpacts).toEqual([
-    { service: 'db', up: 1, remaining: 0 },
-    { service: 'web', up: 2, remaining: 1 },
-  ]);
+test('the REST API previews, rejects, forces and lifts the drain of a host', async () => {
+  const { origin, getView, connectAs } = await setUp();
+  const client = connectAs('shop');
+  for (const service of ['web', 'db', 'mail']) await client.register(service, at('h'), { id: 'a' });
+  await client.register('web', at('other'), { id: 'b' });
+  await client.admin.drain('mail', 'a', { force: true });
+  const send = async (method: string, path: string, body = {}) =>
+    (await fetch(`${origin}/api/v1/${path}`, { method, body: JSON.stringify(body) })).json();
+  expect(await send('PUT', 'drain-preview', { host: 'h' })).toMatchObject({
+    impacts: [
+      { service: 'db', up: 1, remaining: 0, warning: expect.stringContaining('db') },
+      { service: 'mail', up: 0, remaining: 0, warning: '' },
+      { service: 'web', up: 2, remaining: 1, warning: '' },
+    ],
+  });
+  expect(await send('PUT', 'hosts/h/drain')).toMatchObject({ code: 'CONFIRMATION_REQUIRED' });
+  await send('PUT', 'hosts/h/drain', { force: true, for: '1h', reason: 'reboot' });
+  const { host } = await getView('host', 'name=h');
+  expect(host).toMatchObject({ state: 'DRAINING', drain: { reason: 'reboot' } });
+  await send('DELETE', 'hosts/h/drain');
+  expect(await (await fetch(`${origin}/api/v1/hosts?host=h`)).json()).toMatchObject({
+    hosts: [{ drain: null, instances: [{ state: 'UP' }, { state: 'DRAINING' }, { state: 'UP' }] }],
+  });
 });
 
 test('5,000 hosts are paged and filtered, with the unhealthy one first', async () => {
-  const { harness, getView } = await setUp();
+  const { harness, getView, connectAs } = await setUp();
   const addHost = async (i: number) => {
     const stream = harness.stream();
-    const label = formatAgentLabel(`host${String(i).padStart(4, '0')}`);
+    const host = `host${String(i).padStart(4, '0')}`;
     stream.send({
-      operations: [{ id: 1, open: { secret: randomBytes(16), timeoutMs: 600_000, label } }],
+      operations: [{ id: 1, open: { secret: randomBytes(16), timeoutMs: 600_000 } }],
     });
     await stream.response(1);
     const instance = {
       service: `s${i % 50}`,
       id: `i${i}`,
-      ...at('h'),
+      ...at(host),
       state: i === 4_321 ? InstanceState.DOWN : InstanceState.UP,
     };
-    stream.send({ operations: [{ id: 2, seq: 1, register: instance }] });
-    await stream.response(2);
+    stream.send({
+      operations: [
+        { id: 2, seq: 1, register: instance },
+        { id: 3, seq: 2, announceHost: { host, address: host } },
+      ],
+    });
+    await stream.response(3);
     stream.end();
   };
   for (let start = 0; start < 5_000; start += 50)
@@ -87,6 +105,8 @@ test('5,000 hosts are paged and filtered, with the unhealthy one first', async (
   const lastPage = await getView('hosts', 'from=4800');
   expect(lastPage.rows.at(-1)).toMatchObject({ name: 'host4999', instances: 1 });
   expect((await getView('hosts', 'find=host123')).matching).toBe(10);
+  const hosts = await connectAs('cli').admin.hosts();
+  expect(hosts.map(({ instances }) => instances.length)).toEqual(Array(5_000).fill(1));
 }, 120_000);
 
 test('callers have a name and a protocol, and link services in both directions', async () => {

@@ -137,7 +137,11 @@ test('an instance that deregistered and registered again is listed as departed, 
 test('a warning caused by a drained instance links to the instance list, not to the departed instances', async () => {
   await register('held/a');
   await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
-  await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
+  await send('PUT', 'services/held/instances/a/override', {
+    action: 'drain',
+    reason: 'disk',
+    force: true,
+  });
   const findAlert = async () =>
     (await fetchView('overview')).issues.find(({ text }) =>
       ['held', '0', '2'].every((v) => text.includes(v)),

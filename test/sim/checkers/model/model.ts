@@ -9,6 +9,7 @@ import type { CommandBody } from '../../../../src/model/command.js';
 import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
 import type { HealthCommand } from '../../../../src/model/health-commands.js';
+import type { HostCommand } from '../../../../src/model/host-commands.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { parentPath } from '../../../../src/model/path.js';
@@ -151,7 +152,7 @@ export class Model {
         return { type: 'done' };
       case 'refuse':
         return body.rejection;
-      // The model does not track health checks, so it accepts the observed outcome.
+      // The model tracks neither health checks nor hosts, so it accepts the observed outcome.
       case 'putCheck':
       case 'removeCheck':
       case 'reportCheck':
@@ -159,6 +160,11 @@ export class Model {
       case 'setHostMaintenance':
       case 'expireCheck':
       case 'reviewInstance':
+      case 'announceHost':
+      case 'drainHost':
+      case 'undrainHost':
+      case 'removeHost':
+      case 'expireHost':
         return observedOutcome ?? { type: 'done' };
       default:
         return this.#applyCatalogCommand(body, context, observedOutcome);
@@ -285,7 +291,8 @@ type CatalogOrSessionBody = Exclude<
         )
       | ('setRule' | 'removeRule' | 'createNamespace' | 'removeNamespace')
       | ('refuse' | 'reviewSession' | 'forget')
-      | HealthCommand['kind'];
+      | HealthCommand['kind']
+      | HostCommand['kind'];
   }
 >;
 type SessionBody = Exclude<

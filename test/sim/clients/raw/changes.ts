@@ -195,6 +195,8 @@ export class CommandGenerator {
       kind: 'setOverride',
       ...target,
       action,
+      // The model has no routing, so it cannot predict the guard of the last capacity.
+      force: true,
       actor: AUDIT_INFO.actor,
       reason: AUDIT_INFO.reason,
     };

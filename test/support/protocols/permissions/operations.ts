@@ -142,10 +142,10 @@ const OPERATOR_OPERATIONS: Record<string, Operation> = {
   'see who left': ({ client }) => client.admin.departures('web'),
   'see settings': ({ client }) => client.admin.service('web'),
   'change settings': ({ client }) => client.admin.setService('web', { minimumHealthy: 0 }),
-  drain: ({ client, name }) => client.admin.drain('web', name),
-  'drain another service': ({ client, name }) => client.admin.drain('db', name),
+  drain: ({ client, name }) => client.admin.drain('web', name, { force: true }),
+  'drain another service': ({ client, name }) => client.admin.drain('db', name, { force: true }),
   undrain: async ({ client, admin, name }) => {
-    await admin.admin.drain('web', `${name}-drained`);
+    await admin.admin.drain('web', `${name}-drained`, { force: true });
     await client.admin.undrain('web', `${name}-drained`);
   },
   'see who is drained': async ({ client }) =>

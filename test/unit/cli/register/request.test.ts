@@ -16,6 +16,7 @@ test('every instance field, including the base path, can be set with a flag of `
     basePath: '/api',
     weight: '7',
     zone: 'a',
+    host: 'node1',
     tags: 'v=2',
     state: 'down',
   };
@@ -34,6 +35,7 @@ test('every instance field, including the base path, can be set with a flag of `
     basePath: '/api',
     weight: 7,
     zone: 'a',
+    host: 'node1',
     tags: { v: '2' },
     ports: { metrics: 9100 },
     state: 'DOWN',

@@ -125,8 +125,8 @@ test('the address of a node is an IP address, also if the instance has a host na
   const address = 'app.example';
   const entries = await listHealth(
     toService([
-      consulInstance({}, { address }),
-      consulInstance({ node: { name: 'n1', address: '10.1.1.1' } }, { address }),
+      consulInstance({}, { address, host: '10.9.9.9' }),
+      consulInstance({ node: { name: 'n1', address: '10.1.1.1' } }, { address, host: 'n1' }),
       instance({ address }),
     ]),
   );

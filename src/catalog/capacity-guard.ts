@@ -1,0 +1,41 @@
+/**
+ * The guard against draining the last capacity of a service. The state machine applies it to every
+ * drain and to its dry run. Pure.
+ */
+import { type Instance, isHealthy } from '../model/instance.js';
+import type { Split } from '../model/split.js';
+import { alwaysReceivesTraffic, isRoutable, route } from './routing.js';
+
+export interface ServiceDrain {
+  readonly service: string;
+  readonly split: Split | undefined;
+  /** The instances to drain, as they are before the drain. */
+  readonly drained: readonly Instance[];
+  /** The service's other instances. They are read only as far as necessary. */
+  readonly others: Iterable<Instance>;
+}
+
+/**
+ * Returns why a drain needs the operator's confirmation, or undefined if a healthy instance that
+ * receives traffic now goes on doing so. Routing would fall back to a suspect, to weight 0 or to the
+ * idle version of a split, but none of those is known to be able to take the traffic.
+ */
+export function findCapacityLoss(drain: ServiceDrain): string | undefined {
+  const { service, split, drained } = drain;
+  if (!drained.some(isRoutable)) return undefined;
+  const others: Instance[] = [];
+  for (const instance of drain.others) {
+    if (alwaysReceivesTraffic(instance, split)) return undefined;
+    others.push(instance);
+  }
+  const before = new Set(route([...drained, ...others], split).endpoints);
+  const lost = drained.filter((instance) => before.has(instance));
+  if (lost.length === 0) return undefined;
+  const after = route(others, split).endpoints;
+  if (after.length === 0) return `no instance of ${service} would remain UP`;
+  const healthy = after.filter(isHealthy);
+  if (!lost.some(isHealthy) || healthy.some((instance) => before.has(instance))) return undefined;
+  return healthy.length === 0
+    ? `only suspects of ${service} would receive traffic`
+    : `all traffic of ${service} would move to instances that have weight 0 or the idle version of its split`;
+}

@@ -1,0 +1,119 @@
+/**
+ * `rollcall drain --host` and `undrain --host`. Each is one write, and what they print about its
+ * effect is read from the cluster afterwards.
+ */
+import type { Client, DrainPreview, Host, Instance } from '../client/index.js';
+import { DRAIN_LIMITS, describeDrainScope, describeSharedName } from '../format/hosts.js';
+import { describeDuration, describeUntil } from '../format/units.js';
+import { sleep } from '../lib/time/timeout.js';
+import { isRollcallError } from '../model/errors.js';
+import { toHostKey } from '../model/hosts.js';
+import { getCommandDeps, wallMs } from './command-deps.js';
+import type { Flags } from './command-helpers.js';
+import { Failure } from './errors.js';
+import { hostNotFoundError } from './hints/not-found.js';
+import {
+  addSubscribers,
+  checkForce,
+  describeAuthor,
+  explainCapacityRejection,
+  getOverrideExpiry,
+  printImpacts,
+} from './instance-actions.js';
+import { describeInstanceName } from './option-parsers.js';
+import { note, printable, printText } from './output.js';
+
+export type DrainFlags = Flags & { readonly for?: number | 'forever'; readonly force?: true };
+
+export async function drainHost(client: Client, name: string, flags: DrainFlags): Promise<void> {
+  const { reason, force, dryRun = false } = flags;
+  const preview = await previewHostDrain(client, name, flags);
+  checkForce(preview.impacts, flags);
+  const impacts = await addSubscribers(client, preview.impacts);
+  const now = wallMs();
+  const until = getOverrideExpiry(flags.for, now);
+  const result = `drained ${describeUntil(until, now)}`;
+  const write = () =>
+    client.admin.drainHost(preview.host, { reason, until, force }).catch(explainCapacityRejection);
+  const outcome = dryRun ? `would be ${result}` : `${result}, revision ${await write()}`;
+  const alias = toHostKey(name) === toHostKey(preview.host) ? '' : ` (${name})`;
+  printText(`host ${preview.host}${alias} ${outcome}`);
+  const host = await client.admin.host(preview.host);
+  for (const instance of host?.instances ?? [])
+    if (dryRun || isHostDrained(instance))
+      printText(`${describeInstanceName(instance)} ${dryRun ? 'would be' : 'is'} drained with it`);
+  await printImpacts(client, impacts, dryRun);
+  const warning = host && describeSharedName(host);
+  if (warning !== undefined) note(printable(warning));
+  if (!dryRun) await waitForCallers(client, preview.host, impacts);
+  printText('A drain does not move:');
+  for (const limit of DRAIN_LIMITS) printText(`  ${limit}`);
+}
+
+async function previewHostDrain(
+  client: Client,
+  host: string,
+  { force }: DrainFlags,
+): Promise<DrainPreview> {
+  try {
+    return await client.admin.previewDrain({ host });
+  } catch (error) {
+    if (!isRollcallError(error, 'NO_NODE')) throw error;
+    if (force) return { host, impacts: [] };
+    throw await hostNotFoundError(client, host, 'to drain it before it has instances, add --force');
+  }
+}
+
+const isHostDrained = ({ annotations }: Instance) => annotations?.drainedHost !== undefined;
+
+/** Waits until callers know of the drain. Throws if the host receives traffic again by then. */
+async function waitForCallers(
+  client: Client,
+  name: string,
+  impacts: readonly { readonly drainWaitMs: number }[],
+): Promise<void> {
+  const waitMs = Math.max(0, ...impacts.map(({ drainWaitMs }) => drainWaitMs));
+  if (waitMs > 0) {
+    note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
+    await sleep(getCommandDeps().time, waitMs);
+  }
+  const host = await client.admin.host(name);
+  if (host?.drain === undefined)
+    throw new Failure(`the drain of ${name} has already ended`, 'see `rollcall events audit`');
+  const uncovered = host.instances.filter(({ overridden }) => !overridden);
+  if (uncovered.length > 0) {
+    const names = uncovered.map(describeInstanceName).join(', ');
+    const hint = 'drain the host with a token that may operate all its services';
+    throw new Failure(`the drain of ${name} does not cover ${names}`, hint);
+  }
+  printText(`${name} is drained: callers pick none of its instances`);
+  const scope = describeDrainScope(host.drain);
+  if (scope !== undefined) printText(scope);
+}
+
+export async function undrainHost(client: Client, name: string, flags: Flags): Promise<void> {
+  const { reason, dryRun } = flags;
+  const host = await client.admin.host(name);
+  if (host === undefined) throw await hostNotFoundError(client, name);
+  if (host.drain === undefined) {
+    const [hint = 'see `rollcall hosts`'] = describeOtherDrains(host);
+    throw new Failure(`host ${host.name} is not drained: nothing to undo`, hint);
+  }
+  const result = `undrained; it was drained by ${describeAuthor(host.drain)}`;
+  const write = () => client.admin.undrainHost(host.name, { reason });
+  printText(
+    `host ${host.name} ${dryRun ? `would be ${result}` : `${result}, revision ${await write()}`}`,
+  );
+  const current = dryRun ? host : await client.admin.host(host.name);
+  for (const line of current === undefined ? [] : describeOtherDrains(current)) printText(line);
+}
+
+/** Describes the instances of a host that have an override other than the host's own drain. */
+function describeOtherDrains({ name, instances }: Host): string[] {
+  return instances.flatMap(({ override, ...instance }) => {
+    if (override === undefined || override.host === name) return [];
+    const instanceName = describeInstanceName(instance);
+    const target = override.host === undefined ? instanceName : `--host ${override.host}`;
+    return `${instanceName} stays drained by ${describeAuthor(override)}; undo that with \`rollcall undrain ${target}\``;
+  });
+}

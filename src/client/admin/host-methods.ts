@@ -1,0 +1,69 @@
+/** The admin methods for hosts, and the dry run of a drain. */
+import type * as wire from '../../gen/index.js';
+import { type Host, toHostKey } from '../../model/hosts.js';
+import { asRevision } from '../../model/id-types.js';
+import { fromInstanceMessage } from '../../rpc/proto-conversions.js';
+import { services } from '../../rpc/service-definitions.js';
+import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
+import type * as api from '../types.js';
+import type { AdminRpc } from './admin-rpc.js';
+
+type HostMethod = 'hosts' | 'host' | 'drainHost' | 'undrainHost' | 'removeHost' | 'previewDrain';
+
+export function createHostMethods(rpc: AdminRpc): Pick<api.Admin, HostMethod> {
+  const { Catalog } = services;
+  return {
+    hosts: (options = {}) => readHosts(rpc, '', options),
+    async host(name, options = {}) {
+      check('host', typeof name === 'string' && name !== '', 'a non-empty string');
+      return (await readHosts(rpc, name, options))[0];
+    },
+    async drainHost(host, options = {}) {
+      checkOptions('admin drain', options);
+      const { until, force } = options;
+      return (await rpc.write(Catalog.DrainHost, { host, until, force }, options)).revision;
+    },
+    async undrainHost(host, options = {}) {
+      checkOptions('admin write', options);
+      return (await rpc.write(Catalog.UndrainHost, { host }, options)).revision;
+    },
+    async removeHost(host, options = {}) {
+      checkOptions('admin write', options);
+      return (await rpc.write(Catalog.RemoveHost, { host }, options, 'once')).revision;
+    },
+    async previewDrain(target, options = {}) {
+      checkObject('target', target);
+      checkOptions('drain target', target);
+      checkOptions('admin read', options);
+      const request = { ...target, ...rpc.readOptions(options) };
+      const { host, impacts } = await rpc.read(Catalog.PreviewDrain, request, options);
+      return { host, impacts };
+    },
+  };
+}
+
+async function readHosts(rpc: AdminRpc, host: string, options: api.CallOptions): Promise<Host[]> {
+  checkOptions('admin read', options);
+  const hosts: Host[] = [];
+  for (let after = ''; ; ) {
+    const request = { host, after, ...rpc.readOptions(options) };
+    const page = await rpc.read(services.Catalog.Hosts, request, options);
+    for (const next of page.hosts.map(fromHostMessage)) {
+      const isContinued =
+        hosts.length > 0 && toHostKey(hosts.at(-1)!.name) === toHostKey(next.name);
+      const earlier = isContinued ? hosts.pop()!.instances : [];
+      hosts.push({ ...next, instances: [...earlier, ...next.instances] });
+    }
+    if (page.nextAfter === '') return hosts;
+    after = page.nextAfter;
+  }
+}
+
+function fromHostMessage({ name, agents, drain, instances }: wire.Host): Host {
+  return {
+    name,
+    agents,
+    ...(drain && { drain: { ...drain, revision: asRevision(drain.revision) } }),
+    instances: instances.map(fromInstanceMessage),
+  };
+}

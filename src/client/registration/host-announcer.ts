@@ -1,0 +1,100 @@
+/**
+ * Keeps the cluster informed that the client's resumable session is that of a host's agent. It
+ * announces the host again in every new session, and when the detected address changes.
+ */
+import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
+import type { Random, Time } from '../../lib/environment.js';
+import { sleep } from '../../lib/time/timeout.js';
+import { isRejection, toRollcallError } from '../../model/registration-errors.js';
+import type { AnnounceHostOptions } from '../api/internal.js';
+import type { Connection } from '../core/connection.js';
+import { planAnnounceHost } from '../discovery/catalog-operations.js';
+import type { ClientLogger } from '../types.js';
+import type { DetectedAddress } from './address/address-detector.js';
+import type { ResumableSession } from './resumable-session.js';
+
+/** Each rejected attempt is a log entry, and needs an operator, so it is repeated rarely. */
+const REJECTED_BACKOFF: Backoff = { baseMs: 1_000, maxMs: 30_000 };
+const FAILED_BACKOFF: Backoff = { baseMs: 200, maxMs: 5_000 };
+
+interface HostAnnouncerDeps {
+  readonly time: Time;
+  readonly random: Random;
+  readonly log: ClientLogger;
+  readonly session: ResumableSession;
+  readonly detectedAddress: DetectedAddress;
+}
+
+export class HostAnnouncer {
+  readonly #deps: HostAnnouncerDeps;
+  readonly #options: AnnounceHostOptions;
+  #announced: { readonly connection: Connection; readonly address: string } | undefined;
+
+  constructor(deps: HostAnnouncerDeps, options: AnnounceHostOptions) {
+    this.#deps = deps;
+    this.#options = options;
+  }
+
+  /** Runs until the signal aborts. It logs each new rejection, and never rejects. */
+  async run(): Promise<void> {
+    const { time, random, log } = this.#deps;
+    const { host, signal } = this.#options;
+    let lastRejection = '';
+    for (let failures = 0; !signal.aborted; ) {
+      try {
+        await this.#waitForChange(await this.#announce());
+        [failures, lastRejection] = [0, ''];
+      } catch (cause) {
+        const error = toRollcallError(cause);
+        const isRejected = isRejection(error);
+        if (isRejected && error.message !== lastRejection && !signal.aborted)
+          log.warn({ host, error }, `cannot announce this host, and will retry: ${error.message}`);
+        if (isRejected) lastRejection = error.message;
+        const backoff = isRejected ? REJECTED_BACKOFF : FAILED_BACKOFF;
+        await sleep(time, equalJitterDelayMs(backoff, failures++, random), signal);
+      }
+    }
+  }
+
+  /** Announces the host, unless the cluster has the current session and address. */
+  async #announce(): Promise<Connection> {
+    const { session } = this.#deps;
+    const { host, sessionTimeoutMs, graceMs, signal } = this.#options;
+    const address = this.#options.address ?? (await this.#detectAddress());
+    signal.throwIfAborted();
+    const connection = session.acquire(sessionTimeoutMs, graceMs);
+    if (this.#announced?.connection === connection && this.#announced.address === address)
+      return connection;
+    // A failed request may have been applied.
+    this.#announced = undefined;
+    await session.prepare(connection, () => ({ signal }));
+    await connection.call(planAnnounceHost(host, address), { signal });
+    this.#announced = { connection, address };
+    return connection;
+  }
+
+  async #detectAddress(): Promise<string> {
+    const { detectedAddress } = this.#deps;
+    if (detectedAddress.choice !== undefined) await detectedAddress.refresh();
+    else await detectedAddress.detect({ signal: this.#options.signal });
+    return detectedAddress.choice!.address;
+  }
+
+  /** Resolves when the session or the address may have changed, or the signal aborts. */
+  #waitForChange(connection: Connection): Promise<void> {
+    const { address, signal } = this.#options;
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        listener[Symbol.dispose]();
+        monitor?.[Symbol.dispose]();
+        signal.removeEventListener('abort', finish);
+        resolve();
+      };
+      const listener = connection.sessionManager.state.listen(finish);
+      const monitor =
+        address === undefined ? this.#deps.detectedAddress.monitor(finish) : undefined;
+      signal.addEventListener('abort', finish);
+      if (signal.aborted || connection.endError !== undefined) finish();
+    });
+  }
+}

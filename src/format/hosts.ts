@@ -1,0 +1,38 @@
+/** Describes hosts and overrides, for the CLI and the web UI. */
+import { ALL_SERVICES, type Host, type HostDrain } from '../model/hosts.js';
+import { describeAge } from './units.js';
+
+/** Returns the distinct addresses of a host's agents, those of running agents first. */
+export function listHostAddresses({ agents }: Pick<Host, 'agents'>): string[] {
+  const sorted = [...agents].sort((a, b) => Number(b.isUp) - Number(a.isUp));
+  return [...new Set(sorted.map(({ address }) => address))];
+}
+
+/** Returns "none", "up 3 h", "down 5 min", or "2 up" if several machines use the host's name. */
+export function describeAgents({ agents }: Pick<Host, 'agents'>, now: number): string {
+  if (agents.length === 0) return 'none';
+  const running = agents.filter(({ isUp }) => isUp);
+  if (running.length > 1) return `${running.length} up`;
+  if (running.length === 1) return `up ${describeAge(running[0]!.since, now)}`;
+  return `down ${describeAge(Math.max(...agents.map(({ since }) => since)), now)}`;
+}
+
+/** Returns a warning if several agents run under the host's name, and otherwise undefined. */
+export function describeSharedName({ name, agents }: Pick<Host, 'name' | 'agents'>) {
+  const addresses = agents.filter(({ isUp }) => isUp).map(({ address }) => address);
+  if (addresses.length < 2) return undefined;
+  return `${addresses.length} agents run as ${name} (${addresses.join(', ')}), and a drain covers them all: give each machine its own --name`;
+}
+
+/** Returns a sentence if a drain covers only some services, and otherwise undefined. */
+export function describeDrainScope({ services }: HostDrain): string | undefined {
+  if (services.includes(ALL_SERVICES)) return undefined;
+  return `The drain covers only ${services.join(', ')}: other services that register on this host receive traffic.`;
+}
+
+/** The traffic that can still reach a drained host. */
+export const DRAIN_LIMITS: readonly string[] = [
+  "open connections, such as TCP connections through agents' fixed ports",
+  'callers that keep a DNS response beyond its TTL, or that cannot reach the cluster',
+  'servers that registered another address of this machine without naming the host',
+];

@@ -1,0 +1,46 @@
+/**
+ * Maintains the annotations `host` and `drainedHost` (`state/hosts/host-resolution.ts`), for the
+ * instances that a log entry has written and for those whose host it has changed.
+ */
+import { decodeLocation, isInstancePath } from '../../codec/instance.js';
+import type { TreeEvent } from '../../model/event.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
+import { comparePaths } from '../../model/path.js';
+import type { ApplyContext } from '../apply-context.js';
+import { resolveHost } from '../hosts/host-resolution.js';
+import type { NodeRecord } from '../node-table.js';
+
+export function updateHostAnnotations(context: ApplyContext): void {
+  const { hosts, hostIndex, nodes } = context.state;
+  const changedHosts = hosts.takeChanged();
+  let written: Set<string> | undefined;
+  for (const event of context.events)
+    if (mayChangeHost(event, context)) written = (written ?? new Set<string>()).add(event.path);
+  if (written === undefined && changedHosts.length === 0) return;
+  const others = changedHosts.flatMap(({ root, name }) => [...hostIndex.find(root, name)]);
+  for (const path of [...new Set([...(written ?? []), ...others])].sort(comparePaths)) {
+    const node = nodes.get(path);
+    if (node !== undefined) annotateHost(node, written?.has(path) === true, context);
+  }
+}
+
+/** A suspect that is listed again has the annotations that it had when it timed out. */
+function mayChangeHost({ type, path, extension }: TreeEvent, { state }: ApplyContext): boolean {
+  if (type !== 'created' && type !== 'changed') return false;
+  const annotations = extension?.health.annotations;
+  if ((annotations?.host ?? annotations?.drainedHost) !== undefined) return true;
+  const { hosts } = state;
+  return hosts.size > 0 && hosts.hasRows(extractNamespaceRoot(path)) && isInstancePath(path);
+}
+
+function annotateHost(node: NodeRecord, hasEvent: boolean, context: ApplyContext): void {
+  const { state, revision } = context;
+  const { path } = node;
+  const annotations = resolveHost(state, path, decodeLocation(node.data));
+  const previous = state.extensions.get(path)?.health.annotations;
+  const isNewDrain = state.getOverride(path, annotations)?.revision === revision;
+  if (!hasEvent && (isNewDrain || previous?.drainedHost !== annotations.drainedHost))
+    context.emit('overridden', node, 'operator');
+  context.annotate(node, 'host', annotations.host);
+  context.annotate(node, 'drainedHost', annotations.drainedHost);
+}

@@ -1,0 +1,74 @@
+/** Applies `catalog/capacity-guard.ts` to the state, for drains and for their dry runs. */
+import { findCapacityLoss, type ServiceDrain } from '../catalog/capacity-guard.js';
+import { parseSplit } from '../catalog/traffic-split.js';
+import { decodeInstance } from '../codec/instance.js';
+import { decodeSettings } from '../codec/service-settings.js';
+import { groupBy } from '../lib/collections/group-by.js';
+import type { RejectedOutcome } from '../model/command-outcome.js';
+import type { DrainImpact } from '../model/hosts.js';
+import { type Instance, isHealthy } from '../model/instance.js';
+import { lastPathSegment } from '../model/path.js';
+import { rejected } from './apply-context.js';
+import { toTreeNode } from './node-listing.js';
+import { iterateChildren, type NodeRecord } from './node-table.js';
+import type { TreeState } from './state-tables.js';
+
+/** Maximum number of services that a rejection names. */
+const WARNINGS_MAX = 5;
+
+/** Returns CONFIRMATION_REQUIRED if draining these instances takes a service's last capacity. */
+export function checkCapacity(
+  state: TreeState,
+  nodes: readonly NodeRecord[],
+): RejectedOutcome | undefined {
+  const warnings = [...groupBy(nodes, ({ parent }) => parent!)].flatMap(
+    ([service, drained]) => findCapacityLoss(toServiceDrain(state, service, drained)) ?? [],
+  );
+  if (warnings.length === 0) return undefined;
+  const moreCount = warnings.length - WARNINGS_MAX;
+  const listed = [
+    ...warnings.slice(0, WARNINGS_MAX),
+    ...(moreCount > 0 ? [`${moreCount} more`] : []),
+  ];
+  const text = `${listed.join('; ')}: start other instances first, or force the drain`;
+  return rejected('CONFIRMATION_REQUIRED', text);
+}
+
+/** Returns the impact on a service of draining these of its instances. It decodes all of them. */
+export function computeImpact(
+  state: TreeState,
+  service: NodeRecord,
+  nodes: readonly NodeRecord[],
+): DrainImpact {
+  const drain = toServiceDrain(state, service, nodes);
+  const others = [...drain.others];
+  const remaining = others.filter(isHealthy).length;
+  const up = remaining + drain.drained.filter(isHealthy).length;
+  const warning = findCapacityLoss({ ...drain, others }) ?? '';
+  return { service: drain.service, up, remaining, warning };
+}
+
+function toServiceDrain(
+  state: TreeState,
+  service: NodeRecord,
+  nodes: readonly NodeRecord[],
+): ServiceDrain {
+  const drained = new Set(nodes);
+  return {
+    service: lastPathSegment(service.path),
+    split: parseSplit(decodeSettings(service.data)),
+    drained: [...decodeNodes(state, drained)],
+    others: decodeNodes(state, iterateChildren(service), drained),
+  };
+}
+
+function* decodeNodes(
+  state: TreeState,
+  nodes: Iterable<NodeRecord>,
+  excluded?: ReadonlySet<NodeRecord>,
+): Iterable<Instance> {
+  for (const node of nodes) {
+    const instance = excluded?.has(node) ? undefined : decodeInstance(toTreeNode(node, state));
+    if (instance !== undefined) yield instance;
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * The table of hosts that have an agent or a drain. Rows are immutable. Invariant: an agent's
+ * session is either NO_SESSION or a live session, which belongs to no other agent.
+ */
+import { quotaKey, UsageCounter, withinFairShare } from '../../admission/fair-share.js';
+import type { HostRow, StoredAgent } from '../../codec/host-row.js';
+import { toHostKey } from '../../model/hosts.js';
+import { NO_SESSION, type SessionId } from '../../model/id-types.js';
+import { ROOT } from '../../model/path.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from '../dirty-tracking.js';
+import { HOST_DOWN_RETENTION_MS, HOSTS_MAX } from '../limits.js';
+
+type HostRecord = RetainedRow<HostRow>;
+
+/** A name or an address within a namespace. */
+export interface HostRef {
+  readonly root: string;
+  readonly name: string;
+}
+
+export class HostTable {
+  readonly #tracker: DirtyTracker;
+  /** The records by namespace root, and then by the key of their name. */
+  readonly #byRoot = new Map<string, Map<string, HostRecord>>();
+  readonly #byAddress = new Map<string, Set<HostRow>>();
+  readonly #bySession = new Map<SessionId, HostRow>();
+  readonly #expiring = new Set<HostRow>();
+  readonly #perOwner = new UsageCounter();
+  #changed: HostRef[] = [];
+  #size = 0;
+
+  constructor(tracker: DirtyTracker) {
+    this.#tracker = tracker;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  *records(): Iterable<HostRecord> {
+    for (const records of this.#byRoot.values()) yield* records.values();
+  }
+
+  hasRows(root: string): boolean {
+    return this.#byRoot.has(root);
+  }
+
+  /** Returns the keys of the names of a namespace's hosts, in unspecified order. */
+  keys(root: string): Iterable<string> {
+    return this.#byRoot.get(root)?.keys() ?? [];
+  }
+
+  get(root: string, name: string): HostRow | undefined {
+    return this.#byRoot.get(root)?.get(toHostKey(name))?.row;
+  }
+
+  findBySession(session: SessionId): HostRow | undefined {
+    return this.#bySession.get(session);
+  }
+
+  /**
+   * Returns the host that has an address. If several advertise it, a running agent beats one that is
+   * down. Of running agents, the first to advertise it wins, and of the others, the last to go down.
+   * No host can take the name of another agent's host as its address.
+   */
+  findByAddress(root: string, address: string): HostRow | undefined {
+    const rows = this.#byAddress.get(toAddressKey(root, address));
+    if (rows === undefined || this.get(root, address)?.agents.length) return undefined;
+    const claims = [...rows].flatMap((row) =>
+      findAgents(row, address).map((agent) => ({ row, agent })),
+    );
+    return claims.sort((a, b) => compareClaims(a.agent, b.agent))[0]!.row;
+  }
+
+  /** The rows of which something expires at `getExpiry`, in unspecified order. */
+  expiring(): Iterable<HostRow> {
+    return this.#expiring;
+  }
+
+  /**
+   * Returns whether a new row fits within the limit and its owner's fair share. Part of the limit is
+   * reserved for drains in the default namespace.
+   */
+  hasCapacity(row: HostRow): boolean {
+    const usedByClient = this.#perOwner.get(toOwnerKey(row));
+    const usage = { limit: HOSTS_MAX, used: this.#size, usedByClient };
+    return withinFairShare(usage, () => row.root === ROOT && row.drain !== undefined);
+  }
+
+  /** Stores a row, or removes it if it has neither an agent nor a drain. */
+  set(row: HostRow): void {
+    const previous = this.get(row.root, row.name);
+    if (previous !== undefined) this.#remove(previous);
+    const isUnchanged = previous !== undefined && this.#hasSameEffect(previous, row);
+    if (row.agents.length > 0 || row.drain !== undefined) this.#tracker.markCreated(this.load(row));
+    if (isUnchanged) return;
+    const addresses = [...(previous?.agents ?? []), ...row.agents].map(({ address }) => address);
+    for (const name of [row.name, ...addresses]) this.#changed.push({ root: row.root, name });
+  }
+
+  /** Marks the agent of a session as down, if the session has one. */
+  endSession(session: SessionId, time: number): void {
+    const row = this.#bySession.get(session);
+    if (row === undefined) return;
+    const agents = row.agents.map((agent) =>
+      agent.session === session ? { ...agent, session: NO_SESSION, since: time } : agent,
+    );
+    this.set({ ...row, agents });
+  }
+
+  /** Removes the hosts of a namespace that has no instances. */
+  removeWithin(root: string): void {
+    for (const { row } of [...(this.#byRoot.get(root)?.values() ?? [])]) this.#remove(row);
+  }
+
+  /** Returns and forgets the names and addresses whose instances may need other annotations. */
+  takeChanged(): readonly HostRef[] {
+    const changed = this.#changed;
+    if (changed.length > 0) this.#changed = [];
+    return changed;
+  }
+
+  load(row: HostRow): TrackedRow {
+    const record = new RetainedRow(`h${row.root} ${row.name}`, row);
+    const records = this.#byRoot.get(row.root) ?? new Map();
+    this.#byRoot.set(row.root, records.set(toHostKey(row.name), record));
+    for (const { address, session } of row.agents) {
+      const key = toAddressKey(row.root, address);
+      this.#byAddress.set(key, (this.#byAddress.get(key) ?? new Set()).add(row));
+      if (session !== NO_SESSION) this.#bySession.set(session, row);
+    }
+    if (Number.isFinite(getExpiry(row))) this.#expiring.add(row);
+    this.#perOwner.add(toOwnerKey(row), 1);
+    this.#size++;
+    return record;
+  }
+
+  #remove(row: HostRow): void {
+    const records = this.#byRoot.get(row.root)!;
+    this.#tracker.markRemoved(records.get(toHostKey(row.name))!);
+    records.delete(toHostKey(row.name));
+    if (records.size === 0) this.#byRoot.delete(row.root);
+    for (const { address, session } of row.agents) {
+      const key = toAddressKey(row.root, address);
+      const rows = this.#byAddress.get(key);
+      rows?.delete(row);
+      if (rows?.size === 0) this.#byAddress.delete(key);
+      this.#bySession.delete(session);
+    }
+    this.#expiring.delete(row);
+    this.#perOwner.add(toOwnerKey(row), -1);
+    this.#size--;
+  }
+
+  /**
+   * Returns whether only the sessions of the agents differ, and no other host advertises their
+   * addresses. The restart of an agent then visits no instance. `previous` must have been removed.
+   */
+  #hasSameEffect(previous: HostRow, row: HostRow): boolean {
+    return (
+      previous.name === row.name &&
+      previous.drain === row.drain &&
+      previous.agents.length === row.agents.length &&
+      row.agents.every(
+        ({ address }, i) =>
+          address === previous.agents[i]!.address &&
+          !this.#byAddress.has(toAddressKey(row.root, address)),
+      )
+    );
+  }
+}
+
+export function isAgentUp({ session }: StoredAgent): boolean {
+  return session !== NO_SESSION;
+}
+
+/** Returns the agents of a host that advertise an address. */
+export function findAgents(row: HostRow | undefined, address: string): readonly StoredAgent[] {
+  const key = toHostKey(address);
+  return row?.agents.filter((agent) => toHostKey(agent.address) === key) ?? [];
+}
+
+/** Returns when an agent of a host without a drain is removed, or Infinity if it is running. */
+export function getAgentExpiry(agent: StoredAgent): number {
+  return isAgentUp(agent) ? Number.POSITIVE_INFINITY : agent.since + HOST_DOWN_RETENTION_MS;
+}
+
+/** Returns when the drain expires or, without one, the first agent. It is Infinity for never. */
+export function getExpiry({ drain, agents }: HostRow): number {
+  if (drain !== undefined) return drain.until || Number.POSITIVE_INFINITY;
+  return Math.min(...agents.map(getAgentExpiry));
+}
+
+/** Sorts the strongest claim first. Claims of different hosts have different revisions. */
+function compareClaims(a: StoredAgent, b: StoredAgent): number {
+  if (isAgentUp(a) !== isAgentUp(b)) return isAgentUp(a) ? -1 : 1;
+  return (isAgentUp(a) ? 0 : b.since - a.since) || a.revision - b.revision;
+}
+
+function toAddressKey(root: string, address: string): string {
+  return `${root} ${toHostKey(address)}`;
+}
+
+/** A namespace counts as one owner, because its admin can create any number of identities. */
+function toOwnerKey({ root, agents, identities, drain }: HostRow): string {
+  return root === ROOT ? quotaKey(agents.length > 0 ? identities : drain!.identities) : root;
+}

@@ -1,0 +1,27 @@
+/** Makes a host appear as if its agent were running, until the test ends. */
+import { expect, onTestFinished } from 'vitest';
+import { connectInternal } from '../../../src/client/connect.js';
+import type { ClientOptions } from '../../../src/client/index.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
+
+/** Resolves when the cluster lists the agent, with a function that stops it. */
+export async function announceHost(
+  endpoints: readonly string[],
+  host: string,
+  address: string,
+  options: ClientOptions = {},
+): Promise<() => Promise<void>> {
+  const sessionStore = { load: () => undefined, save: async () => {} };
+  const client = connectInternal(endpoints, { tls: false, sessionStore, ...options });
+  const controller = new AbortController();
+  const stop = () => {
+    controller.abort();
+    return client.close();
+  };
+  onTestFinished(stop);
+  const { signal } = controller;
+  void client.announceHost({ host, address, sessionTimeoutMs: 60_000, graceMs: 0, signal });
+  const isUp = async () => (await client.admin.host(host))?.agents.some((agent) => agent.isUp);
+  await expect.poll(isUp, { timeout: WAIT_TIMEOUT_MS, interval: 10 }).toBe(true);
+  return stop;
+}
