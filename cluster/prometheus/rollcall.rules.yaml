@@ -148,6 +148,21 @@ groups:
           first_step: "Run `rollcall events --since 15m` to see the common attributes of the lost instances."
           runbook: docs/operations/runbook.md#rollcallservicedown
 
+      - alert: RollcallServiceNoPrimary
+        # After a restore, a primary waits up to a minute for the other restored instances.
+        expr: max by (cluster, service) (rollcall:service_health{reason="no_primary"})
+        for: 90s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.service }} has no primary"
+          description: >-
+            The primary of {{ $labels.service }} is not UP, or no claim to the role was accepted.
+            A superseded or refused instance does not replace it.
+          hurts_users: "Yes: calls to the primary fail."
+          act_now: "Yes: bring the primary back, or promote the instance with the latest data."
+          first_step: "Run `rollcall why {{ $labels.service }}` to see the claims to the primary role."
+          runbook: docs/operations/runbook.md#rollcallservicenoprimary
+
       - alert: RollcallServiceHighErrorRate
         expr: max by (cluster, service) (rollcall:service_health{reason="calls_failing"})
         for: 5m
@@ -177,6 +192,21 @@ groups:
           act_now: "Yes: it has lasted ten minutes, and the latency propagates to upstream callers."
           first_step: "Run `rollcall calls {{ $labels.service }}` to see whether all instances are slow or only some."
           runbook: docs/operations/runbook.md#rollcallserviceslow
+
+      - alert: RollcallServicePrimaryConflict
+        # In an orderly failover, the old primary keeps its tag for a moment.
+        expr: max by (cluster, service) (rollcall:service_health{reason="primary_conflict"})
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A second instance of {{ $labels.service }} claims to be the primary"
+          description: >-
+            A superseded or refused instance of {{ $labels.service }} has the primary tag. Callers
+            that ask for the primary are not sent to it.
+          hurts_users: "Soon: it may accept writes from callers that filter by tag."
+          act_now: "No: callers that select by role reach only the recorded primary."
+          first_step: "Run `rollcall why {{ $labels.service }}` to see the claims to the primary role."
+          runbook: docs/operations/runbook.md#rollcallserviceprimaryconflict
 
       - alert: RollcallServiceSuspect
         # After a restore, all instances are suspects for one minute.

@@ -134,6 +134,19 @@ tests:
         exp_samples: &gone
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
 
+  - name: RollcallServiceNoPrimary and RollcallServicePrimaryConflict fire, but not during a failover
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="db", status="down", reason="no_primary"}', values: '1x40' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="cache", status="degraded", reason="primary_conflict"}', values: '1x40' }
+    promql_expr_test:
+      - { eval_time: 1m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - eval_time: 4m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceNoPrimary", alertstate="firing", service="db", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServicePrimaryConflict", alertstate="firing", service="cache", severity="ticket"}', value: 1 }
+
   - name: RollcallServiceDown fires even though a partitioned member still reports the instances
     interval: 15s
     input_series:

@@ -48,7 +48,7 @@ export interface FixedPort {
   readonly service: string;
   /** The loopback port. */
   readonly listen: number;
-  /** If set, only instances whose `role` tag has this value are used, such as `primary`. */
+  /** If set, only instances with this role are used, such as `primary`. */
   readonly select?: string | undefined;
   /** `tcp` balances connections. `http` balances requests, as the HTTP proxy does. */
   readonly protocol: 'tcp' | 'http';

@@ -232,6 +232,14 @@ export const CATALOG_OPERATIONS: OperationsOf<
       return { revision: delivery.revision, instances: nodes };
     },
   ),
+  Promote: writeOperation(
+    ({ service, id, actor, reason }) => ({ kind: 'promote', service, id, actor, reason }),
+    revisionResponse,
+  ),
+  ResetPrimary: writeOperation(
+    ({ service, actor, reason }) => ({ kind: 'resetPrimary', service, actor, reason }),
+    revisionResponse,
+  ),
   Overrides: readOperation(
     'overrides',
     ({ service, after, limit }) => {

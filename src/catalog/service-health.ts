@@ -47,6 +47,10 @@ export interface HealthInput {
   /** Instances that timed out or disconnected within the departure window and were not replaced. */
   readonly lost: number;
   readonly lastDeparture: { readonly ageMs: number; readonly isLoss: boolean } | undefined;
+  /** True if the cluster records a primary for the service, and none receives traffic. */
+  readonly lacksPrimary: boolean;
+  /** The number of superseded and refused instances that have the primary tag, except suspects. */
+  readonly conflictingClaims: number;
   /** The calls that callers reported to all members. */
   readonly calls: CallWindow;
 }
@@ -78,12 +82,15 @@ function reasonWithNoneUp(input: HealthInput): HealthReason {
   return lastDeparture.isLoss || lastDeparture.ageMs < DEPARTURE_WINDOW_MS ? 'empty' : 'idle';
 }
 
-function reasonWithSomeUp({ up, down, suspect, expected, lost, calls }: HealthInput): HealthReason {
+function reasonWithSomeUp(input: HealthInput): HealthReason {
+  const { up, down, suspect, expected, lost, calls, lacksPrimary, conflictingClaims } = input;
+  if (lacksPrimary) return 'no_primary';
   const failedCount = down + suspect + lost;
   const isMostMissing =
     expected > 0 ? 2 * up < expected : failedCount >= MOST_MISSING_MIN && up < failedCount;
   if (isMostMissing) return 'most_missing';
   if (areCallsFailing(calls)) return 'calls_failing';
+  if (conflictingClaims > 0) return 'primary_conflict';
   if (suspect > 0) return 'suspects';
   if (up < expected) return 'below_expected';
   if (lost > 0) return 'instances_lost';

@@ -145,6 +145,9 @@ export function describeChange(oldInstance: Instance | undefined, newInstance: I
   if (describeTags(oldInstance.tags) !== describeTags(newInstance.tags)) {
     parts.push(`tags ${describeTags(newInstance.tags) || 'none'}`);
   }
+  const primaryStatus = newInstance.annotations?.primary;
+  if (primaryStatus !== undefined && primaryStatus !== oldInstance.annotations?.primary)
+    parts.push(`primary: ${primaryStatus}`);
   if (describeTags(oldInstance.ports) !== describeTags(newInstance.ports)) {
     parts.push(`ports ${describeTags(newInstance.ports) || 'none'}`);
   }

@@ -174,6 +174,7 @@ function getEventDetails(event: TimelineEvent): object {
     const { members, event: name, count, until } = event;
     return { members, event: name, count, until: toIsoTime(until) };
   }
+  if (event.type === 'primary') return pick(event, 'revision', 'service', 'id', 'status');
   if (event.type === 'health') {
     const { id, check, firstTime } = event;
     return {

@@ -61,6 +61,7 @@ const COMMAND_GROUPS: Readonly<
     rollout: async () => (await import('./commands/rollout/command.js')).addRollout,
     drain: async () => (await import('./commands/deregister.js')).addDrain,
     undrain: async () => (await import('./commands/deregister.js')).addUndrain,
+    promote: async () => (await import('./commands/promote.js')).addPromote,
     upgrade: async () => (await import('./commands/members.js')).addUpgrade,
     deregister: async () => (await import('./commands/deregister.js')).addDeregister,
   },

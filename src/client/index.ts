@@ -26,6 +26,7 @@ export type {
   SuspectSource,
 } from '../model/instance.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../model/node.js';
+export type { PrimaryStatus } from '../model/primary.js';
 export { connect } from './connect.js';
 export { ids } from './recipes/id-generator.js';
 export type * from './types.js';

@@ -19,6 +19,7 @@ import { TEXT_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
 import type { AclEntry, InstanceOverride, Override, QuotaLimits } from '../model/node.js';
 import { validateName } from '../model/path.js';
+import type { PrimaryRecord } from '../model/primary.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
 import {
@@ -35,6 +36,7 @@ import {
 import { HOST_NAME, HOST_ROW_KEY, HOST_ROW_VALUE, type HostRow } from './host-row.js';
 import { isInstancePath } from './instance.js';
 import { EXTENSION, HOST, trailing } from './instance-extension.js';
+import { PRIMARY_RECORD } from './primary-record.js';
 import { RULE } from './rbac-rule.js';
 import { optional, structCodec } from './struct-codec.js';
 
@@ -118,12 +120,28 @@ export interface HostMaintenanceRow {
   readonly identities: readonly string[];
 }
 
+export interface PrimaryRow {
+  readonly table: 'primary';
+  /** The path of the service. */
+  readonly path: string;
+  readonly record: PrimaryRecord;
+}
+
+/** The revision and the time, in Unix milliseconds, of the last restore from a backup. */
+export interface RestoreRow {
+  readonly table: 'restore';
+  readonly revision: Revision;
+  readonly time: number;
+}
+
 export type RecordRow =
   | OverrideRow
   | QuotaRow
   | DepartureRow
   | AuditRow
   | RuleRow
+  | PrimaryRow
+  | RestoreRow
   | SuspectRow
   | ExtensionRow
   | HostMaintenanceRow
@@ -234,6 +252,11 @@ const ROW_CODECS: {
     },
     structCodec<Pick<RuleRow, 'rule'>>({ rule: RULE }),
   ],
+  primary: [PATH_KEY, structCodec<Pick<PrimaryRow, 'record'>>({ record: PRIMARY_RECORD })],
+  restore: [
+    { write: () => {}, read: () => ({}) },
+    structCodec<Omit<RestoreRow, 'table'>>({ revision: COUNT, time: COUNT }),
+  ],
   suspect: [
     PATH_KEY,
     structCodec<Omit<SuspectRow, 'table' | 'path'>>({
@@ -283,6 +306,7 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
   switch (row.table) {
     case 'override':
       return validateQualifiedName(row.service) ?? validateName(row.id);
+    case 'primary':
     case 'quota':
       return validateQualifiedPath(row.path);
     case 'host':

@@ -45,6 +45,8 @@ export const EXPECTED_FIELD = 'expected';
 export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
 /** If on, instances that fail their checks are served while too few are healthy. Default: off. */
 export const FAIL_OPEN_FIELD = 'failOpen';
+/** The switch that a sharded service turns off, so that every instance with the tag is a primary. */
+export const SINGLE_PRIMARY_FIELD = 'singlePrimary';
 const SUSPECT_TIMEOUT_RANGE: SettingRange = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /**
  * The fields of a traffic split: the new version's tag, its percentage of users, and the hash seed
@@ -149,6 +151,7 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
   ],
   ['failover', validateFailover],
   [FAIL_OPEN_FIELD, validateOnOff],
+  [SINGLE_PRIMARY_FIELD, validateOnOff],
   [SUSPECT_TIMEOUT_FIELD, createRangeValidator(SUSPECT_TIMEOUT_RANGE)],
   ['subset', (value) => (value === '0' || isCount(value) ? undefined : SUBSET_REQUIREMENT)],
   [EXPECTED_FIELD, (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`)],
@@ -171,6 +174,14 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
 ]);
 
 export const FIELD_NAMES: readonly string[] = [...FIELD_VALIDATORS.keys()];
+
+/** The editable fields that do not concern load balancing. */
+const GENERAL_FIELDS = [
+  EXPECTED_FIELD,
+  SUSPECT_TIMEOUT_FIELD,
+  FAIL_OPEN_FIELD,
+  SINGLE_PRIMARY_FIELD,
+];
 
 interface EditableField {
   readonly name: string;
@@ -195,7 +206,7 @@ export function listEditableFields(): EditableField[] {
     .filter(([name]) => !/^(split|rollout)\./.test(name))
     .map(([name, validate]) => {
       const [prefix = '', key = name] = name.split('.');
-      const isGeneral = [EXPECTED_FIELD, SUSPECT_TIMEOUT_FIELD, FAIL_OPEN_FIELD].includes(name);
+      const isGeneral = GENERAL_FIELDS.includes(name);
       const group = isGeneral ? '' : prefix in groups ? prefix : 'root';
       const fallback = groups[group]![key]?.[0];
       return {
@@ -250,6 +261,11 @@ export function getSuspectTimeoutMs(fields: Readonly<Record<string, string>>): n
     parseNumberInRange(fields[SUSPECT_TIMEOUT_FIELD] ?? '', SUSPECT_TIMEOUT_RANGE) ??
     SUSPECT_TIMEOUT_RANGE[0]
   );
+}
+
+/** Returns whether the cluster records one primary for the service, which is the default. */
+export function isSinglePrimary(fields: Readonly<Record<string, string>>): boolean {
+  return fields[SINGLE_PRIMARY_FIELD] !== OFF;
 }
 
 function isCount(value: string): boolean {

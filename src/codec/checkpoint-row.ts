@@ -137,6 +137,8 @@ const RECORD_TABLES = {
   extension: 12,
   hostMaintenance: 13,
   host: 15,
+  primary: 16,
+  restore: 17,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

@@ -194,6 +194,8 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     action: field.oneOf('timeout', 'deregister'),
   },
   reviewInstance: { path: FULL_PATH },
+  promote: { service: SERVICE, id: NAME, actor: TEXT, reason: TEXT },
+  resetPrimary: { service: SERVICE, actor: TEXT, reason: TEXT },
   cancel: {},
   announceHost: { host: HOST_NAME, address: field.ADDRESS },
   drainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, until: COUNT, force: FLAG },

@@ -13,12 +13,14 @@ import type {
   HealthChangeEvent,
   LeaderEvent,
   LogLineEvent,
+  PrimaryChangeEvent,
 } from '../model/cluster-events.js';
 import { getHealthEventKey } from '../model/cluster-events.js';
 import type { Instance } from '../model/instance.js';
 import type { AuditView, MemberEvents } from '../rpc/response-views.js';
 import { describeSession } from './addresses-and-ids.js';
 import { toOneLine } from './instance-health.js';
+import { describePrimaryStatus } from './primary-status.js';
 import { count, describeDuration } from './units.js';
 
 /** The start of a member's process. */
@@ -62,6 +64,7 @@ export interface AnnotatedLeaderEvent extends LeaderEvent {
 export type TimelineEvent =
   | AnnotatedBulkChange
   | HealthChangeEvent
+  | PrimaryChangeEvent
   | AnnotatedLeaderEvent
   | MergedLogEvent
   | StartEvent
@@ -86,6 +89,7 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
   const timeline = [
     ...mergeBulkChanges(members),
     ...mergeHealthEvents(members),
+    ...mergePrimaryEvents(members),
     ...mergeLeaderEvents(members, since),
     ...logEvents,
     ...starts,
@@ -158,6 +162,19 @@ function mergeHealthEvents(members: readonly MemberEvents[]): HealthChangeEvent[
     if (!isDuplicate) distinct.push(report);
   }
   return distinct.reverse();
+}
+
+/** Deduplicates the decisions about primaries that several members report. */
+function mergePrimaryEvents(members: readonly MemberEvents[]): PrimaryChangeEvent[] {
+  const reports = members.flatMap(({ events }) =>
+    events.filter((event) => event.type === 'primary'),
+  );
+  const byKey = new Map(reports.map((event) => [getPrimaryEventKey(event), event]));
+  return [...byKey.values()];
+}
+
+export function getPrimaryEventKey({ revision, service, id }: PrimaryChangeEvent): string {
+  return `primary ${revision} ${service}/${id}`;
 }
 
 type ReportedBulkChange = { readonly bulkChange: BulkChangeEvent };
@@ -280,7 +297,7 @@ function annotateLeaderEvent(
 }
 
 function isBulkChange(event: ClusterEvent): event is BulkChangeEvent {
-  return event.type !== 'leader' && event.type !== 'log' && event.type !== 'health';
+  return 'commonAttributes' in event;
 }
 
 function isLeader(event: ClusterEvent): event is LeaderEvent {
@@ -315,6 +332,8 @@ export function describeEvent(event: TimelineEvent): string {
       return describeLeader(event);
     case 'health':
       return describeHealthEvent(event);
+    case 'primary':
+      return `${event.service}/${event.id} ${describePrimaryStatus(event.status)}`;
     case 'joined':
     case 'lost':
     case 'left':

@@ -78,6 +78,17 @@ export type Catalog = {
    */
   readonly DropSuspects: Method<DropSuspectsRequest, DropSuspectsResponse>;
   /**
+   * Makes an instance the primary of its service, and supersedes the previous primary. It fails
+   * with NO_NODE if the instance is not registered, and with INVALID_ARGUMENT if it does not have
+   * the tag role=primary or its service has the setting singlePrimary=off.
+   */
+  readonly Promote: Method<PromoteRequest, PromoteResponse>;
+  /**
+   * Removes the primary record of a service, including its superseded instances. If exactly one
+   * instance has the tag, it becomes the primary. It fails with NO_NODE if there is no record.
+   */
+  readonly ResetPrimary: Method<ResetPrimaryRequest, ResetPrimaryResponse>;
+  /**
    * Returns the last 50 ended registrations of a service, each with the reason why the instance was
    * deregistered.
    */
@@ -191,6 +202,9 @@ export interface Instance {
    * - addressReused: "true" while it is DOWN because another service has its address and port.
    * - host: the name of the host whose agent advertises the instance's `host` or address.
    * - drainedHost: the name of the host whose drain covers the instance.
+   * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
+   * otherwise "unconfirmed" (after a restore), "superseded" or "refused". It is absent if the
+   * service has the setting singlePrimary=off, and every instance with the tag is then a primary.
    */
   readonly annotations: Readonly<Record<string, string>>;
   /**
@@ -812,6 +826,27 @@ export interface DropSuspectsResponse {
   readonly revision: number;
   /** Number of suspects (timed-out instances) that were removed. */
   readonly instances: number;
+}
+
+export interface PromoteRequest {
+  readonly service: string;
+  readonly id: string;
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface PromoteResponse {
+  readonly revision: number;
+}
+
+export interface ResetPrimaryRequest {
+  readonly service: string;
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface ResetPrimaryResponse {
+  readonly revision: number;
 }
 
 export interface RegisterStreamRequest {

@@ -283,7 +283,7 @@ export interface AuditEntry {
    * The audited action, one of:
    * - Hosts: hostDrain, hostUndrain, hostDrainExpired, hostRemove.
    * - Instances, sessions and settings: drain, deregister, undrain, overrideExpired, revoke,
-   * settings, quota.
+   * settings, quota, promote, resetPrimary.
    * - Membership: memberAdd, memberPromote, memberDemote, memberRemove, memberMove (address
    * change), memberVoters (target voter count), recover, restore, upgrade (cluster version).
    * - Administration: access, namespace, forget (value history purged).
@@ -381,6 +381,15 @@ export interface HealthChangeEvent {
   readonly output: string;
 }
 
+/** A decision about an instance's claim to the primary role. */
+export interface PrimaryChangeEvent {
+  readonly revision: number;
+  readonly service: string;
+  readonly id: string;
+  /** The new value of the instance's annotation `primary`. */
+  readonly status: string;
+}
+
 /** A leader change observed by the responding member, including its own election. */
 export interface LeaderEvent {
   readonly term: number;
@@ -406,8 +415,9 @@ export interface ClusterEvent {
   readonly leader: LeaderEvent | undefined;
   readonly log: LogEvent | undefined;
   readonly health: HealthChangeEvent | undefined;
+  readonly primary: PrimaryChangeEvent | undefined;
   /** Name of the oneof field that is set. */
-  readonly kind?: 'bulkChange' | 'leader' | 'log' | 'health';
+  readonly kind?: 'bulkChange' | 'leader' | 'log' | 'health' | 'primary';
 }
 
 export interface EventsResponse {

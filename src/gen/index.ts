@@ -137,7 +137,10 @@ export interface Messages {
   PreviewDrainResponse: catalog.PreviewDrainResponse;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;
+  PrimaryChangeEvent: cluster.PrimaryChangeEvent;
   Prober: tree.Prober;
+  PromoteRequest: catalog.PromoteRequest;
+  PromoteResponse: catalog.PromoteResponse;
   ProtocolData: tree.ProtocolData;
   PurgeHistoryRequest: tree.PurgeHistoryRequest;
   PurgeHistoryResponse: tree.PurgeHistoryResponse;
@@ -160,6 +163,8 @@ export interface Messages {
   Replacement: tree.Replacement;
   ReportCheckRequest: catalog.ReportCheckRequest;
   ReportCheckResponse: catalog.ReportCheckResponse;
+  ResetPrimaryRequest: catalog.ResetPrimaryRequest;
+  ResetPrimaryResponse: catalog.ResetPrimaryResponse;
   RevokeSessionRequest: sessions.RevokeSessionRequest;
   RevokeSessionResponse: sessions.RevokeSessionResponse;
   RulesRequest: access.RulesRequest;

@@ -3,6 +3,8 @@
  * (`state/annotations/`), and every caller receives them with the instance. No client can set one.
  */
 
+import type { PrimaryStatus } from './primary.js';
+
 /** The annotations of an instance. Every value is a string, and an absent one does not apply. */
 export type InstanceAnnotations = {
   /** The host whose agent advertises the instance's host or address. Use `getHostName` to read it. */
@@ -19,6 +21,11 @@ export type InstanceAnnotations = {
    * address and port. Its probes may reach that service, so it is DOWN until it registers again.
    */
   readonly addressReused?: 'true';
+  /**
+   * Set on every instance that has the tag `role=primary`, unless the service has the setting
+   * `singlePrimary=off`. Only the instance with `current` has the role `primary`.
+   */
+  readonly primary?: PrimaryStatus;
 };
 
 export type AnnotationName = keyof InstanceAnnotations;

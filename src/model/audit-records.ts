@@ -131,6 +131,8 @@ export type AuditAction =
   | 'quota'
   | 'access'
   | 'namespace'
+  | 'promote'
+  | 'resetPrimary'
   | 'forget'
   | (typeof HOST_AUDIT_ACTIONS)[number];
 
@@ -157,6 +159,8 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
   'namespace',
   'forget',
   ...HOST_AUDIT_ACTIONS,
+  'promote',
+  'resetPrimary',
 ];
 
 /**

@@ -7,6 +7,7 @@ import type { DepartureReason } from './audit-records.js';
 import type { CheckStatus } from './health-check.js';
 import type { Revision } from './id-types.js';
 import type { LogLine } from './log-buffer.js';
+import type { PrimaryStatus } from './primary.js';
 
 /**
  * The kind of a bulk instance change:
@@ -99,6 +100,17 @@ export interface HealthChangeEvent {
   readonly output: string;
 }
 
+/** A decision about an instance's claim to the primary role. */
+export interface PrimaryChangeEvent {
+  readonly type: 'primary';
+  /** Time of the decision, in Unix milliseconds by the leader's clock. */
+  readonly time: number;
+  readonly revision: Revision;
+  readonly service: string;
+  readonly id: string;
+  readonly status: PrimaryStatus;
+}
+
 /** A warning or error from this member's log. */
 export interface LogLineEvent extends LogLine {
   readonly type: 'log';
@@ -125,14 +137,19 @@ export function getHealthEventKey({
 }
 
 /** A cluster event as observed by one member. */
-export type ClusterEvent = BulkChangeEvent | HealthChangeEvent | LeaderEvent | LogLineEvent;
+export type ClusterEvent =
+  | BulkChangeEvent
+  | HealthChangeEvent
+  | PrimaryChangeEvent
+  | LeaderEvent
+  | LogLineEvent;
 
 /** The recent cluster events that one member knows of. */
 export interface RecentEvents {
   /** The time since which this member has observed all events itself. */
   readonly since: number;
   /** The events, oldest first. */
-  readonly events: readonly (BulkChangeEvent | HealthChangeEvent | LeaderEvent)[];
+  readonly events: readonly Exclude<ClusterEvent, LogLineEvent>[];
 }
 
 /** Returns whether an instance timed out or disconnected, rather than being stopped on purpose. */

@@ -350,6 +350,19 @@ export interface DropSuspects extends ChangeAuthor {
   readonly service: string;
 }
 
+/** Makes an instance that has the primary tag the primary of its service. */
+export interface Promote extends ChangeAuthor {
+  readonly kind: 'promote';
+  readonly service: string;
+  readonly id: string;
+}
+
+/** Removes the primary record of a service, including its superseded instances. */
+export interface ResetPrimary extends ChangeAuthor {
+  readonly kind: 'resetPrimary';
+  readonly service: string;
+}
+
 export type CommandBody =
   | TreeOperation
   | Transact
@@ -383,6 +396,8 @@ export type CommandBody =
   | RemoveNamespace
   | UpdateSuspect
   | DropSuspects
+  | Promote
+  | ResetPrimary
   | HealthCommand
   | HostCommand;
 

@@ -15,10 +15,14 @@ export const HEALTH_REASONS = {
   not_ready: 'down',
   /** No instance is registered: the last one deregistered recently, or was lost a while ago. */
   empty: 'down',
+  /** Instances are UP, but callers that ask for the primary get none. */
+  no_primary: 'down',
   /** Fewer than half of the instances are UP. */
   most_missing: 'degraded',
   /** Callers report that too many calls fail. */
   calls_failing: 'degraded',
+  /** A superseded or refused instance has the primary tag, and may accept writes. */
+  primary_conflict: 'degraded',
   /**
    * Suspects (timed-out instances that may still be alive) are served to clients alongside healthy
    * instances.

@@ -8,6 +8,7 @@ import type { CallTrend } from './call-stats.js';
 import type { HealthCheck } from './health-check.js';
 import type { Host, HostState } from './hosts.js';
 import type { DisplayState, Instance } from './instance.js';
+import type { PrimaryStatus } from './primary.js';
 import type { ServiceHealth } from './service-health.js';
 import type { ServiceSettings } from './settings.js';
 import type { CallerProtocol } from './subscribers.js';
@@ -232,6 +233,8 @@ export interface InstanceRow
     /** Set if it is the drain of this host. */
     readonly host?: string;
   };
+  /** The cluster's decision about the instance's claim to the primary role, if it has one. */
+  readonly primary?: PrimaryStatus;
   /** A short description of the most severe failing check or of maintenance mode, if any. */
   readonly health?: string;
   /** Maintenance mode and all failing checks, each with the start of its output. */

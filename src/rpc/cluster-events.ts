@@ -8,6 +8,7 @@ import type {
 } from '../model/cluster-events.js';
 import type { CheckStatus } from '../model/health-check.js';
 import { asRevision } from '../model/id-types.js';
+import type { PrimaryStatus } from '../model/primary.js';
 
 /**
  * Converts one cluster event. Returns an empty array for an event type that only newer members
@@ -19,6 +20,7 @@ export function decodeClusterEvent({
   leader,
   log,
   health,
+  primary,
 }: wire.ClusterEvent): ClusterEvent[] {
   if (log !== undefined) {
     const { event, text } = log;
@@ -29,6 +31,11 @@ export function decodeClusterEvent({
     return [{ type: 'leader', time, term, leader: leader.leader, leaderlessMs }];
   }
   if (health !== undefined) return [decodeHealthChangeEvent(time, health)];
+  if (primary !== undefined) {
+    const { service, id } = primary;
+    const status = primary.status as PrimaryStatus;
+    return [{ type: 'primary', time, revision: asRevision(primary.revision), service, id, status }];
+  }
   return bulkChange === undefined ? [] : [decodeBulkChangeEvent(time, bulkChange)];
 }
 

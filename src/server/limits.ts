@@ -207,6 +207,8 @@ export const SERVICE_HISTORY_SAMPLES_MAX = 8;
  * and fill at most half of a page of the web UI.
  */
 export const HEALTH_EVENTS_MAX = 100;
+/** Maximum number of changes of primaries that a member retains: those of some dozen failovers. */
+export const PRIMARY_EVENTS_MAX = 100;
 /**
  * Maximum number of deregistered instances for which a member remembers the event in which they
  * left (about 100 bytes each). At least the most recent half of this number is always retained.

@@ -5,7 +5,7 @@
  */
 
 import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../codec/author.js';
-import { isInServicesTree } from '../codec/instance.js';
+import { isInServicesTree, isServicesRoot } from '../codec/instance.js';
 import type { MutableNodeStat } from '../codec/node-row.js';
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
 import {
@@ -89,6 +89,12 @@ export interface InstanceClaim {
   readonly extension: InstanceExtension | undefined;
 }
 
+/** The data and the extension of a node before a log entry changed its data. */
+export interface PreviousVersion {
+  readonly data: Uint8Array;
+  readonly extension: InstanceExtension | undefined;
+}
+
 export const NO_EVENTS: readonly TreeEvent[] = [];
 
 export class ApplyContext {
@@ -119,6 +125,7 @@ export class ApplyContext {
   #departures: PendingDeparture[] | undefined = undefined;
   /** Overwritten or deleted values to add to the value history. */
   #replacedValues: ReplacedValue[] | undefined = undefined;
+  #previousVersions: Map<NodeRecord, PreviousVersion> | undefined = undefined;
 
   constructor(
     state: TreeState,
@@ -149,6 +156,14 @@ export class ApplyContext {
     return this.#departures;
   }
 
+  /**
+   * Returns the version of a service's or an instance's node that this entry has overwritten.
+   * Returns undefined if the entry has created the node, or has not written its data.
+   */
+  getPreviousVersion(node: NodeRecord): PreviousVersion | undefined {
+    return node.createRevision === this.revision ? undefined : this.#previousVersions?.get(node);
+  }
+
   /** Starts a transaction. Changes made from here on can be rolled back. */
   begin(): void {
     this.#undo = [];
@@ -166,6 +181,7 @@ export class ApplyContext {
     this.dataBytes = 0;
     this.#departures = undefined;
     this.#replacedValues = undefined;
+    this.#previousVersions = undefined;
     this.#createdCount = 0;
   }
 
@@ -562,12 +578,20 @@ export class ApplyContext {
 
   #writeData(node: NodeRecord, stat: MutableNodeStat, data: Uint8Array): void {
     const author = hasAuthor(node) ? this.#retireValue(node, stat, data) : NO_AUTHOR_BYTES;
+    if (isInstance(node) || isServicesRoot(node.parent?.path)) this.#recordPreviousVersion(node);
     stat.modifyRevision = this.revision;
     stat.modifyTime = this.time;
     stat.version = nextVersion(stat.version);
     stat.dataLength = data.length;
     this.state.rewrite(node, stat, { data, author });
     this.state.tracker.addUnhashedBytes(data.length);
+  }
+
+  #recordPreviousVersion(node: NodeRecord): void {
+    this.#previousVersions ??= new Map();
+    if (this.#previousVersions.has(node)) return;
+    const extension = this.state.extensions.get(node.path);
+    this.#previousVersions.set(node, { data: node.data, extension });
   }
 
   /**

@@ -7,12 +7,15 @@ import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
 import { isWithin, lastPathSegment } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
+import { hasSinglePrimary, readClaim } from './annotations/primary.js';
+import { EMPTY_RECORD, getStatus, isSameClaimant } from './annotations/primary-rules.js';
 import { Digest } from './dirty-tracking.js';
 import { resolveHost } from './hosts/host-resolution.js';
 import { isAgentUp } from './hosts/host-table.js';
 import {
   AUDIT_ENTRIES_MAX,
   DEPARTURES_MAX,
+  EXCLUDED_CLAIMANTS_MAX,
   VALUE_HISTORY_BYTES_MAX,
   VALUE_HISTORY_OVERHEAD_BYTES,
   VALUE_HISTORY_PATH_BYTES_MAX,
@@ -43,6 +46,7 @@ export function checkState(state: TreeState): void {
   checkSuspects(state);
   checkExtensions(state);
   checkHosts(state);
+  checkPrimaries(state);
   checkDigest(state);
 }
 
@@ -235,6 +239,27 @@ function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): 
     const filter = { host: owner.host, id: lastPathSegment(row.path) };
     const indexed = extensions.findManaged(extractNamespaceRoot(row.path), filter);
     assert(indexed.includes(row.path), 'managed instance is missing from the index');
+  }
+}
+
+function checkPrimaries({ nodes, extensions, primaries }: TreeState): void {
+  for (const { path, record } of [...primaries.records()].map(({ row }) => row)) {
+    const { primary, excluded, isUnconfirmed, isContested } = record;
+    assert(nodes.get(extractNamespaceRoot(path)) !== undefined, 'record of a removed namespace');
+    assert(excluded.length <= EXCLUDED_CLAIMANTS_MAX, 'primary record exceeds the limit');
+    assert(!excluded.some((other) => isSameClaimant(primary, other)), 'the primary is excluded');
+    assert(primary ? !isContested : !isUnconfirmed, 'flags of a primary record disagree with it');
+  }
+  for (const node of nodes.values()) {
+    const claimant = readClaim(node);
+    const expected =
+      claimant && hasSinglePrimary(node.parent)
+        ? getStatus(primaries.get(node.parent!.path) ?? EMPTY_RECORD, claimant)
+        : undefined;
+    assert(
+      extensions.get(node.path)?.health.annotations?.primary === expected,
+      'primary annotation disagrees with the record',
+    );
   }
 }
 

@@ -31,6 +31,7 @@ import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/id-type
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
+import { distrustPrimaries } from './annotations/primary.js';
 import { updateAnnotations } from './annotations/update-annotations.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
 import { applyBody, authorizeCommand } from './commands/apply.js';
@@ -208,7 +209,9 @@ export class Tree extends TreeView {
    */
   applyRestore(context: EntryContext): string[] {
     this.advance(context.revision);
-    updateAnnotations(endAllSessions(this.state, context));
+    const applyContext = endAllSessions(this.state, context);
+    distrustPrimaries(applyContext);
+    updateAnnotations(applyContext);
     this.state.tracker.flush();
     const services = new Set<string>();
     for (const node of this.state.nodes.values())

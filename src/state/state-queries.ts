@@ -500,6 +500,11 @@ export class TreeView {
     return this.state.valueHistory.changes(request);
   }
 
+  /** Returns whether a service has had a claim to the primary role since its last reset. */
+  hasPrimaryRecord(service: string): boolean {
+    return this.state.primaries.get(servicePath(service)) !== undefined;
+  }
+
   /** Returns a page of operator overrides, sorted by "service/id". */
   overridesPage(request: OverridesRequest) {
     return this.state.overrides.page(request);

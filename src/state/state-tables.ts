@@ -45,6 +45,7 @@ import {
   type StoredRow,
 } from './node-row-allocator.js';
 import { type NodeRecord, NodeTable } from './node-table.js';
+import { LastRestore, PrimaryTable } from './primary-records.js';
 import { QuotaTable } from './quotas.js';
 import { RbacPolicy } from './rbac/policy.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
@@ -106,6 +107,8 @@ export class TreeState {
   readonly hostMaintenance = new HostMaintenanceTable(this.tracker);
   readonly hosts = new HostTable(this.tracker);
   readonly hostIndex = new HostIndex(this.nodes);
+  readonly primaries = new PrimaryTable(this.tracker);
+  readonly lastRestore = new LastRestore(this.tracker);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
@@ -116,6 +119,8 @@ export class TreeState {
     audit: this.audit,
     past: this.valueHistory,
     rule: this.rbac,
+    primary: this.primaries,
+    restore: this.lastRestore,
     suspect: this.suspects,
     extension: this.extensions,
     hostMaintenance: this.hostMaintenance,

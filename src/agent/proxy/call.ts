@@ -92,10 +92,9 @@ export class Call {
     if (this.#hasEnded) return;
     const { service, key, selection } = this.#options;
     const tried = this.#triedIds;
-    const exclude = selection === undefined ? tried : [...tried, ...selection.excludedIds];
     const attempt = tried.length + 1;
     try {
-      const options = { key, role: selection?.role, exclude, attempt, repeated };
+      const options = { key, role: selection?.role, exclude: tried, attempt, repeated };
       this.#pick = this.service.discovery.acquire(options);
     } catch (error) {
       // The previous attempt's error is more useful than "no instance left".

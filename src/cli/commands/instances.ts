@@ -95,6 +95,16 @@ function withHealthColumn(
   return { ...listing, columns: [...listing.columns, column] };
 }
 
+/** Adds a PRIMARY column if the cluster has decided about any instance's claim to that role. */
+function withPrimaryColumn(
+  listing: Listing<Instance>,
+  instances: readonly Instance[],
+): Listing<Instance> {
+  const value = ({ annotations }: Instance) => annotations?.primary ?? '';
+  if (instances.every((instance) => value(instance) === '')) return listing;
+  return { ...listing, columns: [...listing.columns, { title: 'PRIMARY', value }] };
+}
+
 export function addInstances(program: Command): void {
   program
     .child('instances', 'list the instances of a service, in the order in which they joined')
@@ -122,7 +132,11 @@ export async function listInstances(
   if (instances.length + suspects.length === 0) await warnIfUnknownService(client, service);
   const split = parseSplit(settings);
   const listing = split === undefined ? LISTING : withSplitColumn(split, instances);
-  await printRows(instances, output, withHealthColumn(listing, instances, output));
+  await printRows(
+    instances,
+    output,
+    withHealthColumn(withPrimaryColumn(listing, instances), instances, output),
+  );
   const unservedSuspects = suspects.filter(({ served }) => !served);
   if (unservedSuspects.length === 0) return;
   const whyCommand = `rollcall why ${service}/${unservedSuspects[0]!.instance.id}`;

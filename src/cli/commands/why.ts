@@ -43,6 +43,7 @@ import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
 import { describeHostDrain, fetchDrainedHost } from '../explain-host-drain.js';
+import { explainPrimary, explainServicePrimary } from '../explain-primary.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
@@ -111,6 +112,7 @@ async function explainService(client: Client, service: string, output: Output): 
   const lines = [
     ...describeDeparted(serviceState, wallMs()),
     ...explainServiceHealth(instances),
+    ...explainServicePrimary(instances),
     ...explainXdsExclusions(service, instances),
   ];
   for (const line of lines) printText(line);
@@ -178,6 +180,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
   return [
     describePresence(details, now),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
+    ...(current === undefined ? [] : explainPrimary(current.instance)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...explainXdsExclusion(current?.serviceInstances ?? [], details.id),

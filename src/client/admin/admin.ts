@@ -38,6 +38,7 @@ export function createAdminApi(rpc: AdminRpc, namespace: string): api.Admin {
     ...createOverrideMethods(rpc),
     ...createHostMethods(rpc),
     ...createSuspectMethods(rpc),
+    ...createPrimaryMethods(rpc),
     ...createMemberMethods(rpc),
     ...createQuotaMethods(rpc),
     ...createHistoryMethods(rpc),
@@ -135,6 +136,18 @@ const createSuspectMethods: AdminMethodsFactory<'suspects' | 'dropSuspects'> = (
   async dropSuspects(service, options = {}) {
     checkOptions('admin write', options);
     return rpc.write(services.Catalog.DropSuspects, { service }, options);
+  },
+});
+
+/** Neither write is resent after an unknown outcome, because it could undo a later failover. */
+const createPrimaryMethods: AdminMethodsFactory<'promote' | 'resetPrimary'> = (rpc) => ({
+  async promote(service, id, options = {}) {
+    checkOptions('admin write', options);
+    return (await rpc.write(services.Catalog.Promote, { service, id }, options, 'once')).revision;
+  },
+  async resetPrimary(service, options = {}) {
+    checkOptions('admin write', options);
+    return (await rpc.write(services.Catalog.ResetPrimary, { service }, options, 'once')).revision;
   },
 });
 

@@ -373,7 +373,10 @@ export interface PickOptions {
    * same version. The `ring-hash` and `rendezvous` policies send equal keys to the same instance.
    */
   readonly key?: string | undefined;
-  /** Restricts the pick to instances whose `role` tag has this value. */
+  /**
+   * Restricts the pick to instances whose `role` tag has this value. For `primary`, only the instance
+   * that the cluster has recorded as the primary qualifies, whereas `tags` ignores that record.
+   */
   readonly role?: string | undefined;
   /** Restricts the pick to instances that have all of these tags. */
   readonly tags?: Readonly<Record<string, string>> | undefined;

@@ -18,6 +18,7 @@ export type {
   HealthChangeEvent,
   LeaderEvent,
   LogLineEvent,
+  PrimaryChangeEvent,
 } from '../../model/cluster-events.js';
 export type {
   LargeNode,

@@ -4,6 +4,7 @@
  * in panic mode, when too few are healthy), then those in the local zone. Instances that are not UP
  * were filtered out earlier, by `route`. Each stage is a pure, single pass over the list.
  */
+import { getRole } from '../../catalog/roles.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
 import type { BalancingConfig } from './config.js';
 import type { Load } from './load-tracker.js';
@@ -317,7 +318,7 @@ function selectRoleGroup(
 ): FailoverGroup {
   const byRole = new Map<string, Candidate[]>(roles.map((role) => [role, []]));
   const candidatesWithListedRole = candidates.filter((candidate) => {
-    const group = byRole.get(candidate.instance.tags.role ?? '');
+    const group = byRole.get(getRole(candidate.instance));
     group?.push(candidate);
     return group !== undefined;
   });

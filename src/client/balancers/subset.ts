@@ -4,6 +4,7 @@
  * different subsets, a join or leave changes at most one slot, and an unhealthy instance is
  * replaced by the next in rank.
  */
+import { getRole } from '../../catalog/roles.js';
 import { hash32 } from '../../lib/murmur3.js';
 import { type Candidate, isLocallyHealthy } from './candidate-selection.js';
 import type { BalancingConfig } from './config.js';
@@ -98,12 +99,12 @@ function partitionCandidates(
 ): readonly (readonly number[])[] {
   const partitions: number[][] = [];
   for (let index = 0; index < candidates.length; index++) {
-    const { id, tags, zone: instanceZone } = candidates[index]!.instance;
-    const isLocal = zone !== '' && instanceZone === zone;
-    const group = failover.length === 0 ? 0 : failover.indexOf(tags.role ?? '') + 1;
+    const { instance } = candidates[index]!;
+    const isLocal = zone !== '' && instance.zone === zone;
+    const group = failover.length === 0 ? 0 : failover.indexOf(getRole(instance)) + 1;
     const partition = group * 2 + (isLocal ? 1 : 0);
     partitions[partition] ??= [];
-    partitions[partition]!.push(hash32(id, seed) * INDEX_SPACE + index);
+    partitions[partition]!.push(hash32(instance.id, seed) * INDEX_SPACE + index);
   }
   return partitions.filter((partition) => partition !== undefined);
 }

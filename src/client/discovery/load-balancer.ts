@@ -5,6 +5,7 @@
  * so most picks run only the policy.
  */
 import { matchesFilter } from '../../catalog/instance-filter.js';
+import { selectByRole, withoutExcludedClaimants } from '../../catalog/roles.js';
 import { isRoutable, route } from '../../catalog/routing.js';
 import { getStageKey, isAssignedToNewVersion, isNewVersion } from '../../catalog/traffic-split.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
@@ -14,6 +15,7 @@ import { PICK_KINDS_MAX } from '../../model/client-limits.js';
 import { appendResourceLimitHint, classifyError } from '../../model/error-classification.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
+import { PRIMARY_ROLE } from '../../model/primary.js';
 import {
   type Candidate,
   type Selection,
@@ -83,7 +85,8 @@ interface PickerSet {
 
 /** The criteria that a set of pickers is built for. */
 interface PickCriteria {
-  readonly filter?: InstanceFilter;
+  readonly role?: string | undefined;
+  readonly filter?: InstanceFilter | undefined;
   /** True for calls routed to the new version of a traffic split. */
   readonly isNew: boolean;
   /** IDs of instances to exclude. */
@@ -326,9 +329,9 @@ export class LoadBalancer {
     const key = JSON.stringify(keyParts);
     const cachedPickerSet = this.#pickerSets.get(key);
     if (cachedPickerSet !== undefined) return cachedPickerSet;
-    const filter = { tags: role === undefined ? { ...tags } : { ...tags, role } };
     const pickerSet = this.#buildPickerSet(key, {
-      filter,
+      role,
+      filter: tags && { tags },
       isNew,
       excludedIds: new Set(excludedIds),
     });
@@ -374,10 +377,12 @@ export class LoadBalancer {
    * Selects the candidates for a pick. Each version of a split has its own failover groups, subset
    * and zone preference.
    */
-  #selectCandidates({ filter, isNew, excludedIds }: PickCriteria): Selection {
-    const { subset, split } = this.#config;
+  #selectCandidates({ role, filter, isNew, excludedIds }: PickCriteria): Selection {
+    const { subset, split, failover } = this.#config;
     const allCandidates = this.#candidates.withHealth(this.#health, this.nowMs(), this.#avoided);
-    const { instances } = this.#candidates;
+    let instances = selectByRole(this.#candidates.instances, role);
+    // If no failover group has an instance, all are used. That must not include an old primary.
+    if (failover?.includes(PRIMARY_ROLE)) instances = withoutExcludedClaimants(instances);
     const matchingInstances = filter
       ? instances.filter((instance) => matchesFilter(instance, filter))
       : instances;

@@ -1,5 +1,6 @@
 /** Derives an instance's HTTP address, and rewrites its redirect locations. */
 
+import { getRole } from '../../catalog/roles.js';
 import { isRoutable } from '../../catalog/routing.js';
 import type { Instance } from '../../client/index.js';
 import { formatHostPort } from '../../lib/net/address.js';
@@ -35,8 +36,8 @@ export function getOrigin({ isSecure, authority }: HttpAddress): string {
  */
 export function getPoolKey(instance: Instance): string {
   const { isSecure, authority } = getHttpAddress(instance);
-  const { createRevision, ordinal, cluster, tags } = instance;
-  return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, tags.role ?? '']);
+  const { createRevision, ordinal, cluster } = instance;
+  return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, getRole(instance)]);
 }
 
 /** Returns true if the instance's idle sockets should be kept alive for reuse. */

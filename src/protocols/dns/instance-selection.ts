@@ -1,7 +1,9 @@
 /** Selects the instances for a DNS response and computes their weights. Has no side effects. */
+import { selectByRole } from '../../catalog/roles.js';
 import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js';
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
+import { PRIMARY_ROLE } from '../../model/primary.js';
 import type { Split } from '../../model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 
@@ -37,10 +39,9 @@ export function selectEndpoints(
 }
 
 /**
- * Returns the instances that match the selector label of a DNS name. "first" and "primary" each
- * select one healthy instance, never one that has timed out, because clients rely on that single
- * instance. Both are also ordinary tags, such as Patroni's "primary": then they select all healthy
- * instances with the tag.
+ * Returns the instances that match the selector label of a DNS name. "primary" selects by role, as
+ * the SDK does. "first" selects one healthy instance, never one that has timed out, because clients
+ * rely on that single instance. If it is also a tag, it selects all healthy instances with the tag.
  */
 function filterBySelector(
   instances: readonly Instance[],
@@ -48,28 +49,11 @@ function filterBySelector(
   split: Split | undefined,
 ): readonly Instance[] {
   if (selector === '') return instances;
+  if (selector === PRIMARY_ROLE) return selectByRole(instances, PRIMARY_ROLE);
   const tagged = instances.filter((instance) => hasTag(instance, selector));
-  if (selector === 'primary') return selectPrimary(tagged.filter(isHealthy));
   if (selector !== 'first') return tagged;
   if (tagged.length > 0) return tagged.filter(isHealthy);
   return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
-}
-
-/**
- * If several instances have `role=primary`, chooses the most recently updated one, because a former
- * primary may not know yet that it has lost the role. A change of health is not an update.
- */
-function selectPrimary(tagged: readonly Instance[]): readonly Instance[] {
-  const [firstPrimary, ...otherPrimaries] = tagged.filter(({ tags }) => tags.role === 'primary');
-  if (firstPrimary === undefined) return tagged;
-  const updatedAt = ({ nodeRevision, revision }: Instance) => nodeRevision ?? revision;
-  return [
-    otherPrimaries.reduce(
-      (newestPrimary, instance) =>
-        updatedAt(instance) > updatedAt(newestPrimary) ? instance : newestPrimary,
-      firstPrimary,
-    ),
-  ];
 }
 
 /**

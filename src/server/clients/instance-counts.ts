@@ -4,14 +4,15 @@
  * that are returned always match the current tree.
  */
 
+import { isRoutable } from '../../catalog/routing.js';
 import type { HealthInput } from '../../catalog/service-health.js';
-import { getExpectedCount } from '../../codec/balancing-fields.js';
+import { getExpectedCount, isSinglePrimary } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import type { Departure } from '../../model/audit-records.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/id-types.js';
-import { type DisplayState, getDisplayState } from '../../model/instance.js';
+import { type DisplayState, getDisplayState, type Instance } from '../../model/instance.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
 import type { StateCounts } from '../read-query-types.js';
@@ -35,7 +36,7 @@ export class InstanceCounts {
       if (isInstancePath(event.path))
         this.#countsByPath.get(parentPath(event.path)!)?.applyEvent(event, time);
       else if (event.type === 'deleted') this.#countsByPath.delete(event.path);
-      else this.#countsByPath.get(event.path)?.setExpected(decodeExpectedCount(event.data), time);
+      else this.#countsByPath.get(event.path)?.setSettings(event.data, time);
     }
   }
 
@@ -54,7 +55,12 @@ export class InstanceCounts {
    * and `now` is in Unix milliseconds.
    */
   getHealthInput(service: string, now: number): Omit<HealthInput, 'calls'> {
-    return this.#getOrCount(service).healthInput(() => this.#state.tree.departures(service), now);
+    const { tree } = this.#state;
+    const counts = this.#getOrCount(service);
+    return {
+      ...counts.healthInput(() => tree.departures(service), now),
+      ...counts.primaryInput(tree.hasPrimaryRecord(service)),
+    };
   }
 
   /**
@@ -79,7 +85,7 @@ export class InstanceCounts {
     const { tree } = this.#state;
     const counts = new ServiceCounts();
     const serviceNode = tree.get(path);
-    counts.setExpected(decodeExpectedCount(serviceNode?.data), serviceNode?.stat.modifyTime ?? 0);
+    counts.setSettings(serviceNode?.data ?? EMPTY_BYTES, serviceNode?.stat.modifyTime ?? 0);
     counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
     // Cache the counts only if the service exists, because entries are evicted only by the event
     // that deletes the service.
@@ -113,9 +119,18 @@ class ServiceCounts implements StateCounts {
   cursor: string | undefined = '';
   readonly #entries = new Map<string, InstanceEntry>();
   #expected = 0;
+  #isSinglePrimary = true;
+  readonly #claims: Record<ClaimKind, number> = { served: 0, conflicting: 0 };
   #losses: InstanceLosses | undefined;
 
-  healthInput(departures: () => readonly Departure[], now: number): Omit<HealthInput, 'calls'> {
+  /** A conflicting claim without a record occurs when the table of records is full. */
+  primaryInput(hasRecord: boolean): Pick<HealthInput, 'lacksPrimary' | 'conflictingClaims'> {
+    const { served, conflicting } = this.#claims;
+    const needsPrimary = this.#isSinglePrimary && (hasRecord || conflicting > 0);
+    return { lacksPrimary: needsPrimary && served === 0, conflictingClaims: conflicting };
+  }
+
+  healthInput(departures: () => readonly Departure[], now: number) {
     const { up, starting, draining, down, suspect } = this;
     this.#losses ??= new InstanceLosses(departures(), this.#entries, now);
     const expected = this.#expected;
@@ -123,10 +138,13 @@ class ServiceCounts implements StateCounts {
   }
 
   /**
-   * Sets the expected instance count. A new value also updates the time of the last change
-   * (`since`), because it may put the service below its expected count.
+   * Reads the settings from the data of the service's node. A new expected count also updates the
+   * time of the last change (`since`), because it may put the service below that count.
    */
-  setExpected(expected: number, time: number): void {
+  setSettings(data: Uint8Array, time: number): void {
+    const fields = decodeSettings(data)?.fields ?? {};
+    const expected = getExpectedCount(fields);
+    this.#isSinglePrimary = isSinglePrimary(fields);
     if (expected !== this.#expected) this.since = time;
     this.#expected = expected;
   }
@@ -141,16 +159,22 @@ class ServiceCounts implements StateCounts {
     const previousEntry = this.#entries.get(id);
     this.#losses = undefined;
     if (previousEntry !== undefined) this[COUNTER_BY_STATE[previousEntry.state]]--;
+    if (previousEntry?.claim) this.#claims[previousEntry.claim]--;
+    if (entry?.claim) this.#claims[entry.claim]++;
     if (entry === undefined) this.#entries.delete(id);
     else {
       this[COUNTER_BY_STATE[entry.state]]++;
       this.#entries.set(id, entry);
     }
-    return previousEntry?.state !== entry?.state;
+    return previousEntry?.state !== entry?.state || previousEntry?.claim !== entry?.claim;
   }
 }
 
+/** The claims to the primary role that affect a service's health. */
+type ClaimKind = 'served' | 'conflicting';
+
 interface InstanceEntry {
+  readonly claim: ClaimKind | undefined;
   readonly state: DisplayState;
   readonly createRevision: Revision;
 }
@@ -164,18 +188,19 @@ export const COUNTER_BY_STATE = {
 } as const satisfies Record<DisplayState, Exclude<keyof StateCounts, 'since'>>;
 
 /**
- * Reads the expected instance count from the data of a service node, which holds the service
- * settings.
- */
-function decodeExpectedCount(data: Uint8Array = EMPTY_BYTES): number {
-  return getExpectedCount(decodeSettings(data)?.fields ?? {});
-}
-
-/**
  * Returns the state and create revision of an instance node, or undefined if the node is not an
  * instance.
  */
 function toInstanceEntry(node: Parameters<typeof decodeInstance>[0]): InstanceEntry | undefined {
   const instance = decodeInstance(node);
-  return instance && { state: getDisplayState(instance), createRevision: instance.createRevision };
+  if (instance === undefined) return undefined;
+  const { createRevision } = instance;
+  return { state: getDisplayState(instance), createRevision, claim: getClaimKind(instance) };
+}
+
+function getClaimKind(instance: Instance): ClaimKind | undefined {
+  const status = instance.annotations?.primary;
+  if (status === 'current') return isRoutable(instance) ? 'served' : undefined;
+  const isConflicting = status === 'superseded' || status === 'refused';
+  return isConflicting && !instance.suspect ? 'conflicting' : undefined;
 }

@@ -33,6 +33,7 @@ import {
   TRACKED_DEPARTED_INSTANCES_MAX,
 } from '../limits.js';
 import { HealthEvents } from './health-events.js';
+import { PrimaryEvents } from './primary-events.js';
 import { ServiceHistories } from './service-history.js';
 
 export class RecentEvents {
@@ -52,6 +53,7 @@ export class RecentEvents {
    */
   readonly #latest = new Map<BulkChangeKind, BulkChange>();
   readonly #healthEvents = new HealthEvents();
+  readonly #primaryEvents = new PrimaryEvents();
   readonly #leaders = new Fifo<LeaderEvent>();
   /** The highest revision processed so far, whether applied or backfilled. */
   #seenRevision: Revision = NO_INDEX;
@@ -75,6 +77,7 @@ export class RecentEvents {
       else if (isJoin(event) || isReclaim(event))
         this.#add('joined', this.#toJoinChange(event, time));
     }
+    this.#primaryEvents.onEvents(events, time);
     if (departures !== undefined)
       for (const departure of departures) this.#recordDeparture(departure);
   }
@@ -104,6 +107,7 @@ export class RecentEvents {
     }
     this.#latest.clear();
     this.#healthEvents.reset(tree.instanceHealth());
+    this.#primaryEvents.reset(tree.instanceHealth());
     this.#seenRevision = tree.revision;
   }
 
@@ -134,6 +138,7 @@ export class RecentEvents {
     const events = [
       ...bulkChanges.map(({ event }) => event),
       ...this.#healthEvents.since(from),
+      ...this.#primaryEvents.since(from),
       ...[...this.#leaders].filter(({ time }) => time >= from),
     ];
     return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };

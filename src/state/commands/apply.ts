@@ -50,6 +50,7 @@ import {
   applySet,
   applySetAcl,
 } from './node-writes.js';
+import { applyPromote, applyResetPrimary } from './primary.js';
 import { applySetQuota } from './quota.js';
 import { applyRemoveRule, applySetRule } from './rbac-rules.js';
 import { applySettings } from './service-nodes.js';
@@ -155,6 +156,8 @@ const COMMAND_HANDLERS: {
   },
   updateSuspect: { authorize: requireLeader, apply: applyUpdateSuspect },
   dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
+  promote: { authorize: requireGrant('operate', serviceResource), apply: applyPromote },
+  resetPrimary: { authorize: requireGrant('operate', serviceResource), apply: applyResetPrimary },
   markDigest: { authorize: requireLeader, apply: applyNoop },
   skip: { authorize: allowAll, apply: applyNoop },
   cancel: { authorize: allowAll, apply: applyNoop },

@@ -180,6 +180,27 @@ export function confirmDeregister({ name }: ServiceRow, { id }: InstanceRow): vo
   });
 }
 
+export function confirmPromote({ name }: ServiceRow, { id }: InstanceRow): void {
+  showConfirmDialog({
+    title: `Promote ${name}/${id} in ${clusterName()}?`,
+    body: (
+      <p>
+        Callers of the primary go to this instance, and any other primary is superseded. Make sure
+        that it has the latest data.
+      </p>
+    ),
+    needsReason: () => true,
+    command: ({ reason }) =>
+      formatCommand(['promote', `${name}/${id}`], { reason: reason || 'REASON' }),
+    button: `Promote ${id}`,
+    isDestructive: true,
+    execute: async ({ reason }) => {
+      await sendJson('PUT', apiPath(['services', name, 'primary']), { id, reason });
+      return { text: `${name}/${id} was promoted.` };
+    },
+  });
+}
+
 const LISTED_NODES_MAX = 10;
 
 /** Lists the nodes that a session owns: instances by name, and locks and other nodes by path. */

@@ -23,6 +23,8 @@ const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   failing: 'broken',
   deploy: 'up',
   rollout: 'next',
+  primary: 'next',
+  promote: 'next',
   change: 'edit',
   settings: 'edit',
   access: 'edit',

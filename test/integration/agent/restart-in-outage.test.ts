@@ -66,12 +66,13 @@ async function registerWithConsul(consul: string): Promise<void> {
   });
 }
 
-/** Registers two primaries. The later one is the primary, although the other changes afterwards. */
+/** Registers a primary, and a superseded one that still has the tag. */
 async function registerWithSdk(client: Client): Promise<void> {
   const register = (service: string, host: number, tags: Record<string, string>) =>
     client.register(service, { address: `10.0.1.${host}`, port: 80, tags }, { id: `i${host}` });
   const formerPrimary = await register('db', 1, { role: 'primary', version: '7' });
   await register('db', 2, { role: 'primary', version: '8' });
+  await client.admin.promote('db', 'i2');
   await formerPrimary.reportCheck({ id: 'lag', status: 'warning', output: 'behind' });
   const fields = toSplitFields({ tag: 'version', value: '8', weight: 20, seed: 's' });
   await client.admin.setService('db', { fields });

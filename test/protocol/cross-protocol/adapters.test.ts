@@ -26,7 +26,7 @@ beforeAll(async () => {
   client = connect(harness.address);
   await untilServing(listenerAddress(DNS));
   await createInstances('weights', { 1: {}, 2: { weight: 0, tags: { spare: 'yes' } } });
-  await createInstances('suspects', { 1: { suspect: 'session', tags: { role: 'primary' } } });
+  await createInstances('suspects', { 1: { suspect: 'session' } });
   await createInstances('mixed', { 1: { suspect: 'session' }, 2: {} });
   await createInstances('split', { 1: {}, 2: { tags: { version: '2' } } });
   const fields = toSplitFields({ tag: 'version', value: '2', weight: 0, seed: 's' });
@@ -142,9 +142,8 @@ describe('a listed suspect', () => {
     expect(new Set((await Promise.all(picks)).map(({ id }) => id))).toEqual(new Set(['1', '2']));
   });
 
-  test('the DNS names first.<service> and primary.<service> never resolve to a suspect instance', async () => {
+  test('the DNS name first.<service> never resolves to a suspect instance', async () => {
     expect(await resolve('first.suspects')).toEqual([]);
-    expect(await resolve('primary.suspects')).toEqual([]);
     expect(await resolve('first.mixed')).toEqual(['10.0.0.2']);
   });
 });

@@ -94,7 +94,8 @@ test('the zone consul has an SOA record, and its inner names exist for QNAME min
 test('a former primary does not regain the name primary by a change of its health', async () => {
   const fields = { tags: { role: 'primary' } };
   const former = await client.register('db', { ...fields, address: '10.0.4.1', port: 1 });
-  const current = await client.register('db', { ...fields, address: '10.0.4.2', port: 2 });
+  const current = await client.register('db', { address: '10.0.4.2', port: 2 });
+  await current.set(fields);
   await former.reportCheck({ id: 'lag', status: 'warning' });
   expect(recordData(await query('primary.db.example.internal', 'A'))).toEqual(['10.0.4.2']);
   await Promise.all([former.close(), current.close()]);

@@ -104,6 +104,8 @@ const CALLS: readonly (readonly [string, object, RequestBuilder])[] = [
     (name) => ({ ...instanceRequest(name), action: 'drain' }),
   ],
   ['Catalog.DeleteOverride', Catalog.DeleteOverride, instanceRequest],
+  ['Catalog.Promote', Catalog.Promote, instanceRequest],
+  ['Catalog.ResetPrimary', Catalog.ResetPrimary, serviceRequest],
   ['Catalog.Overrides', Catalog.Overrides, serviceRequest],
   ['Catalog.Suspects', Catalog.Suspects, serviceRequest],
   ['Catalog.Departures', Catalog.Departures, serviceRequest],

@@ -10,7 +10,14 @@ const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expe
 
 export function makeServiceHealth(input: Partial<HealthInput> = {}): ServiceHealth {
   const calls = { requests: 0, failures: 0, windowMs: 60_000 };
-  return evaluateHealth({ ...ZERO_COUNTS, lastDeparture: undefined, calls, ...input });
+  return evaluateHealth({
+    lacksPrimary: false,
+    conflictingClaims: 0,
+    ...ZERO_COUNTS,
+    lastDeparture: undefined,
+    calls,
+    ...input,
+  });
 }
 
 export function makeServiceSummary(fields: Partial<ServiceSummary> = {}): ServiceSummary {

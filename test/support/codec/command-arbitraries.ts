@@ -285,7 +285,14 @@ const anyMaintenanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('revokeSession' as const), session, actor: text, reason: text }),
   fc.record({
-    kind: fc.constant('dropSuspects' as const),
+    kind: fc.constant('promote' as const),
+    service: anyName,
+    id: anyName,
+    actor: text,
+    reason: text,
+  }),
+  fc.record({
+    kind: fc.constantFrom('dropSuspects' as const, 'resetPrimary' as const),
     service: anyName,
     actor: text,
     reason: text,

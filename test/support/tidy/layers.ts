@@ -104,7 +104,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'protocols/dns/wire': { imports: 'model' },
   ui: { imports: 'model codec catalog format', packages: 'preact @preact/signals diff uplot' },
   client: { imports: SDK, packages: GRPC },
-  'client/balancers': { imports: 'model', types: 'client/api' },
+  'client/balancers': { imports: 'model catalog', types: 'client/api' },
   'client/health': { imports: 'model client/balancers', types: 'client/api' },
   'integrations/grpc': { imports: 'model catalog rpc', types: 'client', packages: '@grpc/grpc-js' },
   'integrations/http': { imports: 'model catalog', types: 'client', packages: 'undici node:' },

@@ -107,6 +107,27 @@ test('an instance at its request limit is skipped, and a call fails with OVERLOA
   expect(balancing.acquire()!.instance.id).toBe(inFlight[0]!.instance.id);
 });
 
+test('a superseded primary is picked by its tag, but not by role or as a last resort of failover', () => {
+  const tags = { role: 'primary' };
+  const superseded = instance({ id: 'old', tags, annotations: { primary: 'superseded' } });
+  const current = instance({ id: 'new', tags, annotations: { primary: 'current' } });
+  const replica = instance({ id: 'r', tags: { role: 'replica' } });
+  const pick = (options: object, ...instances: Instance[]) =>
+    setUp({ balancer: 'round-robin' }, ...instances).balancing.pick(options)?.instance.id;
+  const failOver = (...instances: Instance[]) =>
+    setUp({ balancing: { failover: ['primary', 'replica'] } }, ...instances).balancing.pick()
+      ?.instance.id;
+  expect(pick({ role: 'primary' }, superseded, current)).toBe('new');
+  expect(pick({ role: 'primary' }, superseded, replica)).toBeUndefined();
+  expect(pick({ tags }, superseded, replica)).toBe('old');
+  expect(failOver(superseded, current, replica)).toBe('new');
+  expect(failOver(superseded, replica)).toBe('r');
+  expect(failOver(superseded)).toBeUndefined();
+  const fromOtherEpoch = { ...current, id: 'other' };
+  expect(pick({ role: 'primary' }, fromOtherEpoch, current)).toBeUndefined();
+  expect(failOver(fromOtherEpoch, current, replica)).toBe('r');
+});
+
 test('picks can be filtered by role and tags, and each filter has its own round-robin state', () => {
   const shards = [
     instance({ id: 'p', tags: { role: 'primary' } }),

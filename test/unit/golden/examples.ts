@@ -375,6 +375,19 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
       addresses: ['10.0.0.1'],
     },
   },
+  'a primary record': {
+    table: 'primary',
+    path: '/services/db',
+    record: {
+      primary: { id: 'vm-2-80', address: '10.0.0.2', port: 80 },
+      excluded: [{ id: 'vm-1-80', address: '10.0.0.1', port: 80, status: 'superseded' }],
+      isIncomplete: false,
+      isContested: false,
+      isUnconfirmed: true,
+      promotionRevision: toRevision(60),
+    },
+  },
+  'the last restore': { table: 'restore', revision: toRevision(70), time: 1_790_000_000_000 },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -484,6 +497,14 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     actor: 'ann',
     reason: 'rack 7',
   },
+  'a promotion': {
+    kind: 'promote',
+    service: 'db',
+    id: 'vm-2-80',
+    actor: 'ann',
+    reason: 'failover',
+  },
+  'a reset of a primary record': { kind: 'resetPrimary', service: 'db', actor: 'ann', reason: '' },
   'a refusal in the place of a change': {
     kind: 'refuse',
     bodyHash: 0xfeed,

@@ -101,6 +101,8 @@ describe('service definitions', () => {
       'PreviewDrain',
       'Suspects',
       'DropSuspects',
+      'Promote',
+      'ResetPrimary',
       'Departures',
       'RegisterStream',
       'SetState',

@@ -75,6 +75,8 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
     action: 'end',
   },
   dropSuspects: { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO },
+  promote: { kind: 'promote', ...INSTANCE_KEY, ...AUDIT_INFO },
+  resetPrimary: { kind: 'resetPrimary', service: 'web', ...AUDIT_INFO },
   putCheck: { kind: 'putCheck', ...REGISTRATION, check: { id: 'db', kind: 'custom', ...RESULT } },
   removeCheck: { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
   reportCheck: { kind: 'reportCheck', ...REGISTRATION, checkId: 'db', result: RESULT },

@@ -176,6 +176,8 @@ function checkServices({ unhealthy }: ClusterDiagnostics): Finding[] {
 
 function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
+  if (reason === 'no_primary' || reason === 'primary_conflict')
+    return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them`;
   if (reason === 'not_ready' || reason === 'instances_down')
     return `\`rollcall instances ${service}\` shows the instances that are not UP`;
   return suspect === 0

@@ -138,6 +138,16 @@ const SERVICE_ROUTES: readonly Route[] = [
       operation: CATALOG_OPERATIONS.DeleteOverride,
     },
   ),
+  operationRoute(
+    'PUT /services/{service}/primary',
+    'makes an instance that has the tag role=primary the primary',
+    { rpc: 'Promote', query: ['id', 'actor', 'reason'], operation: CATALOG_OPERATIONS.Promote },
+  ),
+  operationRoute('DELETE /services/{service}/primary', 'removes the primary record of a service', {
+    rpc: 'ResetPrimary',
+    query: ['actor', 'reason'],
+    operation: CATALOG_OPERATIONS.ResetPrimary,
+  }),
   operationRoute('GET /overrides', 'instances that are drained or blocked', {
     rpc: 'Overrides',
     query: ['service', 'after', 'limit'],

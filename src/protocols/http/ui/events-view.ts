@@ -5,6 +5,7 @@ import {
   describeAuditSubject,
   describeEvent,
   getEventKind,
+  getPrimaryEventKey,
   mergeEvents,
   type TimelineEvent,
 } from '../../../format/cluster-events.js';
@@ -120,6 +121,7 @@ function getEventKey(event: TimelineEvent): string {
     return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
   if (type === 'health') return `health ${event.firstTime} ${getHealthEventKey(event)}`;
+  if (type === 'primary') return getPrimaryEventKey(event);
   if (type === 'log') return `log ${time} ${event.event}`;
   return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
 }
@@ -127,19 +129,21 @@ function getEventKey(event: TimelineEvent): string {
 /** Operator actions on instances, whose subject is "service/id". */
 export const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
 const HOST_ACTIONS = new Set<string>(HOST_AUDIT_ACTIONS);
+const PRIMARY_ACTIONS = new Set(['promote', 'resetPrimary']);
 const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
 
 function getEventRoute(event: TimelineEvent): string {
   if (event.type === 'audit') {
     const { action, subject } = event.entry;
-    if (INSTANCE_ACTIONS.has(action)) return toServiceRoute(subject.split('/')[0]!);
+    if (INSTANCE_ACTIONS.has(action) || PRIMARY_ACTIONS.has(action))
+      return toServiceRoute(subject.split('/')[0]!);
     if (action === 'hostRemove') return 'hosts';
     if (HOST_ACTIONS.has(action)) return `hosts/${encodeURIComponent(subject)}`;
     if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
     return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
   }
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
-  if (event.type === 'health') return toServiceRoute(event.service);
+  if (event.type === 'health' || event.type === 'primary') return toServiceRoute(event.service);
   const services = event.commonAttributes.filter(({ name }) => name === 'service');
   const isSingleService = services.length === 1 && services[0]!.count === event.sample;
   const tab = event.type === 'joined' ? '' : '?tab=departures';

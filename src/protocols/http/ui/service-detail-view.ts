@@ -124,6 +124,7 @@ async function toInstanceRows(
       session: stat?.owner ?? 0,
       host: getHostName(instance),
       ...(override && { override: toOverrideRow(override) }),
+      ...(instance.annotations?.primary && { primary: instance.annotations.primary }),
       ...toHealthFields(instance),
       ...(calls && { calls }),
     };

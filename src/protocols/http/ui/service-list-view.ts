@@ -56,8 +56,10 @@ const LABELS: Readonly<Record<HealthReason, string>> = {
   only_suspects: 'SUSPECT',
   not_ready: 'NONE UP',
   empty: 'NONE UP',
+  no_primary: 'NO PRIMARY',
   most_missing: 'TOO FEW',
   calls_failing: 'FAILING',
+  primary_conflict: 'CONFLICT',
   suspects: 'SUSPECT',
   below_expected: 'TOO FEW',
   instances_lost: 'LOST',
@@ -80,7 +82,7 @@ export function toHealthIssue(row: ServiceRow): HealthIssue {
  */
 function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'> {
   const { name, reason, instances, expected, up, suspect, lost } = row;
-  if (reason === 'calls_failing')
+  if (reason === 'calls_failing' || reason === 'no_primary' || reason === 'primary_conflict')
     return { cause: toServiceRoute(name), causeText: 'View instances' };
   const isCauseStillRegistered =
     instances > 0 && lost === 0 && (instances >= expected || instances > up + suspect);

@@ -2,6 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
+import { describePrimaryStatus } from '../../../format/primary-status.js';
 import { describeLatency } from '../../../format/units.js';
 import type {
   DepartedInstanceRow,
@@ -9,7 +10,12 @@ import type {
   ServicePageView,
   ServiceRow,
 } from '../../../model/ui-views.js';
-import { confirmDeregister, confirmDrain, undrain } from '../../components/actions.js';
+import {
+  confirmDeregister,
+  confirmDrain,
+  confirmPromote,
+  undrain,
+} from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { CopyButton } from '../../components/copy-button.js';
@@ -229,6 +235,9 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
             <Icon name="next" />
           </button>
           {row.override && <OverrideNote override={row.override} />}
+          {row.primary && !isRemoved && (
+            <p class="health-note">It {describePrimaryStatus(row.primary)}.</p>
+          )}
           {row.health && !isRemoved && (
             <p class="health-note">
               <bdi>{row.health}</bdi>
@@ -365,6 +374,9 @@ function InstanceDetails({
             <input type="checkbox" checked={selectedIds.value.has(id)} onChange={toggle} />
             Select for bulk drain
           </label>
+          {row.primary !== undefined && row.primary !== 'current' && (
+            <ActionButton onClick={() => confirmPromote(service, row)}>Promote</ActionButton>
+          )}
           <ActionButton onClick={() => confirmDeregister(service, row)}>Deregister</ActionButton>
         </p>
       )}

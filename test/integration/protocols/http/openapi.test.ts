@@ -109,7 +109,8 @@ function arbitraryValue(schema: Schema): fc.Arbitrary<unknown> {
 
 /** Valid request bodies, keyed by the last path segment of their operation. */
 const BODIES: Readonly<Record<string, object>> = {
-  '{id}': { address: '10.0.0.1', port: 80 },
+  '{id}': { address: '10.0.0.1', port: 80, tags: { role: 'primary' } },
+  primary: { id: 'a' },
   settings: { fields: { expected: '2' } },
   override: { action: 'drain', reason: 'test', for: '1h', force: true },
   drain: { reason: 'test', for: '1h', force: true },

@@ -152,7 +152,9 @@ export class Model {
         return { type: 'done' };
       case 'refuse':
         return body.rejection;
-      // The model tracks neither health checks nor hosts, so it accepts the observed outcome.
+      // The model tracks no health checks, hosts or primaries, so it accepts the observed outcome.
+      case 'promote':
+      case 'resetPrimary':
       case 'putCheck':
       case 'removeCheck':
       case 'reportCheck':
@@ -290,7 +292,7 @@ type CatalogOrSessionBody = Exclude<
           | 'upgrade'
         )
       | ('setRule' | 'removeRule' | 'createNamespace' | 'removeNamespace')
-      | ('refuse' | 'reviewSession' | 'forget')
+      | ('refuse' | 'reviewSession' | 'forget' | 'promote' | 'resetPrimary')
       | HealthCommand['kind']
       | HostCommand['kind'];
   }

@@ -1,6 +1,7 @@
 /** Checks that DNS names resolve as documented, including for service names that contain dots. */
+
 import { expect, test } from 'vitest';
-import { asRevision } from '../../../../src/model/id-types.js';
+import type { PrimaryStatus } from '../../../../src/model/primary.js';
 import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instance-selection.js';
 import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/name-parser.js';
 import { instance } from '../../../support/builders/instance.js';
@@ -73,42 +74,40 @@ test('the DNS label "first" selects the earliest registered instance that is UP 
   ).toBe('');
 });
 
-test('the DNS label "primary" selects the instance that most recently became primary, ignoring timed-out instances', () => {
-  const role = { tags: { role: 'primary' } };
+test('the DNS label "primary" selects the recorded primary while it is served, and no other claimant', () => {
+  const claim = (primary: PrimaryStatus) => ({
+    tags: { role: 'primary' },
+    annotations: { primary },
+  });
+  const others = { a: { ...claim('superseded'), revision: 9 }, c: claim('refused') };
+  const select = (b: object) => selectIds(withOverrides({ ...others, b }), 'primary');
   expect(selectIds(UP_INSTANCES, 'primary')).toBe('');
-  expect(selectIds(withOverrides({ b: role }), 'primary')).toBe('b');
-  expect(selectIds(withOverrides({ a: { ...role, revision: 9 }, b: role }), 'primary')).toBe('a');
-  expect(
-    selectIds(withOverrides({ a: role, b: { ...role, suspect: true, revision: 9 } }), 'primary'),
-  ).toBe('a');
+  expect(select(claim('current'))).toBe('b');
+  expect(select({ ...claim('current'), suspect: true })).toBe('b');
+  expect(select({ ...claim('current'), state: 'DOWN' })).toBe('');
+  expect(select(claim('unconfirmed'))).toBe('');
+  expect(selectIds(withOverrides(others), 'role-primary')).toBe('ac');
 });
 
-test.each(['a', 'b', 'c'])(
-  'DNS selects instance %s among several primaries if it became primary last, regardless of registration order',
-  (latest) => {
-    const primaries = UP_INSTANCES.map((entry, i) => ({
-      ...entry,
-      tags: { role: 'primary' },
-      createRevision: asRevision(i + 1),
-      revision: asRevision(entry.id === latest ? 20 : 10 + i),
-    }));
-    expect(selectIds(primaries, 'primary')).toBe(latest);
-  },
-);
+test('the DNS label "primary" selects every instance with the tag in a service without a record', () => {
+  const instances = withOverrides({
+    a: { tags: { role: 'primary' } },
+    c: { tags: { primary: '' } },
+  });
+  expect(selectIds(instances, 'primary')).toBe('ac');
+});
 
-test.each(['primary', 'first'])(
-  'a Consul tag named "%s" selects all healthy instances that have it',
-  (tag) => {
-    const tagged = consulInstance({ tags: [tag, 'master'] });
-    const instances = [
-      consulInstance({ tags: ['replica'] }),
-      { ...tagged, id: 'a' },
-      { ...tagged, id: 'b', suspect: true as const },
-      { ...tagged, id: 'c' },
-    ];
-    expect(selectIds(instances, tag)).toBe('ac');
-  },
-);
+test('a Consul tag named "first" selects all healthy instances that have it', () => {
+  const tag = 'first';
+  const tagged = consulInstance({ tags: [tag, 'master'] });
+  const instances = [
+    consulInstance({ tags: ['replica'] }),
+    { ...tagged, id: 'a' },
+    { ...tagged, id: 'b', suspect: true as const },
+    { ...tagged, id: 'c' },
+  ];
+  expect(selectIds(instances, tag)).toBe('ac');
+});
 
 test('a DNS label matches each of several Consul tags with the same name', () => {
   const instances = [{ ...consulInstance({ tags: ['env=A', 'env=b'] }), id: 'a' }];

@@ -45,7 +45,7 @@ class EventsFixture {
 
   bulkChanges(from = 0): BulkChangeEvent[] {
     const { events } = this.recent.timeline(from);
-    return events.filter((event) => event.type !== 'leader' && event.type !== 'health');
+    return events.filter((event) => 'commonAttributes' in event);
   }
 }
 

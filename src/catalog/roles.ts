@@ -1,0 +1,46 @@
+/**
+ * Decides which instances have a role, for the SDK, DNS and the agent. The `role` tag decides every
+ * role but `primary`, for which the cluster's annotation must agree. Pure.
+ */
+import type { Instance } from '../model/instance.js';
+import { hasPrimaryTag, PRIMARY_ROLE } from '../model/primary.js';
+
+type RoleFields = Pick<Instance, 'tags' | 'annotations'>;
+
+/** Returns the role in which callers may use an instance, or an empty string if it has none. */
+export function getRole(instance: RoleFields): string {
+  if (!hasPrimaryTag(instance.tags)) return instance.tags.role ?? '';
+  return isExcludedClaimant(instance) ? '' : PRIMARY_ROLE;
+}
+
+/** Returns the instances that have a role, or all of them if `role` is undefined. */
+export function selectByRole<T extends RoleFields>(
+  instances: readonly T[],
+  role: string | undefined,
+): readonly T[] {
+  if (role === undefined) return instances;
+  const matching = instances.filter((instance) => getRole(instance) === role);
+  return role === PRIMARY_ROLE ? withoutExcludedClaimants(matching) : matching;
+}
+
+/**
+ * Removes the instances that have the primary tag without being the primary. After a restore, a
+ * caller's list can have a primary from each cluster epoch, and then neither counts.
+ */
+export function withoutExcludedClaimants<T extends RoleFields>(
+  instances: readonly T[],
+): readonly T[] {
+  const isCurrent = ({ annotations }: T) => annotations?.primary === 'current';
+  const isAmbiguous = instances.filter(isCurrent).length > 1;
+  return instances.filter((instance) =>
+    isCurrent(instance) ? !isAmbiguous : !isExcludedClaimant(instance),
+  );
+}
+
+/**
+ * Returns whether an instance has the primary tag without being the primary. In a service with
+ * `singlePrimary=off`, no instance has the annotation, so every claim counts.
+ */
+function isExcludedClaimant({ annotations }: RoleFields): boolean {
+  return (annotations?.primary ?? 'current') !== 'current';
+}

@@ -1,0 +1,121 @@
+/**
+ * `rollcall promote`: decides which of the instances with the primary tag is the primary, or resets
+ * a service's record. It changes where callers are sent, and does not reconfigure any server.
+ */
+
+import { isRoutable } from '../../catalog/routing.js';
+import type { Client, Instance } from '../../client/index.js';
+import { isSinglePrimary, SINGLE_PRIMARY_FIELD } from '../../codec/balancing-fields.js';
+import { isRollcallError } from '../../model/errors.js';
+import { hasPrimaryTag } from '../../model/primary.js';
+import type { Command, Flags } from '../command-helpers.js';
+import { Failure, UsageError } from '../errors.js';
+import { explainServicePrimary } from '../explain-primary.js';
+import { checkInstancesKnown, REASON_HELP } from '../instance-actions.js';
+import {
+  describeInstanceName,
+  type InstanceName,
+  parseInstanceName,
+  parseName,
+} from '../option-parsers.js';
+import { printText } from '../output.js';
+
+type PromoteOptions = Flags & { readonly reset?: true };
+
+export function addPromote(program: Command): void {
+  program
+    .child('promote', 'make an instance that has the tag role=primary the primary')
+    .argument('<service/id>', 'the instance; with --reset, the service', (text: string) =>
+      text.includes('/') ? parseInstanceName(text) : parseName(text),
+    )
+    .option('--reset', "remove the service's record of its primary and its superseded instances")
+    .option('--reason <text>', REASON_HELP)
+    .dryRun()
+    .quickAction((client, target: InstanceName | string, options: PromoteOptions) => {
+      if (typeof target === 'string' && options.reset) return reset(client, target, options);
+      if (typeof target !== 'string' && !options.reset) return promote(client, target, options);
+      const message =
+        typeof target === 'string'
+          ? `${target} is a service, not an instance`
+          : `--reset takes a service, not the instance ${describeInstanceName(target)}`;
+      throw new UsageError(message, 'specify SERVICE/ID, or SERVICE with --reset');
+    })
+    .examples([
+      ['db/b --reason "a lost its disk"', 'callers of the primary go to db/b'],
+      ['db/b --dry-run', 'show which primary it would supersede'],
+      ['db --reset', 'for a service that has been rebuilt, or no longer has a primary'],
+    ]);
+}
+
+async function promote(client: Client, name: InstanceName, options: PromoteOptions): Promise<void> {
+  const { service, id } = name;
+  const instances = await readPromotable(client, name);
+  const title = describeInstanceName(name);
+  if (options.dryRun) {
+    const previous = instances.find((other) => isPrimary(other) && other.id !== id);
+    const suffix = previous ? `, and supersede ${describeInstanceName(previous)}` : '';
+    return printText(`${title} would become the primary${suffix}`);
+  }
+  const revision = await client.admin.promote(service, id, { reason: options.reason });
+  printText(`${title} promoted, revision ${revision}`);
+  await printClaims(client, service);
+}
+
+/** Returns the instances of the service. Throws if the cluster would reject the promotion. */
+async function readPromotable(client: Client, name: InstanceName): Promise<readonly Instance[]> {
+  const { service, id } = name;
+  const title = describeInstanceName(name);
+  const [{ instances }, { settings }] = await Promise.all([
+    client.instances(service),
+    client.admin.service(service),
+  ]);
+  const instance = instances.find((other) => other.id === id);
+  if (instance === undefined) {
+    await checkInstancesKnown(client, [name]);
+    throw new Failure(`${title} is not registered`, `see \`rollcall why ${title}\``);
+  }
+  if (!isSinglePrimary(settings.fields))
+    throw new Failure(
+      `${service} has ${SINGLE_PRIMARY_FIELD}=off, so every instance with the tag is a primary`,
+      `run \`rollcall services set ${service} --unset ${SINGLE_PRIMARY_FIELD}\` first`,
+    );
+  if (!hasPrimaryTag(instance.tags))
+    throw new Failure(
+      `${title} does not have the tag role=primary`,
+      'make its server accept writes, and then give it the tag, which also promotes it',
+    );
+  return instances;
+}
+
+async function reset(client: Client, service: string, options: PromoteOptions): Promise<void> {
+  if (options.dryRun) {
+    const { instances } = await client.instances(service);
+    const names = instances.filter(({ tags }) => hasPrimaryTag(tags)).map(describeInstanceName);
+    const claims = `instances with the tag: ${names.join(', ') || 'none'}`;
+    return printText(`any primary record of ${service} would be removed; ${claims}`);
+  }
+  const revision = await client.admin
+    .resetPrimary(service, { reason: options.reason })
+    .catch((error: unknown) => {
+      if (!isRollcallError(error, 'NO_NODE')) throw error;
+      const message = `${service} has no primary record: nothing to reset`;
+      throw new Failure(message, 'see `rollcall services`');
+    });
+  printText(`the primary record of ${service} was removed, revision ${revision}`);
+  await printClaims(client, service);
+}
+
+/** Prints the claims as they are after the command, which another change may have followed. */
+async function printClaims(client: Client, service: string): Promise<void> {
+  const { instances } = await client.instances(service);
+  for (const line of explainServicePrimary(instances)) printText(line);
+  const primary = instances.find(isPrimary);
+  if (primary !== undefined && !isRoutable(primary))
+    printText(
+      `Callers have no primary while ${describeInstanceName(primary)} is ${primary.state}.`,
+    );
+}
+
+function isPrimary({ annotations }: Instance): boolean {
+  return annotations?.primary === 'current';
+}

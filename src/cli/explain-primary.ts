@@ -1,0 +1,34 @@
+/** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
+import type { Instance } from '../client/index.js';
+import { describePrimaryStatus } from '../format/primary-status.js';
+import { count } from '../format/units.js';
+import { describeInstanceName } from './option-parsers.js';
+
+/** Maximum number of claims to list individually. */
+const LISTED_MAX = 10;
+
+/** Returns the sentences about an instance's claim, or none if it has no claim. */
+export function explainPrimary(instance: Instance): string[] {
+  const status = instance.annotations?.primary;
+  if (status === undefined) return [];
+  const sentence = `It ${describePrimaryStatus(status)}.`;
+  if (status === 'current') return [sentence];
+  const command = `rollcall promote ${describeInstanceName(instance)}`;
+  return [sentence, `If it has the latest data, run \`${command}\`; otherwise remove its tag.`];
+}
+
+/** Lists the claims of a service, the primary first. */
+export function explainServicePrimary(instances: readonly Instance[]): string[] {
+  const isCurrent = ({ annotations }: Instance) => annotations?.primary === 'current';
+  const claimants = instances
+    .filter(({ annotations }) => annotations?.primary !== undefined)
+    .sort((a, b) => Number(isCurrent(b)) - Number(isCurrent(a)));
+  const lines = claimants
+    .slice(0, LISTED_MAX)
+    .map(
+      (row) => `${describeInstanceName(row)} ${describePrimaryStatus(row.annotations!.primary!)}.`,
+    );
+  if (claimants.length <= LISTED_MAX) return lines;
+  const others = count(claimants.length - LISTED_MAX, 'other claim');
+  return [...lines, `For ${others}, see \`rollcall instances ${claimants[0]!.service}\`.`];
+}

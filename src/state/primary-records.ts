@@ -1,0 +1,62 @@
+/**
+ * The tables behind the primaries of services. A record is stored apart from its service's node, so
+ * that it outlives the instances and the node itself.
+ */
+import type { PrimaryRow, RestoreRow } from '../codec/auxiliary-table-rows.js';
+import type { PrimaryRecord } from '../model/primary.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { PRIMARY_RECORDS_MAX } from './limits.js';
+import { PathTable } from './path-keyed-table.js';
+
+/** One record for each service that has had a claim, keyed by the path of the service. */
+export class PrimaryTable extends PathTable<RetainedRow<PrimaryRow>> {
+  constructor(tracker: DirtyTracker) {
+    super(tracker, PRIMARY_RECORDS_MAX);
+  }
+
+  get(path: string): PrimaryRecord | undefined {
+    return this.byPath.size === 0 ? undefined : this.byPath.get(path)?.row.record;
+  }
+
+  set(path: string, record: PrimaryRecord): void {
+    this.removeAt(path);
+    this.tracker.markCreated(this.load({ table: 'primary', path, record }));
+  }
+
+  load(row: PrimaryRow): TrackedRow {
+    const retainedRow = new RetainedRow(`P${row.path}`, row);
+    this.byPath.set(row.path, retainedRow);
+    return retainedRow;
+  }
+}
+
+/**
+ * The last restore from a backup. It concerns services without a record too, whose first claims
+ * were made after the backup. No row exists in a cluster that was never restored.
+ */
+export class LastRestore {
+  readonly #tracker: DirtyTracker;
+  #record: RetainedRow<RestoreRow> | undefined;
+
+  constructor(tracker: DirtyTracker) {
+    this.#tracker = tracker;
+  }
+
+  get(): RestoreRow | undefined {
+    return this.#record?.row;
+  }
+
+  set({ revision, time }: Omit<RestoreRow, 'table'>): void {
+    if (this.#record !== undefined) this.#tracker.markRemoved(this.#record);
+    this.#tracker.markCreated(this.load({ table: 'restore', revision, time }));
+  }
+
+  load(row: RestoreRow): TrackedRow {
+    this.#record = new RetainedRow('R', row);
+    return this.#record;
+  }
+
+  records(): Iterable<TrackedRow> {
+    return this.#record === undefined ? [] : [this.#record];
+  }
+}

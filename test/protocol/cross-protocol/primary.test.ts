@@ -1,0 +1,180 @@
+/** Tests that every way to register can move the primary, and that every reader follows it. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { commandDepsStorage, getCommandDeps } from '../../../src/cli/command-deps.js';
+import { createProgram } from '../../../src/cli/program.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
+import { createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
+
+const [CONSUL, EUREKA, REST, DNS] = [1, 2, 3, 4];
+
+let harness: Harness;
+let client: ReturnType<typeof connect>;
+let lastPort = 0;
+const listenerAddress = (listener: number) => harness.member.protocolServers[listener]!.address;
+
+beforeAll(async () => {
+  harness = await Harness.start({
+    extraListeners: [startConsulServer, startEurekaServer, startHttpServer, startDnsServer],
+  });
+  client = connect(harness.address);
+  await untilServing(listenerAddress(DNS));
+});
+afterAll(async () => {
+  await client.close();
+  await harness.stop();
+});
+
+async function send(listener: number, method: string, path: string, body?: object) {
+  const headers = { accept: 'application/json', 'content-type': 'application/json' };
+  const init = { method, headers, ...(body && { body: JSON.stringify(body) }) };
+  const response = await fetch(`http://${listenerAddress(listener)}${path}`, init);
+  const text = await response.text();
+  expect(response.ok, text).toBe(true);
+  return text;
+}
+
+async function rollcall(line: string): Promise<string> {
+  let printed = '';
+  const write = (_: string, text: string) => {
+    printed += text;
+  };
+  const args = [...line.split(' '), '--endpoints', harness.address];
+  await commandDepsStorage.run({ ...getCommandDeps(), write }, async () =>
+    (await createProgram(args)).parseAsync(args, { from: 'user' }),
+  );
+  return printed;
+}
+
+/** Returns the addresses of the primary in DNS, after checking that the SDK has the same. */
+async function findPrimaries(service: string): Promise<string[]> {
+  const query = createDnsClient(listenerAddress(DNS));
+  const { answers = [] } = await query(`primary.${service}.rollcall.internal`, 'A');
+  const addresses = answers.map((answer) => (answer as { data: string }).data).sort();
+  await using reader = connect(harness.address);
+  const discovery = reader.discover(service, { balancer: 'round-robin' });
+  await discovery.ready({ min: 0 });
+  const pick = () => discovery.pick({ role: 'primary' }).address;
+  if (addresses.length === 0) expect(pick).toThrow();
+  else expect([...new Set([pick(), pick()])].sort()).toEqual(addresses);
+  return addresses;
+}
+
+function register(service: string, id: 'a' | 'b', role: string) {
+  const address = id === 'a' ? '10.0.0.1' : '10.0.0.2';
+  return client.register(service, { address, port: ++lastPort, tags: { role } }, { id });
+}
+
+async function getHealth(name: string): Promise<string> {
+  const { services } = JSON.parse(await send(REST, 'GET', '/api/v1/services'));
+  return services.find(({ service }: { service: string }) => service === name).reason;
+}
+
+const address = '10.0.0.2';
+const WRITERS: Record<string, (role: string) => Promise<unknown>> = {
+  consul: (role) =>
+    send(CONSUL, 'PUT', '/v1/agent/service/register', {
+      Name: 'consul-db',
+      Address: address,
+      Port: 5001,
+      Tags: [role],
+    }),
+  eureka: (role) => {
+    const port = { $: 5002, '@enabled': 'true' };
+    const instance = {
+      instanceId: 'b',
+      app: 'EUREKA-DB',
+      hostName: address,
+      ipAddr: address,
+      port,
+    };
+    const fields = { status: 'UP', dataCenterInfo: { name: 'MyOwn' }, metadata: { role } };
+    return send(EUREKA, 'POST', '/eureka/apps/EUREKA-DB', { instance: { ...instance, ...fields } });
+  },
+  rest: (role) =>
+    send(REST, 'PUT', '/api/v1/services/rest-db/instances/b', {
+      address,
+      port: 5003,
+      tags: { role },
+    }),
+  tree: (role) => {
+    const data = JSON.stringify({ address, port: 5004, tags: { role } });
+    const path = '/services/tree-db/b';
+    return role === 'replica' ? client.create(path, data) : client.set(path, data);
+  },
+};
+
+test.each(Object.keys(WRITERS))(
+  'a replica that gains the tag through %s supersedes the primary',
+  async (name) => {
+    const service = `${name}-db`;
+    const oldPrimary = await register(service, 'a', 'primary');
+    await WRITERS[name]!('replica');
+    expect([await findPrimaries(service), await getHealth(service)]).toEqual([['10.0.0.1'], 'ok']);
+    await WRITERS[name]!('primary');
+    await oldPrimary.close();
+    await register(service, 'a', 'primary');
+    expect(await findPrimaries(service)).toEqual([address]);
+    expect(await getHealth(service)).toBe('primary_conflict');
+  },
+);
+
+test('the CLI shows a refused claim and a missing primary, and `promote` resolves them', async () => {
+  const first = await register('db', 'a', 'primary');
+  await register('db', 'b', 'primary');
+  expect(await rollcall('instances db')).toMatch(/PRIMARY\n.* current\n.* refused\n/);
+  expect(await rollcall('promote db/b --dry-run')).toBe(
+    'db/b would become the primary, and supersede db/a\n',
+  );
+  await first.setState('DOWN');
+  expect(await findPrimaries('db')).toEqual([]);
+  expect(await getHealth('db')).toBe('no_primary');
+  expect(await rollcall('why db/b')).toEqual(mentioning('was refused', 'rollcall promote db/b'));
+
+  expect(await rollcall('promote db/b --reason failover')).toEqual(
+    mentioning(
+      'db/b promoted',
+      'db/b is the primary',
+      'db/a has the primary tag, but was superseded',
+    ),
+  );
+  expect(await findPrimaries('db')).toEqual([address]);
+  expect(await rollcall('events audit')).toMatch(/promote +db\/b .* failover/);
+  const events: { type: string; service?: string; id: string; status: string }[] = JSON.parse(
+    await rollcall('events -o json'),
+  );
+  expect(
+    events
+      .filter(({ service, type }) => type === 'primary' && service === 'db')
+      .map(({ id, status }) => `${id} ${status}`),
+  ).toEqual(['a current', 'b refused', 'a superseded', 'b current']);
+  expect(await rollcall('promote db/a')).toEqual(mentioning('no primary while db/a is DOWN'));
+});
+
+test('a service that no longer has a primary is unhealthy until its record is reset', async () => {
+  const registration = await register('plain', 'a', 'primary');
+  await registration.set({ tags: {} });
+  expect(await getHealth('plain')).toBe('no_primary');
+  await expect(rollcall('promote plain/a')).rejects.toThrow('does not have the tag');
+  await rollcall('promote plain --reset');
+  expect(await getHealth('plain')).toBe('ok');
+  await expect(rollcall('promote plain --reset')).rejects.toThrow('no primary record');
+});
+
+test('every instance with the tag is a primary of a sharded service, and REST promotes one afterwards', async () => {
+  await register('shards', 'a', 'primary');
+  await register('shards', 'b', 'primary');
+  await rollcall('services set shards --field singlePrimary=off');
+  expect(await findPrimaries('shards')).toEqual(['10.0.0.1', address]);
+  expect(await getHealth('shards')).toBe('ok');
+  await rollcall('services set shards --unset singlePrimary');
+  await send(REST, 'PUT', '/api/v1/services/shards/primary', { id: 'b' });
+  expect(await findPrimaries('shards')).toEqual([address]);
+  await send(REST, 'DELETE', '/api/v1/services/shards/primary');
+  expect(await findPrimaries('shards')).toEqual([]);
+});

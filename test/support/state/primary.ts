@@ -1,0 +1,105 @@
+/** Drives the instances of the service `db` through the state machine, to test its primary. */
+import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { asTerm, type SessionId } from '../../../src/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { spec } from '../builders/instance.js';
+import { Driver, register, rev } from './driver.js';
+
+export const PRIMARY = { tags: { role: 'primary' } };
+export const REPLICA = { tags: { role: 'replica' } };
+export const AUTHOR = { service: 'db', actor: 'ann', reason: '' };
+
+type Fields = Partial<InstanceSpec>;
+
+/** Returns the data of an instance. Its default address is its id. */
+export function encodeServer(id: string, fields: Fields): Uint8Array {
+  return encodeInstance(spec({ service: 'db', id, address: id, port: 5432, ...fields }));
+}
+
+export class PrimaryDriver extends Driver {
+  /** Registers an instance in a new session, taking over any registration of its id. */
+  start(id: string, fields: Fields): this {
+    const body = register('db', id, { data: encodeServer(id, fields), takeover: true });
+    return this.#run(body, this.open());
+  }
+
+  update(id: string, fields: Fields): this {
+    const { incarnation, owner } = this.#stat(id);
+    const data = encodeServer(id, fields);
+    return this.#run({ kind: 'updateInstance', service: 'db', id, incarnation, data }, owner);
+  }
+
+  stop(id: string): this {
+    return this.#run({ kind: 'deregister', ...AUTHOR, id, incarnation: rev(0) });
+  }
+
+  expire(id: string, suspects: 'listed' | 'unlisted' = 'listed'): this {
+    const session = this.#stat(id).owner;
+    const { epoch, lastRevision } = this.tree.session(session)!;
+    const target = { session, epoch, lastRevision, term: asTerm(this.term) };
+    return this.#run({ kind: 'expireSession', ...target, cause: 'expiry', suspects });
+  }
+
+  /** Lists all unlisted suspects again, as the leader does. */
+  relist(): this {
+    for (const { path, row } of this.tree.members.suspects('/services/db'))
+      this.#run({ kind: 'updateSuspect', path, revision: row.revision, action: 'list' });
+    return this;
+  }
+
+  drain(id: string): this {
+    return this.#run({ kind: 'setOverride', ...AUTHOR, id, action: 'drain', until: 0 });
+  }
+
+  promote(id: string): this {
+    return this.#run({ kind: 'promote', ...AUTHOR, id });
+  }
+
+  reset(): this {
+    return this.#run({ kind: 'resetPrimary', ...AUTHOR });
+  }
+
+  setSinglePrimary(singlePrimary: 'on' | 'off'): this {
+    const data = encodeSettings({ ...NO_SETTINGS, fields: { singlePrimary } });
+    return this.#run({ kind: 'setSettings', ...AUTHOR, data, version: -1 });
+  }
+
+  restore(): this {
+    const revision = rev(this.tree.revision + 1);
+    this.tree.applyRestore({ revision, term: asTerm(this.term), time: this.time });
+    if (this.checksInvariants) this.tree.checkTree();
+    return this;
+  }
+
+  wait(ms: number): this {
+    this.time += ms;
+    return this;
+  }
+
+  get instances(): Instance[] {
+    const page = this.tree.children('/services/db', { limit: 1e6, bytesMax: 1e9, withData: true });
+    return (page?.nodes ?? []).flatMap((node) => decodeInstance(node) ?? []);
+  }
+
+  /** Returns the annotations in id order, such as "a superseded, b current". */
+  get claims(): string {
+    return this.instances
+      .flatMap(({ id, annotations }) =>
+        annotations?.primary ? `${id} ${annotations.primary}` : [],
+      )
+      .join(', ');
+  }
+
+  #stat(id: string) {
+    return this.tree.get(`/services/db/${id}`)!.stat;
+  }
+
+  #run(body: CommandBody, session?: SessionId): this {
+    const outcome = this.execute(body, session ? { session, epoch: 1 } : {});
+    if (outcome.type === 'refused') throw new Error(`${outcome.code}: ${outcome.detail}`);
+    return this;
+  }
+}
