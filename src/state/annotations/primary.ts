@@ -70,7 +70,6 @@ export function distrustPrimaries(context: ApplyContext): void {
     storeRecord(path, { ...record, isUnconfirmed: true }, context);
     // Static instances never register again, so their claims are examined now.
     for (const node of listInstances(nodes.get(path))) applyInstanceWrite(node, context);
-    confirmPrimary(path, context);
   }
 }
 
@@ -117,8 +116,8 @@ function decide(node: NodeRecord, current: Observation, context: ApplyContext): 
 }
 
 /**
- * Returns whether the primary is DOWN, has timed out or is gone. A drain does not count. If the
- * claimant has just taken over the primary's id, the registration that it replaced is examined.
+ * Returns whether the primary is DOWN, fails open, has timed out or is gone. A drain does not count.
+ * If the claimant has just taken over the primary's id, the replaced registration is examined.
  */
 function hasPrimaryFailed(
   { primary }: PrimaryRecord,
@@ -136,7 +135,9 @@ function hasPrimaryFailed(
   if (!observation || observation.hasWithdrawn || !isSameClaimant(primary, observation.claimant))
     return true;
   const { state, suspect, restored } = decodeSpec('', '', version.data)!;
-  return (suspect && !restored) || deriveState(state, version.extension?.health) === 'DOWN';
+  const health = version.extension?.health;
+  if ((suspect && !restored) || health?.annotations?.failOpen) return true;
+  return deriveState(state, health) === 'DOWN';
 }
 
 /**
@@ -144,14 +145,17 @@ function hasPrimaryFailed(
  * instance has done so too or has expired. Until then, one of those may bring a competing claim.
  */
 function confirmPrimary(path: string, context: ApplyContext): void {
-  const { primaries, nodes } = context.state;
+  const { primaries, nodes, lastRestore } = context.state;
   const record = primaries.get(path);
   if (!record?.isUnconfirmed) return;
   const node = nodes.get(childPath(path, record.primary!.id));
-  const observation = node && observe(node);
+  if (node === undefined) return;
+  // A passing check shows that a managed instance is alive, but its tags are those of the backup.
+  if (Math.max(node.createRevision, node.stat.incarnation) <= lastRestore.get()!.revision) return;
+  const observation = observe(node);
   if (!observation?.hasTag || observation.isRetained) return;
   if (!isSameClaimant(record.primary, observation.claimant)) return;
-  if (listInstances(node!.parent).some(({ data }) => decodeSpec('', '', data)?.restored)) return;
+  if (listInstances(node.parent).some(({ data }) => decodeSpec('', '', data)?.restored)) return;
   storeRecord(path, { ...record, isUnconfirmed: false }, context);
 }
 

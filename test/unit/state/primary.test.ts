@@ -8,7 +8,7 @@ import {
   RESTORE_CONTEST_MS,
 } from '../../../src/state/limits.js';
 import { bytes, create, register, remove, rev, set } from '../../support/state/driver.js';
-import { managed, reload, ttlCheck } from '../../support/state/managed.js';
+import { managed, reload, report, ttlCheck } from '../../support/state/managed.js';
 import {
   AUTHOR,
   encodeServer,
@@ -22,6 +22,11 @@ type Case = [title: string, run: (db: PrimaryDriver) => PrimaryDriver, claims: s
 const DOWN = { ...PRIMARY, state: 'DOWN' } as const;
 const STARTING = { state: 'STARTING' } as const;
 const at = (address: string, port = 5432) => ({ ...PRIMARY, address, port });
+
+function registerManaged(id: string, fields: object, status: 'passing' | 'critical' = 'passing') {
+  const checks = [{ ...ttlCheck('ttl'), status }];
+  return managed(id, { checks }, { service: 'db', data: encodeServer(id, fields) });
+}
 
 const startPair = () => new PrimaryDriver().start('a', PRIMARY).start('b', REPLICA);
 const failOver = () => startPair().expire('a', 'unlisted').update('b', PRIMARY);
@@ -115,8 +120,7 @@ test('a transaction that creates an instance and then adds the tag is a registra
 test('a managed instance gains the tag by registering again, and a critical check makes it replaceable', () => {
   const db = new PrimaryDriver();
   const put = (id: string, fields: object, status: 'passing' | 'critical' = 'passing') => {
-    const checks = [{ ...ttlCheck('ttl'), status }];
-    db.execute(managed(id, { checks }, { service: 'db', data: encodeServer(id, fields) }));
+    db.execute(registerManaged(id, fields, status));
     return db.claims;
   };
   put('a', PRIMARY);
@@ -124,6 +128,17 @@ test('a managed instance gains the tag by registering again, and a critical chec
   expect(put('b', PRIMARY)).toBe('a superseded, b current');
   expect(put('a', PRIMARY)).toBe('a superseded, b current');
   expect(put('c', PRIMARY)).toBe('a superseded, b superseded, c current');
+});
+
+test('a primary that is served only because its service fails open is replaceable', () => {
+  const db = new PrimaryDriver();
+  const data = bytes('{"fields":{"failOpen":"on"}}');
+  db.execute({ kind: 'setSettings', ...AUTHOR, data, version: -1 });
+  db.execute(registerManaged('a', PRIMARY, 'critical'));
+  expect(db.instances).toMatchObject([{ state: 'UP', annotations: { primary: 'current' } }]);
+  db.execute(registerManaged('b', PRIMARY, 'critical'));
+  expect(db.instances).toMatchObject([{ state: 'UP' }, { state: 'UP' }]);
+  expect(db.claims).toBe('a superseded, b current');
 });
 
 test.each([
@@ -173,12 +188,21 @@ describe('after a restore', () => {
     expect(db.start('b', PRIMARY).claims).toBe('a refused, b refused');
   });
 
-  test('a static primary stays the primary unless a static instance competes', () => {
+  test('a passing check does not confirm a managed primary, but its registration does', () => {
+    const db = new PrimaryDriver();
+    db.execute(registerManaged('a', PRIMARY));
+    db.restore().execute({ ...report('ttl', 'passing'), service: 'db' });
+    expect([db.instances[0]!.suspect, db.claims]).toEqual([undefined, 'a unconfirmed']);
+    db.execute(registerManaged('a', PRIMARY));
+    expect(db.claims).toBe('a current');
+  });
+
+  test('a static primary needs a promotion, and a static claim competes with it', () => {
     const db = new PrimaryDriver();
     const add = (id: string) =>
       db.execute(register('db', id, { data: encodeServer(id, PRIMARY), isStatic: true }));
     add('a');
-    expect(db.restore().claims).toBe('a current');
+    expect(db.restore().claims).toBe('a unconfirmed');
     db.promote('a');
     add('b');
     expect(db.restore().claims).toBe('a refused, b refused');
