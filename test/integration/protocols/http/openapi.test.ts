@@ -208,6 +208,9 @@ function buildValidRequests(session: number): GeneratedRequest[] {
     ...requestsByVerb('put'),
     ...requestsByVerb('get'),
     ...requestsByVerb('delete').reverse(),
+    // A host without an agent has a record to remove only while it is drained.
+    ...requestsByVerb('put').filter(({ operation }) => operation.path === '/hosts/{host}/drain'),
+    ...requestsByVerb('delete').filter(({ operation }) => operation.path === '/hosts/{host}'),
   ];
 }
 
