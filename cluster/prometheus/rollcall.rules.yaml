@@ -218,7 +218,7 @@ groups:
           description: >-
             Instances timed out, and are still served because the service has no healthy instance,
             or fewer than its `--minimum-healthy`. They are removed after the suspect timeout, five
-            minutes by default.
+            minutes by default. With `--fail-open`, instances that fail their checks are suspects too.
           hurts_users: "Soon: calls to a suspect fail if it is dead, and it is removed even if it is alive."
           act_now: "No: suspects that callers can reach still work. RollcallServiceDown pages if most instances are affected."
           first_step: "Run `rollcall events --since 15m` to see the common attributes of the suspects."

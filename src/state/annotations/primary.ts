@@ -151,7 +151,7 @@ function confirmPrimary(path: string, context: ApplyContext): void {
   const node = nodes.get(childPath(path, record.primary!.id));
   if (node === undefined) return;
   // A passing check shows that a managed instance is alive, but its tags are those of the backup.
-  if (Math.max(node.createRevision, node.stat.incarnation) <= lastRestore.get()!.revision) return;
+  if ((node.stat.incarnation || node.createRevision) <= lastRestore.get()!.revision) return;
   const observation = observe(node);
   if (!observation?.hasTag || observation.isRetained) return;
   if (!isSameClaimant(record.primary, observation.claimant)) return;

@@ -74,7 +74,8 @@ export function applyReturn(row: RemovedRow, body: ReportCheck, context: ApplyCo
     owner: NO_SESSION,
     ttlMs: 0,
     acl,
-    incarnation: context.revision,
+    // It is still the same registration, with the data that its owner wrote then.
+    incarnation: row.claimRevision,
     extension: withHostMaintenance(
       path,
       withReport(extension, { ...body, check }, context),

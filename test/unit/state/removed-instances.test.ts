@@ -1,9 +1,11 @@
 /** Tests the return of managed instances after their removal by a timeout, and their restore. */
 import { describe, expect, test } from 'vitest';
+import { encodeInstance } from '../../../src/codec/instance.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asTerm } from '../../../src/model/id-types.js';
 import { RESTORED_SESSION_MS } from '../../../src/model/limits.js';
+import { spec } from '../../support/builders/instance.js';
 import { Driver, INSTANCE_A, register, rev } from '../../support/state/driver.js';
 import {
   A,
@@ -107,6 +109,20 @@ test('an instance that was removed for a failure does not return', () => {
   driver.execute(report('c', 'critical', { connectFailed: true }), MEMBER);
   driver.execute(expireCheck(driver, 'c', 'deregister'));
   expect(driver.executeForCode(PASS, MEMBER)).toBe('NO_NODE');
+});
+
+test('a primary from a backup is not confirmed by its return', () => {
+  const driver = new Driver();
+  const data = encodeInstance(spec({ service: 'web', id: 'a', tags: { role: 'primary' } }));
+  driver.execute(managed('a', { checks: [ttlCheck('c')] }, { data }), OWNER);
+  driver.tree.applyRestore({ revision: rev(1_000), term: asTerm(1), time: driver.time });
+  driver.execute(expireCheck(driver, 'c'));
+  driver.execute(expireCheck(driver, 'c', 'deregister'));
+  driver.execute(PASS, OWNER);
+  expect(readInstance(driver)).toMatchObject({
+    state: 'UP',
+    annotations: { primary: 'unconfirmed' },
+  });
 });
 
 describe('a managed instance from a backup', () => {
