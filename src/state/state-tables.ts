@@ -255,7 +255,7 @@ export class TreeState {
     annotations?: { readonly drainedHost?: string | undefined },
   ): Override | undefined {
     const own = this.overrides.get(path);
-    if (own !== undefined || this.hosts.size === 0) return own;
+    if (own !== undefined || !this.hosts.hasDrains) return own;
     const host = (annotations ?? this.extensions.get(path)?.health.annotations)?.drainedHost;
     const drain = host && this.hosts.get(extractNamespaceRoot(path), host)?.drain;
     if (!drain) return undefined;

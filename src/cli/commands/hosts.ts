@@ -1,5 +1,5 @@
 /** `rollcall hosts`: lists hosts with their agents and instances, and removes those that are gone. */
-import type { Client, Host } from '../../client/index.js';
+import type { Client, Host, HostDrain } from '../../client/index.js';
 import {
   describeAgents,
   describeDrainScope,
@@ -101,6 +101,10 @@ function describeInstance(instance: Instance): string {
   return isHealthy(instance) ? name : `${name} (${getDisplayState(instance)})`;
 }
 
+function toDrainJson({ actor, reason, until, revision, services }: HostDrain): object {
+  return { actor, reason, untilTime: until === 0 ? null : toIsoTime(until), revision, services };
+}
+
 function toHostJson(host: Host): object {
   const { name, agents, drain, instances } = host;
   return {
@@ -109,7 +113,7 @@ function toHostJson(host: Host): object {
     agents: agents.map(({ address, isUp, since }) => {
       return { address, up: isUp, sinceTime: toIsoTime(since) };
     }),
-    drain: drain ? { ...drain, until: drain.until === 0 ? null : toIsoTime(drain.until) } : null,
+    drain: drain === undefined ? null : toDrainJson(drain),
     instances: instances.map((instance) => {
       const { service, id, url } = instance;
       return { service, id, url, state: getDisplayState(instance) };

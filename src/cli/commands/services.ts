@@ -323,6 +323,7 @@ function printOverview(
   const rollout = parseRollout(settings);
   const [expected, up] = [getExpectedCount(fields), countUp(instances)];
   const settingsVersion = revision === 0 ? 'never set' : `version ${version}, revision ${revision}`;
+  const drainedHosts = [...new Set(instances.flatMap((it) => it.annotations?.drainedHost ?? []))];
   printFields([
     ['service', service],
     ['instances', describeInstances(instances)],
@@ -335,6 +336,7 @@ function printOverview(
     ...(rollout === undefined ? [] : [['rollout', describeRollout(rollout)] as const]),
     ['fields', describeTags(fields) || 'none'],
     ['departures', describeDepartures(departures, now)],
+    ...(drainedHosts.length === 0 ? [] : [['drained hosts', drainedHosts.join(', ')] as const]),
   ]);
   if (overrides.length === 0) return;
   printLine('');

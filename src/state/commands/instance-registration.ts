@@ -70,7 +70,8 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
         });
   // An override of the id or a drain of the host also applies to a new registration.
   const { state } = context;
-  const location = state.hosts.hasRows(context.root) ? decodeLocation(data) : undefined;
+  const mayBeDrained = state.hosts.hasDrains && state.hosts.hasRows(context.root);
+  const location = mayBeDrained ? decodeLocation(data) : undefined;
   const override = state.getOverride(path, location && resolveHost(state, path, location));
   const claim = { path, stat, tookOver: existing !== undefined };
   return { type: 'registered', ...claim, ...(override !== undefined && { override }) };

@@ -28,6 +28,7 @@ export class HostTable {
   readonly #perOwner = new UsageCounter();
   #changed: HostRef[] = [];
   #size = 0;
+  #drainCount = 0;
 
   constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
@@ -35,6 +36,10 @@ export class HostTable {
 
   get size(): number {
     return this.#size;
+  }
+
+  get hasDrains(): boolean {
+    return this.#drainCount > 0;
   }
 
   *records(): Iterable<HostRecord> {
@@ -132,6 +137,7 @@ export class HostTable {
     if (Number.isFinite(getExpiry(row))) this.#expiring.add(row);
     this.#perOwner.add(toOwnerKey(row), 1);
     this.#size++;
+    if (row.drain !== undefined) this.#drainCount++;
     return record;
   }
 
@@ -150,6 +156,7 @@ export class HostTable {
     this.#expiring.delete(row);
     this.#perOwner.add(toOwnerKey(row), -1);
     this.#size--;
+    if (row.drain !== undefined) this.#drainCount--;
   }
 
   /**

@@ -94,7 +94,7 @@ test('services from files take heartbeats, and service and node maintenance', as
   expect(await put('maintenance?enable=true&reason=kernel')).toBe('200');
   await poll(() => list('db')).toEqual(['db@host1 10.0.0.1 DOWN']);
   const checks = await get('checks');
-  expect(checks).toMatchObject({ _node_maintenance: { Node: '10.0.0.1', Notes: 'kernel' } });
+  expect(checks).toMatchObject({ _node_maintenance: { Node: 'host1', Notes: 'kernel' } });
 });
 
 test.each([
@@ -117,17 +117,22 @@ test('a request that names a namespace is refused', async () => {
 test.each([
   ['10.0.0.1', '10.0.0.1'],
   [undefined, '127.0.0.1'],
-])('with the address setting %s, self and the catalog name the node %s', async (address, Addr) => {
-  const { get, put } = await startAgent({}, { address });
-  expect(await get('self')).toMatchObject({
-    Config: { NodeName: Addr, Server: false },
-    Member: { Name: Addr, Addr },
-  });
-  expect(await put('service/register', WEB)).toBe('200');
-  await poll(() => get('../health/service/web')).toMatchObject([{ Node: { Node: Addr } }]);
-  expect(await get('checks')).toMatchObject({ 'service:web': { Node: Addr } });
-  expect(await get('host')).toMatchObject({ Host: { hostname: 'host1' } });
-});
+])(
+  'with the address setting %s, self and the catalog have the node host1 at %s',
+  async (address, Addr) => {
+    const { get, put } = await startAgent({}, { address });
+    expect(await get('self')).toMatchObject({
+      Config: { NodeName: 'host1', Server: false },
+      Member: { Name: 'host1', Addr },
+    });
+    expect(await put('service/register', WEB)).toBe('200');
+    await poll(() => get('../health/service/web')).toMatchObject([
+      { Node: { Node: 'host1', Address: Addr } },
+    ]);
+    expect(await get('checks')).toMatchObject({ 'service:web': { Node: 'host1' } });
+    expect(await get('host')).toMatchObject({ Host: { hostname: 'host1' } });
+  },
+);
 
 test("a heartbeat with a token for a file's service that has none is refused with the file's name", async () => {
   const { put } = await startAgent(FILES);

@@ -1,6 +1,6 @@
 /** Tests which host an instance belongs to, and the records and drains of hosts. */
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asTerm } from '../../../src/model/id-types.js';
@@ -324,6 +324,30 @@ describe('the drain of a host', () => {
     driver.run(announce('one', Y), 'cert:agent', { session });
     expect(driver.locate('web/b', 'db/b')).toEqual(['one:UP', 'one:DRAINING']);
   });
+});
+
+it('once the index is built, an operation on a host decodes few instances of other hosts', () => {
+  const driver = setUp();
+  driver.checksInvariants = false;
+  for (let i = 0; i < 200; i++) driver.run(registration(`web/i${i}`, { address: `10.1.0.${i}` }));
+  const parse = vi.spyOn(JSON, 'parse');
+  onTestFinished(() => parse.mockRestore());
+  const countParses = (run: () => unknown): number => {
+    parse.mockClear();
+    run();
+    return parse.mock.calls.length;
+  };
+  const countRegistration = (id: string) => countParses(() => driver.run(registration(id, {})));
+  const withoutIndex = countRegistration('web/x');
+  expect(countParses(() => driver.list({ name: X }))).toBeGreaterThan(200);
+  expect(countRegistration('web/y')).toBe(withoutIndex);
+  const operations = [
+    () => driver.startAgent('two', Y),
+    () => driver.run(drainHost('two', { force: false })),
+    () => driver.list({ name: 'two' }),
+    () => driver.list({ limit: 2 }),
+  ];
+  for (const operation of operations) expect(countParses(operation)).toBeLessThan(20);
 });
 
 it('a member that loads a checkpoint at any point emits the same events and has the same state', () => {

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
 import { findEndpoints } from '../../../client/find-endpoints.js';
 import { describeDuration } from '../../../format/units.js';
+import { validateHostName } from '../../../model/hosts.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
 import { type Command, getExplicitEndpoints } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
@@ -106,8 +107,11 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
       `--session-timeout ${describeDuration(sessionTimeout)} is out of range`,
       `use ${describeDuration(SESSION_TIMEOUT_MS_MIN)} to ${describeDuration(SESSION_TIMEOUT_MS_MAX)}`,
     );
+  const host = flags.name ?? (process.env.ROLLCALL_HOST || hostname());
+  const hostError = validateHostName(host);
+  if (hostError !== undefined) throw new UsageError(hostError, 'set another name with --name');
   const settings = {
-    host: flags.name ?? (process.env.ROLLCALL_HOST || hostname()),
+    host,
     address: flags.address,
     servicesDir: flags.services && resolve(flags.services),
     dataDir: getDataDir(command),

@@ -63,13 +63,19 @@ test('the REST API previews, rejects, forces and lifts the drain of a host', asy
       { service: 'web', up: 2, remaining: 1, warning: '' },
     ],
   });
+  await send('PUT', 'services/web/instances/c?ttl=10m', { ...at('10.0.0.3'), host: 'h' });
   expect(await send('PUT', 'hosts/h/drain')).toMatchObject({ code: 'CONFIRMATION_REQUIRED' });
   await send('PUT', 'hosts/h/drain', { force: true, for: '1h', reason: 'reboot' });
   const { host } = await getView('host', 'name=h');
   expect(host).toMatchObject({ state: 'DRAINING', drain: { reason: 'reboot' } });
   await send('DELETE', 'hosts/h/drain');
   expect(await (await fetch(`${origin}/api/v1/hosts?host=h`)).json()).toMatchObject({
-    hosts: [{ drain: null, instances: [{ state: 'UP' }, { state: 'DRAINING' }, { state: 'UP' }] }],
+    hosts: [
+      {
+        drain: null,
+        instances: [{ state: 'UP' }, { state: 'DRAINING' }, { state: 'UP' }, { id: 'c' }],
+      },
+    ],
   });
 });
 
