@@ -4,6 +4,7 @@
  */
 import { type Instance, isHealthy } from '../model/instance.js';
 import type { Split } from '../model/split.js';
+import { isCurrentPrimary } from './roles.js';
 import { alwaysReceivesTraffic, isRoutable, route } from './routing.js';
 
 export interface ServiceDrain {
@@ -18,11 +19,14 @@ export interface ServiceDrain {
 /**
  * Returns why a drain needs the operator's confirmation, or undefined if a healthy instance that
  * receives traffic now goes on doing so. Routing would fall back to a suspect, to weight 0 or to the
- * idle version of a split, but none of those is known to be able to take the traffic.
+ * idle version of a split, but none of those is known to be able to take the traffic. Callers of a
+ * primary have no fallback at all.
  */
 export function findCapacityLoss(drain: ServiceDrain): string | undefined {
   const { service, split, drained } = drain;
   if (!drained.some(isRoutable)) return undefined;
+  if (drained.some((instance) => isRoutable(instance) && isCurrentPrimary(instance)))
+    return `${service} would have no primary until another instance is promoted`;
   const others: Instance[] = [];
   for (const instance of drain.others) {
     if (alwaysReceivesTraffic(instance, split)) return undefined;

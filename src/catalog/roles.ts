@@ -13,6 +13,11 @@ export function getRole(instance: RoleFields): string {
   return isExcludedClaimant(instance) ? '' : PRIMARY_ROLE;
 }
 
+/** Returns whether the cluster has recorded the instance as the primary of its service. */
+export function isCurrentPrimary({ annotations }: RoleFields): boolean {
+  return annotations?.primary === 'current';
+}
+
 /** Returns the instances that have a role, or all of them if `role` is undefined. */
 export function selectByRole<T extends RoleFields>(
   instances: readonly T[],
@@ -30,10 +35,9 @@ export function selectByRole<T extends RoleFields>(
 export function withoutExcludedClaimants<T extends RoleFields>(
   instances: readonly T[],
 ): readonly T[] {
-  const isCurrent = ({ annotations }: T) => annotations?.primary === 'current';
-  const isAmbiguous = instances.filter(isCurrent).length > 1;
+  const isAmbiguous = instances.filter(isCurrentPrimary).length > 1;
   return instances.filter((instance) =>
-    isCurrent(instance) ? !isAmbiguous : !isExcludedClaimant(instance),
+    isCurrentPrimary(instance) ? !isAmbiguous : !isExcludedClaimant(instance),
   );
 }
 

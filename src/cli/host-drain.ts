@@ -2,6 +2,7 @@
  * `rollcall drain --host` and `undrain --host`. Each is one write, and what they print about its
  * effect is read from the cluster afterwards.
  */
+import { isCurrentPrimary } from '../catalog/roles.js';
 import type { Client, DrainPreview, Host, Instance } from '../client/index.js';
 import { DRAIN_LIMITS, describeDrainScope, describeSharedName } from '../format/hosts.js';
 import { describeDuration, describeUntil } from '../format/units.js';
@@ -48,6 +49,10 @@ export async function drainHost(client: Client, name: string, flags: DrainFlags)
   if (!dryRun) await waitForCallers(client, preview.host, impacts);
   printText('A drain does not move:');
   for (const limit of DRAIN_LIMITS) printText(`  ${limit}`);
+  for (const primary of host?.instances.filter(isCurrentPrimary) ?? [])
+    printText(
+      `  the role of the primary ${describeInstanceName(primary)}: see \`rollcall promote\``,
+    );
 }
 
 async function previewHostDrain(

@@ -168,7 +168,7 @@ export function checkForce(
 ): void {
   const warnings = impacts.flatMap(({ warning }) => (warning === '' ? [] : warning));
   if (force || warnings.length === 0) return;
-  throw new Failure(warnings.join('; '), 'start other instances first, or add --force');
+  throw new Failure(warnings.join('; '), 'start or promote another instance first, or add --force');
 }
 
 export const explainCapacityRejection = rethrowWithHint({

@@ -30,7 +30,7 @@ export function checkCapacity(
     ...warnings.slice(0, WARNINGS_MAX),
     ...(moreCount > 0 ? [`${moreCount} more`] : []),
   ];
-  const text = `${listed.join('; ')}: start other instances first, or force the drain`;
+  const text = `${listed.join('; ')}: start or promote another instance first, or force the drain`;
   return rejected('CONFIRMATION_REQUIRED', text);
 }
 

@@ -112,6 +112,14 @@ test('`drain` needs --force for the last capacity, and drains none of several in
   expect(await listDrained()).toEqual(['db/a', 'web/a', 'web/b', 'web/sdk']);
 });
 
+test('`drain --host` needs --force for a primary, and says that it stays the primary', async () => {
+  const { client, run } = await setUp();
+  await client.register('pg', at(1, 5432), { id: 'a', tags: { role: 'primary' } });
+  await client.register('pg', at(2, 5432), { id: 'b' });
+  await expect(run(...DRAIN_ONE)).rejects.toThrow(/pg would have no primary/);
+  expect(await run(...DRAIN_ONE, '--force')).toMatch(/does not move.*the primary pg\/a/s);
+});
+
 test('of two parallel drains that would empty a service, exactly one succeeds in each of 20 rounds', async () => {
   const { cluster } = await setUp();
   const operators = ['one', '10.0.0.2'].map((host) => ({ host, admin: cluster.connect().admin }));

@@ -51,7 +51,14 @@ export class PrimaryDriver extends Driver {
   }
 
   drain(id: string): this {
-    return this.#run({ kind: 'setOverride', ...AUTHOR, id, action: 'drain', until: 0 });
+    return this.#run({
+      kind: 'setOverride',
+      ...AUTHOR,
+      id,
+      action: 'drain',
+      until: 0,
+      force: true,
+    });
   }
 
   promote(id: string): this {

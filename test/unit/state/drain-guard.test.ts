@@ -10,6 +10,7 @@ import { drainHost, HostDriver, override, registration } from '../../support/sta
 import { AUDIT_INFO } from '../../support/state/rbac-driver.js';
 
 const NEW = { tags: { version: 'new' } };
+const PRIMARY = { tags: { role: 'primary' } };
 const toSplit = (weight: number) => ({ tag: 'version', value: 'new', weight, seed: 's' });
 const SENDER = toDryRunSender({ kind: 'drainHost' }, { identities: [], root: '/' });
 
@@ -31,6 +32,9 @@ function setUp(a: Fields, b: Fields, split?: number): HostDriver {
 
 it.each<[string, RegExp, Fields, Fields, number?]>([
   ['another instance is UP', /^$/, {}, {}],
+  ['it is the primary', /no primary/, PRIMARY, {}],
+  ['it is the primary and DOWN', /^$/, { ...PRIMARY, state: 'DOWN' }, {}],
+  ['the other is the primary', /^$/, {}, PRIMARY],
   ['the other is DOWN', /no instance of web/, {}, { state: 'DOWN' }],
   ['both are DOWN', /^$/, { state: 'DOWN' }, { state: 'DOWN' }],
   ['the other is a suspect', /only suspects/, {}, { isSuspect: true }],
