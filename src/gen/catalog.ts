@@ -61,7 +61,7 @@ export type Catalog = {
   readonly UndrainHost: Method<UndrainHostRequest, UndrainHostResponse>;
   /**
    * Removes the record of a host, with its drain. It needs the same permissions as DrainHost, and
-   * fails with NOT_EMPTY while the host's agent runs.
+   * fails with INVALID_ARGUMENT while the host's agent runs.
    */
   readonly RemoveHost: Method<RemoveHostRequest, RemoveHostResponse>;
   /** Returns the impact that draining a host or some instances would have. It changes nothing. */

@@ -26,7 +26,7 @@ const REJECTION_MESSAGES: Readonly<Record<RejectionCode, (detail: string) => str
     `${parentPath(detail) ?? 'the parent'} does not exist: create it before ${detail}`,
   BAD_VERSION: (detail) => `version mismatch for ${detail}: read the node again`,
   // A detail that is a path names a node with children. Any other detail is already a complete
-  // message, about a namespace or a host.
+  // message, about a non-empty namespace.
   NOT_EMPTY: (detail) =>
     detail.startsWith('/') ? `${detail} has children: delete them first` : detail,
   NO_CHILDREN_FOR_EPHEMERALS: (detail) => `an ephemeral node cannot have children: ${detail}`,

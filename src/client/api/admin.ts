@@ -150,8 +150,8 @@ export interface Admin {
   /** Lifts the drain of a host, if it has one. The overrides of its instances stay. */
   undrainHost(host: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /**
-   * Removes the record of a host, with its drain. Fails with NOT_EMPTY while its agent runs, and
-   * with NO_NODE if it has neither an agent nor a drain.
+   * Removes the record of a host, with its drain. Fails with INVALID_ARGUMENT while its agent runs,
+   * and with NO_NODE if it has neither an agent nor a drain.
    */
   removeHost(host: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** Returns the impact of a drain, and changes nothing. For a host it fails as `drainHost` does with NO_NODE and DENIED. */

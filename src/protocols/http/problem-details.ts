@@ -31,6 +31,7 @@ const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, Status>> = {
   NO_CHILDREN_FOR_EPHEMERALS: 409,
   SESSION_EXPIRED: 404,
   REMOVED: 409,
+  CONFIRMATION_REQUIRED: 409,
   NO_QUORUM: 503,
   UNAVAILABLE: 503,
   OVERLOADED: 503,
@@ -57,6 +58,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   UNAUTHENTICATED: 'send a valid token: authorization: Bearer rct_…',
   SESSION_EXPIRED: 'see /api/v1/sessions',
   QUOTA_EXCEEDED: 'delete unneeded nodes, or raise the quota with `rollcall tree quota`',
+  CONFIRMATION_REQUIRED: 'to drain anyway, add "force": true',
   WRONG_CLUSTER: 'discard the revisions you have and start again',
   INTERNAL: "this is a bug: please report it with the member's log",
 };

@@ -171,7 +171,7 @@ export function applyRemoveHost(body: RemoveHost, context: ApplyContext): Outcom
   const { drain: _, ...row } = target.row;
   if (!isStored(target.row)) return rejected('NO_NODE', `the record of host ${body.host}`);
   if (row.agents.some(isAgentUp))
-    return rejected('NOT_EMPTY', `host ${row.name} has a running agent: stop it first`);
+    return rejected('INVALID_ARGUMENT', `host ${row.name} has a running agent: stop it first`);
   context.state.hosts.set({ ...row, agents: [] });
   context.audit('hostRemove', row.name, body);
   return DONE;

@@ -137,7 +137,7 @@ describe('the record of a host', () => {
     const driver = setUp();
     driver.startAgent('one', X);
     expect([driver.run(removeHost('one')), driver.run(removeHost(Y))]).toEqual([
-      'NOT_EMPTY',
+      'INVALID_ARGUMENT',
       'NO_NODE',
     ]);
   });

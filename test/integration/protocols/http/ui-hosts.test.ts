@@ -64,7 +64,10 @@ test('the REST API previews, rejects, forces and lifts the drain of a host', asy
     ],
   });
   await send('PUT', 'services/web/instances/c?ttl=10m', { ...at('10.0.0.3'), host: 'h' });
-  expect(await send('PUT', 'hosts/h/drain')).toMatchObject({ code: 'CONFIRMATION_REQUIRED' });
+  expect(await send('PUT', 'hosts/h/drain')).toMatchObject({
+    status: 409,
+    code: 'CONFIRMATION_REQUIRED',
+  });
   await send('PUT', 'hosts/h/drain', { force: true, for: '1h', reason: 'reboot' });
   const { host } = await getView('host', 'name=h');
   expect(host).toMatchObject({ state: 'DRAINING', drain: { reason: 'reboot' } });
