@@ -34,8 +34,42 @@ export function resolveHost(
   const drained = listLinks(state, root, location)
     .map(({ name, address }) => ({ row: state.hosts.get(root, name), address }))
     .find(({ row, address }) => row !== undefined && isCovered(state, path, row, address));
-  const host = state.hosts.findByAddress(root, location.host || location.address);
-  return { host: host?.name, drainedHost: drained?.row?.name };
+  const key = location.host || location.address;
+  const host = state.hosts.findByAddress(root, key);
+  const drainedHost = drained?.row ?? (host && findDisplacedDrain(state, path, host, key));
+  return { host: host?.name, drainedHost: drainedHost?.name };
+}
+
+/**
+ * Returns a host that was drained before `holder` took its address. An agent must not be able to
+ * undrain other services by advertising their address, so that ends the drain only for its own.
+ */
+function findDisplacedDrain(
+  state: TreeState,
+  path: string,
+  holder: HostRow,
+  address: string,
+): HostRow | undefined {
+  const isDisplaced = ({ drain, name }: HostRow) =>
+    drain !== undefined &&
+    name !== holder.name &&
+    findAgents(holder, address).every(({ revision }) => revision > drain.revision);
+  return state.hosts
+    .listByAddress(holder.root, address)
+    .find(
+      (row) =>
+        isDisplaced(row) &&
+        !controlsService(state, holder, parentPath(path)!) &&
+        isCovered(state, path, row, address),
+    );
+}
+
+/** Returns whether the host's agent may register or operate the service. */
+function controlsService({ rbac }: TreeState, { identities }: HostRow, service: string): boolean {
+  return (
+    rbac.mode !== 'enforce' ||
+    (['register', 'operate'] as const).some((verb) => rbac.isAllowed(identities, verb, service))
+  );
 }
 
 /**
@@ -70,10 +104,7 @@ function isCovered(state: TreeState, path: string, row: HostRow, address?: strin
   const isAllowed = node === undefined || isAllowedByAcl(node.access, WRITE, drain.identities);
   if (!isAllowed && !rbac.isAdmin(drain.identities, service)) return false;
   if (address === undefined || drain.addresses.includes(toHostKey(address))) return true;
-  return (
-    rbac.mode !== 'enforce' ||
-    (['register', 'operate'] as const).some((verb) => rbac.isAllowed(row.identities, verb, service))
-  );
+  return controlsService(state, row, service);
 }
 
 /**

@@ -77,6 +77,12 @@ export class HostTable {
     return claims.sort((a, b) => compareClaims(a.agent, b.agent))[0]!.row;
   }
 
+  /** Returns all hosts that advertise an address, sorted by name. */
+  listByAddress(root: string, address: string): HostRow[] {
+    const rows = [...(this.#byAddress.get(toAddressKey(root, address)) ?? [])];
+    return rows.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
   /** The rows of which something expires at `getExpiry`, in unspecified order. */
   expiring(): Iterable<HostRow> {
     return this.#expiring;

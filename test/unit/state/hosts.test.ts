@@ -324,6 +324,16 @@ describe('the drain of a host', () => {
     driver.run(announce('one', Y), 'cert:agent', { session });
     expect(driver.locate('web/b', 'db/b')).toEqual(['one:UP', 'one:DRAINING']);
   });
+
+  it("ends for an address that another agent takes only for that agent's own services", () => {
+    const driver = setUpEnforcing();
+    driver.run(registration('db/b', { address: X }));
+    const { session } = driver.startAgent('one', X, 'cert:agent');
+    driver.run(drainHost('one'));
+    driver.run({ kind: 'closeSession' }, 'cert:agent', { session });
+    driver.startAgent('two', X, 'cert:rival');
+    expect(driver.locate('web/a', 'db/b')).toEqual(['two:DRAINING', 'two:UP']);
+  });
 });
 
 it('once the index is built, an operation on a host decodes few instances of other hosts', () => {
