@@ -139,6 +139,7 @@ const EMPTY_STATE: Omit<ModelState, 'versions'> = {
   overrides: new Map(),
   quotas: new Map(),
   suspects: new Map(),
+  timedOutChecks: new Set(),
   isClosed: false,
 };
 

@@ -90,11 +90,11 @@ test.each(Object.entries(STATES))(
   },
 );
 
-test('a restore keeps a managed instance with its checks, and ends its suspect', () => {
+test('a restore keeps a managed instance with its checks, and no longer serves it for its timeout', () => {
   const { tree, time } = createManagedSuspect();
   const { extension, incarnation } = readInstance({ tree })!;
   tree.applyRestore({ revision: asRevision(2 ** 40), term: asTerm(3), time });
   tree.checkTree();
   expect(readInstance({ tree })).toMatchObject({ state: 'DOWN', extension, incarnation });
-  expect(readInstance({ tree })!.suspect).toBeUndefined();
+  expect([readInstance({ tree })!.restored, tree.members.hasSuspects]).toEqual([true, false]);
 });

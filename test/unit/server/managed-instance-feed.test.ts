@@ -4,9 +4,15 @@ import type { TreeEvent } from '../../../src/model/event.js';
 import { ManagedInstanceFeed } from '../../../src/server/watches/managed-instance-feed.js';
 import type { Tree } from '../../../src/state/state-machine.js';
 
-const MANAGED = { extension: { owner: { host: 'h', identities: [] } } };
+const MANAGED = {
+  stat: { createRevision: 1 },
+  extension: { owner: { host: 'h', identities: [] } },
+};
 const treeOf = (...paths: string[]) =>
-  ({ managedNodes: () => paths.map((path) => ({ ...MANAGED, path })) }) as unknown as Tree;
+  ({
+    managedNodes: () => paths.map((path) => ({ ...MANAGED, path })),
+    getRemovedNode: (path: string) => (path === '/removed' ? { ...MANAGED, path } : undefined),
+  }) as unknown as Tree;
 const event = (type: TreeEvent['type'], path: string, fields = {}) =>
   ({ ...fields, type, path }) as TreeEvent;
 
@@ -34,4 +40,10 @@ test('an observer is notified of no other nodes, except one that replaces a mana
   feed.publish([event('created', '/a', MANAGED), event('created', '/other')]);
   feed.publish([event('changed', '/a'), event('changed', '/a'), event('deleted', '/other')]);
   expect(calls).toEqual(['replace ', 'set /a', 'delete /a']);
+});
+
+test('an observer keeps an instance that was removed by a timeout and may return', () => {
+  const { feed, calls } = observe(treeOf('/removed'));
+  feed.publish([event('deleted', '/removed', MANAGED)]);
+  expect(calls).toEqual(['replace /removed', 'set /removed']);
 });

@@ -45,6 +45,8 @@ export interface ModelState {
   readonly quotas: Map<string, QuotaLimits>;
   /** Suspects by path. The map is copied on write, never mutated. */
   suspects: ReadonlyMap<string, ModelSuspect>;
+  /** The registrations with a check that has timed out, as path and incarnation. */
+  readonly timedOutChecks: Set<string>;
   /** True once any ACL is restrictive. From then on the model trusts observed DENIED outcomes. */
   isClosed: boolean;
 }
@@ -169,6 +171,10 @@ export class ModelApplyContext {
     this.#updateParentStat(this.get(parentPath(node.path)!)!, 0);
     this.#emitEvent('deleted', node, cause);
     this.#changed.set(node.path, undefined);
+  }
+
+  emitHealthEvent(node: TreeNode): void {
+    this.#emitEvent('healthChanged', node, 'client');
   }
 
   /** Emits an `overridden` event that carries the node's current override. */

@@ -69,6 +69,7 @@ export class Model {
       overrides: new Map(),
       quotas: new Map(),
       suspects: new Map(),
+      timedOutChecks: new Set(),
       isClosed: false,
     };
     for (const node of base.length === 0 ? [createRootNode()] : base) this.#load(node, from);
@@ -152,10 +153,12 @@ export class Model {
         return { type: 'done' };
       case 'refuse':
         return body.rejection;
-      // The model tracks no health checks, hosts or primaries, so it accepts the observed outcome.
+      case 'putCheck':
+        if (observedOutcome?.type === 'set') suspects.reportTimeout(body, context);
+        return observedOutcome ?? { type: 'done' };
+      // The model tracks no other results of checks, hosts or primaries, so it accepts the observed outcome.
       case 'promote':
       case 'resetPrimary':
-      case 'putCheck':
       case 'removeCheck':
       case 'reportCheck':
       case 'setMaintenance':

@@ -1,10 +1,16 @@
 /** The model of the suspect table: how suspects begin, are listed and unlisted, and end. */
 import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
-import { decodeHostPort, isInstancePath, markAsSuspect } from '../../../../src/codec/instance.js';
+import {
+  decodeHostPort,
+  decodeSpec,
+  isInstancePath,
+  markAsSuspect,
+} from '../../../../src/codec/instance.js';
 import { decodeSettings } from '../../../../src/codec/service-settings.js';
 import type { DropSuspects, UpdateSuspect } from '../../../../src/model/command.js';
 import type { Outcome } from '../../../../src/model/command-outcome.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
+import type { PutCheck } from '../../../../src/model/health-commands.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
@@ -30,11 +36,12 @@ export function getListedSource(data: Uint8Array): ModelSuspect['source'] | unde
 
 /** Returns the node's data as a listed suspect, or undefined if it does not become one. */
 export function begin(
-  { path, data }: TreeNode,
+  { path, data: nodeData }: TreeNode,
   source: ModelSuspect['source'],
   context: ModelApplyContext,
 ): Uint8Array | undefined {
   if (!isInstancePath(path)) return undefined;
+  const data = context.suspects.get(path)?.data ?? nodeData;
   const fields = decodeSettings(context.get(parentPath(path)!)!.data)?.fields ?? {};
   const listedData = getSuspectTimeoutMs(fields) === 0 ? undefined : markAsSuspect(data, source);
   if (listedData !== undefined)
@@ -53,6 +60,20 @@ export function addPlaceholder({ at: { revision }, state }: ModelApplyContext): 
     results: new Map(),
   });
   return revision;
+}
+
+/** Applies an accepted report of a check that the instance's owner runs, if it has timed out. */
+export function reportTimeout({ service, id, check }: PutCheck, context: ModelApplyContext): void {
+  if (!check.timedOut || check.definition !== undefined) return;
+  const node = context.get(`/services/${service}/${id}`)!;
+  const { timedOutChecks } = context.state;
+  const registration = `${node.path} ${node.stat.createRevision} ${node.stat.incarnation}`;
+  const instance = decodeSpec(service, id, node.data);
+  const wasHealthy = instance?.state === 'UP' && !timedOutChecks.has(registration);
+  timedOutChecks.add(registration);
+  const data = wasHealthy ? begin(node, 'probe', context) : undefined;
+  if (data === undefined) context.emitHealthEvent(node);
+  else context.set(node, data, 'loss');
 }
 
 export function update(
@@ -119,13 +140,15 @@ export function drop({ service }: DropSuspects, context: ModelApplyContext): Out
 export function endObsolete(context: ModelApplyContext): void {
   if (context.suspects.size === 0) return;
   for (const { type, path, cause, data, stat } of [...context.events]) {
-    if (type === 'overridden') continue;
+    if (type === 'overridden' || type === 'healthChanged') continue;
     if (type === 'deleted' && cause !== 'reap' && parentPath(path) === '/services')
       for (const suspect of select(context, (candidate) => parentPath(candidate.path) === path))
         context.removeSuspect(suspect.path);
     if (!isInstancePath(path) || context.suspects.get(path)?.revision === context.at.revision)
       continue;
     if (type !== 'deleted' && context.state.sessions?.get(stat.owner)?.isPlaceholder) continue;
+    if (type === 'changed' && context.suspects.has(path) && getListedSource(data) === 'probe')
+      continue;
     context.removeSuspect(path);
     if (type === 'deleted' || cause === 'loss') continue;
     const address = formatAddress(data);
