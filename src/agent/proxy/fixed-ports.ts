@@ -8,18 +8,25 @@ import { getRuntime, type ProxyRuntime } from './runtime.js';
 import { Selection } from './selection.js';
 import type { Service } from './services.js';
 
+export type PortListener = Pick<ProxyListener, 'bind' | 'activate' | 'closeDeselected' | 'close'>;
+
 interface OpenPort {
   readonly config: FixedPort;
-  readonly listener: ProxyListener;
+  readonly listener: PortListener;
   readonly service: Service;
   subscription?: Disposable;
 }
 
 export class FixedPorts {
   readonly #runtime: ProxyRuntime;
+  readonly #createListener: (runtime: ProxyRuntime) => PortListener;
   #ports: readonly OpenPort[] = [];
 
-  constructor(context: AgentContext) {
+  constructor(
+    context: AgentContext,
+    createListener = (runtime: ProxyRuntime): PortListener => new ProxyListener(runtime),
+  ) {
+    this.#createListener = createListener;
     this.#runtime = getRuntime(context);
   }
 
@@ -57,7 +64,7 @@ export class FixedPorts {
     const current = this.#ports.find((port) => port.config.listen === config.listen);
     if (current !== undefined && hasSameRoute(current.config, config)) return current;
     const service = this.#runtime.services.retain(config.service);
-    const listener = current?.listener ?? new ProxyListener(this.#runtime);
+    const listener = current?.listener ?? this.#createListener(this.#runtime);
     try {
       if (current === undefined) await listener.bind(`127.0.0.1:${config.listen}`);
     } catch (error) {

@@ -16,10 +16,11 @@ export function startCompatServer(
   context: ProtocolContext,
   api: CompatApi,
 ): Promise<ProtocolServer> {
-  return startCompatListener(createBackend(context), api);
+  return startCompatListener(createMemberBackend(context), api);
 }
 
-function createBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
+/** Returns the member's authentication and data, independently of any socket. */
+export function createMemberBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
   const { service, time, namespace } = context;
   const { onFault, catalogCache, ttlRegistrations, tokenAuthenticator } = context.api;
   const callContext = { service, onFault, deps: createEnvironment(time) };
