@@ -131,6 +131,9 @@ export class InstanceNodeWatch {
     const { instance } = this.#registered;
     if (node.stat.incarnation !== instance.incarnation) {
       const replacingInstance = decodeInstance(node);
+      // The cluster lists a suspect in a new incarnation, after this registration's session expired.
+      if (replacingInstance?.suspect && replacingInstance.url === instance.url)
+        return this.#listener.onMissing();
       const reason = new RollcallError('REPLACED', describeTakeover(replacingInstance, instance));
       this.#listener.onReplaced(reason, replacingInstance);
     } else if (type === 'deleted') this.#onDeleted(cause);
