@@ -196,6 +196,7 @@ export class StreamRegistration {
   /** Number of consecutive failed attempts, used for the retry backoff. */
   #failures = 0;
   #cancelRetry: Cancel | undefined;
+  readonly #stopQuorumChecks: Cancel;
 
   constructor(
     context: StreamRegistrationContext,
@@ -209,6 +210,7 @@ export class StreamRegistration {
     this.#config = config;
     this.#stream = stream;
     this.#byKey = byKey;
+    this.#stopQuorumChecks = context.ticker.add(config.timeoutMs / 4, () => this.#checkQuorum());
     this.#attempt = this.#startAttempt();
   }
 
@@ -236,7 +238,20 @@ export class StreamRegistration {
   close(reason: CloseReason): void {
     this.#unindex();
     this.#cancelRetry?.();
+    this.#stopQuorumChecks();
     this.#attempt.close(reason);
+  }
+
+  /**
+   * Ends the stream before the session expires if this member cannot renew it. The other members
+   * may have a quorum, and the client cannot know that it must move.
+   */
+  #checkQuorum(): void {
+    const { hasQuorum, ageMs } = this.#context.service.leaderContact();
+    if (hasQuorum || ageMs < this.#config.timeoutMs / 2) return;
+    this.#stopQuorumChecks();
+    const text = `this member has had no quorum for ${Math.round(ageMs)} ms: register through another member`;
+    this.#stream.fail(new RollcallError('NO_QUORUM', text));
   }
 
   #startAttempt(): RegistrationAttempt {

@@ -57,21 +57,26 @@ test('a RegisterStream call started without a quorum has exactly one session aft
 test('an instance registered with RegisterStream survives a loss of quorum that outlasts its session timeout', async () => {
   const { cluster, client, registerStream } = await setUp(3);
   const timeoutMs = 3_000;
-  const { call } = registerStream('a', 1, 2_000, timeoutMs);
+  let stream = registerStream('a', 1, 2_000, timeoutMs);
   const listInstances = async () => (await client.instances('held')).instances;
-  const { incarnation } = await until(
-    async () => (await listInstances())[0],
-    'the instance is registered',
-  );
+  await until(async () => (await listInstances())[0], 'the instance is registered');
+  const watch = client.watchInstances('held');
+  const eventTypes: string[] = [];
+  void (async () => {
+    for await (const { type } of watch) eventTypes.push(type);
+  })();
   const otherMembers = cluster.members.slice(1).map(({ name }) => name);
   for (const name of otherMembers) cluster.pause(name);
-  await sleep(2 * timeoutMs);
+  // A member without a quorum ends the stream, because the client may find one elsewhere.
+  await Promise.all([stream.ended, sleep(2 * timeoutMs)]);
   for (const name of otherMembers) cluster.resume(name);
   await listInstances();
+  stream = registerStream('a', 1, 2_000, timeoutMs);
   await sleep(timeoutMs + 1_000);
-  expect(await listInstances()).toMatchObject([{ id: 'a', incarnation }]);
-  expect(await client.admin.departures('held')).toEqual([]);
-  call.cancel();
+  expect(await listInstances()).toMatchObject([{ id: 'a', state: 'UP' }]);
+  expect(eventTypes).toContain('change');
+  expect(eventTypes).not.toContain('leave');
+  stream.call.cancel();
 });
 
 test('RegisterStream calls that are rejected because the instance ID is taken leave no session behind', async () => {
