@@ -11,7 +11,7 @@ import { Recorder } from './checkers/recorder.js';
 import type { FormerCluster, Roster, SimCluster } from './interfaces.js';
 import { joinOnStart } from './join-cluster.js';
 import { Links } from './links.js';
-import { CLUSTER_ID, SimMember } from './sim-member.js';
+import { CLUSTER_ID, type RestoredState, SimMember } from './sim-member.js';
 import type { Swarm } from './swarm.js';
 import { Traffic } from './traffic.js';
 import { type SeededRandom, shuffled, type World } from './world.js';
@@ -119,9 +119,9 @@ export class SimulatedCluster implements SimCluster {
 
   /**
    * Destroys every machine and its disk, and creates the members of a brand-new cluster at the same
-   * addresses.
+   * addresses. They are empty, unless they start with a `restored` state.
    */
-  replace(cause: 'kill' | 'power'): void {
+  replace(cause: 'kill' | 'power', restored?: RestoredState): void {
     this.world.count('cluster replaced');
     const { members, history } = this;
     for (const sim of members) {
@@ -129,8 +129,9 @@ export class SimulatedCluster implements SimCluster {
       sim.isOut = true;
     }
     this.former = { members, history, endedMs: this.world.nowMs() };
+    const { clusterId } = restored?.clusterEpoch ?? REPLACEMENT_CLUSTER;
     this.initialMembers = createInitialConfiguration(this.swarm, REPLACEMENT_CLUSTER.firstMember);
-    this.members = createMembers(this, this.swarm, REPLACEMENT_CLUSTER.clusterId);
+    this.members = createMembers(this, this.swarm, clusterId, restored);
     this.#activeMembers = this.members;
     this.suspects = () => [];
     for (const listener of this.#replaceListeners) listener();
@@ -195,9 +196,10 @@ function createMembers(
   { world, network, initialMembers: { voters: initialMembers } }: SimulatedCluster,
   swarm: Swarm,
   clusterId: ClusterId,
+  restored?: RestoredState,
 ): SimMember[] {
   return initialMembers.map(
     ({ id, name }) =>
-      new SimMember({ ...swarm, id, name, clusterId, initialMembers, network, world }),
+      new SimMember({ ...swarm, id, name, clusterId, initialMembers, network, world, restored }),
   );
 }

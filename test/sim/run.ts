@@ -36,15 +36,18 @@ export interface RunResult {
 /**
  * Selects other clients than the default ones. `checks`: managed instances with health checks.
  * `storm`: a large fleet on members with limited CPU, with phases of its own. `lost-writes`:
- * disks that lose synced writes, with checks of their own.
+ * disks that lose synced writes, with checks of their own. `operations`: deploys, faults and
+ * commands, whose effects on calls are compared with a ground truth.
  */
-export type Scenario = 'checks' | 'storm' | 'lost-writes';
+export type Scenario = 'checks' | 'storm' | 'lost-writes' | 'operations';
 
 export interface RunOptions {
   readonly seed: number;
   readonly scenario?: Scenario | undefined;
   readonly faultyMs: number;
   readonly healedMs: number;
+  /** If true, a failing `operations` scenario is not shrunk. */
+  readonly skipsShrinking?: boolean;
 }
 
 /**
@@ -93,6 +96,15 @@ export function formatReplayCommand(seed: number, scenario?: Scenario): string {
 }
 
 export async function runSeed(options: RunOptions): Promise<RunResult> {
+  if (options.scenario === 'operations') {
+    // The other scenarios do not load the CLI, the agent and the protocol adapters.
+    const { runGeneratedScenario } = await import('./scenario/run-seed.js');
+    const { cluster, operations } = await runGeneratedScenario(
+      options.seed,
+      !options.skipsShrinking,
+    );
+    return summarize(cluster, operations);
+  }
   if (options.scenario === 'lost-writes') {
     const cluster = await runLostWrites(options.seed);
     return summarize(cluster, cluster.acknowledged.length);

@@ -5,10 +5,10 @@
  */
 
 import type { Logger } from '../../src/lib/environment.js';
-import { initialEpoch } from '../../src/model/cluster-epoch.js';
+import { type ClusterEpoch, initialEpoch } from '../../src/model/cluster-epoch.js';
 import { asClusterId, type ClusterId, type MemberId } from '../../src/model/id-types.js';
 import type { MembershipRequest, MembershipResponse } from '../../src/model/membership.js';
-import type { ConfiguredMember } from '../../src/model/raft-log.js';
+import type { Configuration, ConfiguredMember } from '../../src/model/raft-log.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
 import { Fenced } from '../../src/server/integrity/divergence-detection.js';
 import { assembleMember, type Member } from '../../src/server/member.js';
@@ -61,6 +61,14 @@ export interface SimMemberOptions {
    * `serve()` once it has joined.
    */
   readonly joins?: boolean;
+  readonly restored?: RestoredState | undefined;
+}
+
+/** The state with which the members of a restored cluster start. */
+export interface RestoredState {
+  readonly clusterEpoch: ClusterEpoch;
+  /** Writes the state to an empty member's storage. */
+  install(log: OpenedLog, configuration: Configuration): Promise<void>;
 }
 
 /**
@@ -334,7 +342,7 @@ export class SimMember {
     const clock = createProcessTime(process, this.clock);
     const storage = await this.#openStorage({ timer: clock });
     if (process !== this.#process) return;
-    const clusterEpoch = initialEpoch(this.clusterId);
+    const clusterEpoch = storage.identity!.clusterEpoch!;
     const peerTransport = network.join({ self: { id, name }, clusterEpoch });
     const { member } = await assembleMember({
       self: id,
@@ -387,7 +395,7 @@ export class SimMember {
   }
 
   async #openStorage(options: Pick<MemoryStorageOptions, 'timer'>): Promise<MemberStorage> {
-    const { initialMembers, id, tuning } = this.#options;
+    const { initialMembers, id, tuning, restored } = this.#options;
     const [disk, databases] = [this.#disk, this.#states];
     const sizes = this.#options.storage ?? STORAGE_SIZES;
     const storageOptions = {
@@ -402,13 +410,17 @@ export class SimMember {
     const configuration = { voters: initialMembers, learners: [] };
     const identity = {
       memberId: id,
-      clusterEpoch: initialEpoch(this.clusterId),
+      clusterEpoch: restored?.clusterEpoch ?? initialEpoch(this.clusterId),
       initialConfiguration: configuration,
       version: tuning.maxSupportedVersion,
       boot: 1,
     };
-    if (storage.identity === undefined) await storage.writeIdentity(identity);
-    return storage;
+    if (storage.identity !== undefined) return storage;
+    await storage.writeIdentity(identity);
+    if (restored === undefined) return storage;
+    await restored.install(await storage.openLog(), configuration);
+    await storage.close();
+    return openMemoryStorage(storageOptions);
   }
 }
 

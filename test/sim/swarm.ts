@@ -118,6 +118,22 @@ export function drawStormSwarm(world: World): Swarm {
   };
 }
 
+/**
+ * Draws the parameters of the `operations` scenario. Its runs last minutes, so its members tick
+ * less often than in production.
+ */
+export function drawOperationsSwarm(world: World): Swarm {
+  const raft = { raftTickMs: 125, heartbeatTicks: 2, electionTicksMin: 6, electionTicksMax: 12 };
+  const tuning = {
+    ...DEFAULT_TUNING,
+    ...raft,
+    sessionTickMs: 250,
+    readRetryMs: 300,
+    statusMs: 1_000,
+  };
+  return { ...drawStormSwarm(world), members: 3, tuning, diskDelayMsMax: 10 };
+}
+
 /** Each of these scenarios is enabled for one in this many seeds. */
 const REPLACED_ONE_IN = 10;
 const MEMBER_CHANGES_ONE_IN = 4;

@@ -6,6 +6,7 @@ import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 
 const SEEDS_MAX = 2 ** 31;
+const SCENARIOS = ['checks', 'storm', 'lost-writes', 'operations'];
 const USAGE = `npm run simulate -- [options]
 
 Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates a guarantee.
@@ -20,6 +21,8 @@ Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates 
                 run reconnect storms of a large fleet against members with limited CPU
   --scenario lost-writes
                 truncate logs, restore old disk copies, and start members with a wrong clock
+  --scenario operations
+                run deploys, faults and commands, and check where the callers' calls go
   --seed S      run one seed twice and compare the runs; set SIM_SHOW=1 to print member logs
 `;
 
@@ -44,8 +47,8 @@ function readOptions() {
   });
   const { help, scenario, ...flagValues } = values;
   if (help) return undefined;
-  if (scenario !== undefined && !['checks', 'storm', 'lost-writes'].includes(scenario))
-    throw new Error(`--scenario must be "checks", "storm" or "lost-writes", got "${scenario}"`);
+  if (scenario !== undefined && !SCENARIOS.includes(scenario))
+    throw new Error(`--scenario must be one of ${SCENARIOS.join(', ')}, got "${scenario}"`);
   const numbers = Object.entries(flagValues).map(([name, text]) => [name, readNumber(text, name)]);
   const {
     seed,

@@ -31,9 +31,10 @@ async function serveSeeds(): Promise<void> {
 async function simulateSeed(
   seed: number,
   scenario?: Scenario,
+  skipsShrinking = false,
 ): Promise<RunResult & { readonly seed: number }> {
   try {
-    return { seed, ...(await runSeed({ seed, scenario, ...RUN })) };
+    return { seed, ...(await runSeed({ seed, scenario, skipsShrinking, ...RUN })) };
   } catch (error) {
     const problems = [error instanceof Error ? String(error.stack) : String(error)];
     const emptyStats = { traceHash: 0, events: 0, revision: 0, operations: 0, virtualMs: 0 };
@@ -75,7 +76,7 @@ function runWorker(tally: SimulationTally, scenario?: Scenario): Promise<void> {
  */
 async function runTwice(seed: number, scenario?: Scenario): Promise<boolean> {
   const firstRun = await simulateSeed(seed, scenario);
-  const secondRun = await simulateSeed(seed, scenario);
+  const secondRun = await simulateSeed(seed, scenario, true);
   const isDeterministic =
     firstRun.traceHash === secondRun.traceHash && firstRun.events === secondRun.events;
   const violationLines = firstRun.problems

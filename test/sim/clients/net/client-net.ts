@@ -35,6 +35,8 @@ export interface Caller {
   readonly process: SimProcess;
   /** The client's HOST:PORT, as members see it. */
   readonly peer: string;
+  /** Returns the token that the client presents with each call, if it has one. */
+  readonly getToken?: () => string | undefined;
 }
 
 export const PRODUCTION_KEEPALIVE: Keepalive = { everyMs: 10_000, timeoutMs: 5_000 };
@@ -132,13 +134,14 @@ export class ClientNet {
     },
   ): Link<E> {
     const { world } = this.cluster;
-    const { process, peer } = caller;
+    const { process, peer, getToken } = caller;
     const { end, getListener } = target;
     const host = this.#hosts.get(endpoint);
     const listener = () =>
       (host && getListener(host)) ??
       (host?.isPoweredOff === true ? ('dark' as const) : ('refused' as const));
-    const link = new Link({ world, process, peer, listener, end, ...this.#path(caller, endpoint) });
+    const path = this.getPath(caller.name, endpoint);
+    const link = new Link({ world, process, peer, getToken, listener, end, ...path });
     world.count('connection attempts');
     this.#links.push(link as Link<MemberSide>);
     return link;
@@ -183,7 +186,8 @@ export class ClientNet {
     return host.zookeeper;
   }
 
-  #path({ name }: Caller, endpoint: string): Path {
+  /** Returns the routes between a member and the clients that have this name. */
+  getPath(name: string, endpoint: string): Path {
     const key = `${name}>${endpoint}`;
     let path = this.#paths.get(key);
     if (path === undefined) {

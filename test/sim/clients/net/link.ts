@@ -31,6 +31,7 @@ export interface LinkOptions<E extends MemberSide> {
   readonly world: World;
   readonly process: SimProcess;
   readonly peer: string;
+  readonly getToken?: (() => string | undefined) | undefined;
   readonly out: Route;
   readonly back: Route;
   /**
@@ -66,6 +67,10 @@ export class Link<E extends MemberSide> {
   }
 
   // ---- The client's side ----
+
+  get token(): string | undefined {
+    return this.#options.getToken?.();
+  }
 
   toMember(bytes: number, task: (member: E) => void, onSent?: () => void): void {
     if (this.#isClientClosed) return;

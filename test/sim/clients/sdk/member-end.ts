@@ -57,6 +57,7 @@ export class MemberEnd implements MemberSide {
       connection: this,
       deadline,
       peer: this.#link.peer,
+      token: this.#link.token,
       metadata,
       write: (bytes, onFlushed) =>
         this.#link.toClient(bytes.length, () => end.message(bytes), onFlushed),

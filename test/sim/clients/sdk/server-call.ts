@@ -12,6 +12,7 @@ export interface ServerCallDeps {
   readonly connection: object;
   readonly deadline: number;
   readonly peer: string;
+  readonly token?: string | undefined;
   /** The request metadata that the client sent. */
   readonly metadata?: Metadata | undefined;
   readonly write: (bytes: Buffer, onFlushed: () => void) => void;
@@ -30,6 +31,9 @@ export class ServerCall extends EventEmitter {
   readonly #deps: ServerCallDeps;
   #isFinished = false;
   #isClosed = false;
+  #mayWrite = (): boolean => true;
+  /** The input that has arrived since `pause`. */
+  #deferredInput: (() => void)[] | undefined;
 
   constructor(deps: ServerCallDeps) {
     super();
@@ -45,7 +49,7 @@ export class ServerCall extends EventEmitter {
     return this.#isFinished || this.#isClosed;
   }
 
-  readonly authenticatedIdentities = [];
+  readonly authenticatedIdentities: string[] = [];
   readonly isLocal = false;
   readonly isAuthorized = true;
 
@@ -53,12 +57,27 @@ export class ServerCall extends EventEmitter {
     return true;
   }
 
-  /** Does nothing, because simulated clients never present a token. */
-  addIdentity(): void {}
+  addIdentity(identity: string): void {
+    this.authenticatedIdentities.push(identity);
+  }
 
-  setWriteGuard(): void {}
-  pause(): void {}
-  resume(): void {}
+  setWriteGuard(mayWrite: () => boolean): void {
+    this.#mayWrite = mayWrite;
+  }
+
+  revoke(status: CallStatus): void {
+    this.emit('error', status);
+  }
+
+  pause(): void {
+    this.#deferredInput ??= [];
+  }
+
+  resume(): void {
+    const input = this.#deferredInput ?? [];
+    this.#deferredInput = undefined;
+    for (const deliver of input) deliver();
+  }
 
   getPeer(): string {
     return this.#deps.peer;
@@ -69,6 +88,8 @@ export class ServerCall extends EventEmitter {
   }
 
   header(name: string): string | undefined {
+    const { token } = this.#deps;
+    if (name === 'authorization') return token && `Bearer ${token}`;
     return this.#deps.metadata?.get(name)[0] as string | undefined;
   }
 
@@ -77,6 +98,7 @@ export class ServerCall extends EventEmitter {
   }
 
   message(bytes: Buffer): void {
+    if (this.#deferredInput) return void this.#deferredInput.push(() => this.message(bytes));
     const { method } = this.#deps;
     const message = method.requestDeserialize(bytes);
     if (method.requestStream) this.emit('data', message);
@@ -84,12 +106,13 @@ export class ServerCall extends EventEmitter {
   }
 
   halfClose(): void {
+    if (this.#deferredInput) return void this.#deferredInput.push(() => this.halfClose());
     if (this.#deps.method.requestStream) this.emit('end');
     else this.onRequest();
   }
 
   write(message: Buffer, onFlushed: () => void): boolean {
-    if (this.isOver) return false;
+    if (this.isOver || !this.#mayWrite()) return false;
     this.#deps.write(this.#deps.method.responseSerialize(message), onFlushed);
     return true;
   }

@@ -1,0 +1,113 @@
+/**
+ * The exceptions to the invariants, as predicates over the ground truth. Each is one row of the
+ * table in docs/internals/guarantees.md, which gives its reason.
+ */
+import {
+  DEREGISTER_AFTER_MS,
+  getPeriod,
+  respondToCall,
+  type Server,
+  type Service,
+} from './truth/servers.js';
+import { SETTLE_MS } from './truth/timing.js';
+import type { Truth } from './truth/truth.js';
+
+const BURST_MIN = 3;
+const BURST_WINDOW_MS = 60_000;
+
+/** Exception: no session or check can show that the server does not respond. */
+export function isFaultHidden(server: Server): boolean {
+  const isPassing = getPeriod(server).condition === 'passing';
+  return server.reuse === 'unnoticed' || (isPassing && respondToCall(server) !== 'ok');
+}
+
+/** Exception: the operator has asked to serve more than the healthy instances. */
+export function isBelowMinimumHealthy({ servers, settings }: Service, healthy: number): boolean {
+  const known = servers.filter(({ acknowledged }) => acknowledged !== 'deregistration');
+  return healthy * 100 < settings.minimumHealthy * known.length;
+}
+
+/** Exception: too few instances have registered again after a restore to do without those of the backup. */
+export function isServedAsRestored({ isRestored, service }: Server, eligible: number): boolean {
+  const isUnconfirmed = (other: Server) =>
+    other.isRestored || (other.kind === 'consul-long-ttl' && isFaultHidden(other));
+  return isRestored && service.servers.filter(isUnconfirmed).length > eligible;
+}
+
+/** Exception: the server has timed out, and is not among the suspects that are the last resort. */
+export function isUnservedSuspect(truth: Truth, server: Server): boolean {
+  const { servers, settings } = server.service;
+  if (!isSuspect(truth, server) || mayHaveHealthyInstance(truth, server.service)) return true;
+  if (settings.minimumHealthy > 0) return false;
+  const isSimultaneous = (other: Server) =>
+    Math.abs(getPeriod(other).sinceMs - getPeriod(server).sinceMs) <
+    BURST_WINDOW_MS / 2 - SETTLE_MS;
+  const burst = servers.filter((other) => isSuspect(truth, other) && isSimultaneous(other));
+  return burst.length < BURST_MIN;
+}
+
+/** Returns whether the cluster may take one of the service's instances for healthy. */
+export function mayHaveHealthyInstance(truth: Truth, { servers }: Service): boolean {
+  return servers.some(
+    (server) =>
+      (getPeriod(server).condition === 'passing' || isFaultHidden(server) || server.isRestored) &&
+      truth.drains.getServerState(server) !== 'drained',
+  );
+}
+
+/** Returns whether the server timed out while it was healthy, within the suspect timeout. */
+function isSuspect(truth: Truth, server: Server): boolean {
+  const { condition, sinceMs } = getPeriod(server);
+  const isRecent = truth.nowMs() < sinceMs + server.service.settings.suspectTimeoutMs;
+  const hadQuorum = sinceMs > truth.quorumChangedAtMs + SETTLE_MS;
+  const isUndrained = truth.drains.isUndrainedSince(server, sinceMs - SETTLE_MS);
+  const isRegistered = !server.isLeaving && server.reuse === undefined;
+  return (
+    condition === 'silent' &&
+    wasHealthy(server) &&
+    isRecent &&
+    hadQuorum &&
+    isUndrained &&
+    isRegistered
+  );
+}
+
+/** Returns whether the server had been passing for the settling time before its current condition. */
+export function wasHealthy({ history }: Server): boolean {
+  const [previous, current] = history.slice(-2);
+  if (current === undefined || previous!.condition !== 'passing') return false;
+  return current.sinceMs >= previous!.sinceMs + SETTLE_MS;
+}
+
+/** Returns whether the server has been passing for the settling time since it last started. */
+export function hasBeenHealthy(truth: Truth, { history }: Server): boolean {
+  return history.some(
+    ({ condition, sinceMs }, i) =>
+      condition === 'passing' && (history[i + 1]?.sinceMs ?? truth.nowMs()) >= sinceMs + SETTLE_MS,
+  );
+}
+
+/** Exception: the server asked to be deregistered after a long failure, and does not register again. */
+export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: Server): boolean {
+  if (kind !== 'consul-probe') return false;
+  let outage: { sinceMs: number; hasFailed: boolean } | undefined;
+  for (const [i, { condition, sinceMs }] of history.entries()) {
+    const endMs = history[i + 1]?.sinceMs ?? truth.nowMs();
+    if (condition === 'passing') {
+      // A short recovery may go unnoticed.
+      if (endMs - sinceMs >= SETTLE_MS) outage = undefined;
+      continue;
+    }
+    outage ??= { sinceMs, hasFailed: false };
+    outage.hasFailed ||= condition !== 'silent';
+    const limitMs =
+      DEREGISTER_AFTER_MS + (outage.hasFailed ? 0 : service.settings.suspectTimeoutMs);
+    if (endMs - outage.sinceMs >= limitMs - SETTLE_MS) return true;
+  }
+  return false;
+}
+
+/** Exception: another machine reports the same host name and the same instance IDs. */
+export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boolean {
+  return host.agentName !== undefined && truth.getNamesakes(host).length > 0;
+}

@@ -1,0 +1,151 @@
+/**
+ * The invariants that judge reports: F, and the part of E that concerns listings. They run at each
+ * quiet point, when everything has settled. To add one, append it to `INSPECTION_RULES`.
+ */
+import { readFileSync } from 'node:fs';
+import { METRIC_TABLE } from '../../../src/server/metrics/metric-definitions.js';
+import { createSnapshotReader } from '../../../src/server/metrics/scrape-snapshot.js';
+import { hasBeenHealthy, hasNamesake, isFaultHidden } from './exceptions.js';
+import { describeCaller, isCallerBound, isHealthy, type Violation } from './invariants.js';
+import { isEstablished } from './operations/claims.js';
+import { CALLER_HOSTS } from './scenario.js';
+import { serveConsul } from './system/consul.js';
+import type { System } from './system/system.js';
+import { getName, type Service } from './truth/servers.js';
+
+/** The path is relative to the repository, which is the working directory of all test tools. */
+const ALERT_RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
+/** The values of the label `reason` of `rollcall_service_health` on which an alert fires. */
+const ALERTED_REASONS = new Set(
+  [...ALERT_RULES.matchAll(/rollcall:service_health\{reason=~?"([^"]+)"\}(?! and on)/g)].flatMap(
+    ([, reasons]) => reasons!.split('|'),
+  ),
+);
+
+/** An older observation is that of a caller which has stopped. */
+const OBSERVATION_AGE_MS_MAX = 2_000;
+
+interface Reports {
+  /** The services that `rollcall status` lists as unhealthy. */
+  readonly unhealthy: readonly string[];
+  /** The reason in the health metric, by service. */
+  readonly reasons: ReadonlyMap<string, string>;
+  /** The names that `rollcall hosts` lists. */
+  readonly hosts: readonly string[];
+  readonly consulNodes: readonly { readonly Node: string; readonly Address: string }[];
+}
+
+interface InspectionRule extends Omit<Violation, 'text'> {
+  check(system: System, reports: Reports): string | undefined;
+}
+
+const INSPECTION_RULES: readonly InspectionRule[] = [
+  { invariant: 'E', rule: 'host-not-listed', check: findUnlistedHost },
+  { invariant: 'E', rule: 'host-listed-twice', check: findDuplicateHost },
+  { invariant: 'F', rule: 'unreported-outage', check: findUnreportedOutage },
+  { invariant: 'F', rule: 'unreported-claim', check: findUnreportedClaim },
+];
+
+/** The findings count only if `isUnchanged` still returns true when all reports have been read. */
+export async function inspect(system: System, isUnchanged: () => boolean): Promise<void> {
+  const reports = await readReports(system);
+  if (reports === undefined || !isUnchanged()) return;
+  system.world.count('inspections');
+  for (const { invariant, rule, check } of INSPECTION_RULES) {
+    const text = check(system, reports);
+    if (text !== undefined) system.report({ invariant, rule, text });
+  }
+}
+
+async function readReports(system: System): Promise<Reports | undefined> {
+  const { truth, operator, members, world } = system;
+  const [name] = truth.quorum;
+  const member = name && members.get(name).member;
+  if (!member) return undefined;
+  const host = truth.hosts.get(CALLER_HOSTS[0]!)!;
+  const [status, hosts, nodes, snapshot] = await Promise.all([
+    operator.run('status -o json'),
+    operator.run('hosts -o json'),
+    members.request(host, name, ({ consul }) =>
+      serveConsul(consul, { route: 'GET /v1/catalog/nodes' }, host.address),
+    ),
+    system.outsideTime(createSnapshotReader(member, world)),
+  ]);
+  // `status` fails while a member is down, but prints its report.
+  const unhealthy: { service: string }[] | null = JSON.parse(status.stdout || '{}').unhealthy;
+  if (!unhealthy || hosts.outcome !== 'ok') return undefined;
+  const samples = METRIC_TABLE.service_health!.values(snapshot);
+  return {
+    unhealthy: unhealthy.map(({ service }) => service),
+    reasons: new Map(
+      samples.map(({ labels }) => [String(labels!.service), String(labels!.reason)]),
+    ),
+    hosts: JSON.parse(hosts.stdout).map(({ host }: { host: string }) => host),
+    consulNodes: nodes?.status === 200 ? JSON.parse(String(nodes.body)) : [],
+  };
+}
+
+function findUnlistedHost({ truth }: System, { hosts }: Reports): string | undefined {
+  // A clone may not have reached the cluster, or may be newer than a restored backup.
+  const host = [...truth.hosts.values()].find(
+    ({ name, agentName, isClone }) => agentName && !isClone && !hosts.includes(name),
+  );
+  return host && `rollcall hosts does not list ${host.name}`;
+}
+
+function findDuplicateHost({ truth }: System, { hosts, consulNodes }: Reports): string | undefined {
+  for (const { name, agentName, address, isClone } of truth.hosts.values()) {
+    if (isClone || hasNamesake(truth, { host: truth.hosts.get(name)! })) continue;
+    const names = new Set([
+      ...hosts.filter((listed) => listed === agentName || listed === address),
+      ...consulNodes.filter(({ Address }) => Address === address).map(({ Node }) => Node),
+    ]);
+    if (names.size > 1)
+      return `rollcall hosts and Consul's nodes list ${name} as ${[...names].join(' and ')}`;
+  }
+  return undefined;
+}
+
+function findSilence({ name }: Service, { unhealthy, reasons }: Reports): string | undefined {
+  if (!unhealthy.includes(name)) return `rollcall status does not list ${name}`;
+  const reason = reasons.get(name) ?? 'none';
+  return ALERTED_REASONS.has(reason) ? undefined : `no alert fires for its health, ${reason}`;
+}
+
+/** A caller finds no server that responds. A filter is the caller's own matter, except `primary`. */
+function findUnreportedOutage(
+  { truth, observations }: System,
+  reports: Reports,
+): string | undefined {
+  for (const observation of observations.values()) {
+    const { caller, endpoints, atMs } = observation;
+    const service = truth.getService(caller.service);
+    const isCurrent =
+      atMs > truth.nowMs() - OBSERVATION_AGE_MS_MAX && isCallerBound(truth, observation);
+    if (!isCurrent || caller.version !== undefined || caller.role === 'replica') continue;
+    if (endpoints.some((endpoint) => truth.respond(endpoint, 'call') === 'ok')) continue;
+    if (endpoints.length > 0 && (!observation.isComplete || service.servers.some(isFaultHidden)))
+      continue;
+    const isWanted = service.servers.some(
+      (server) =>
+        !server.isLeaving &&
+        server.role === (caller.role ?? server.role) &&
+        hasBeenHealthy(truth, server),
+    );
+    const silence = isWanted && findSilence(service, reports);
+    if (silence) return `all calls of ${describeCaller(caller)} fail, but ${silence}`;
+  }
+  return undefined;
+}
+
+function findUnreportedClaim({ truth }: System, reports: Reports): string | undefined {
+  for (const service of truth.services.values()) {
+    const isClaiming = service.servers.filter(
+      (server) => server.role === 'primary' && isEstablished(truth, server) && isHealthy(server),
+    );
+    const silence = isClaiming.length > 1 && findSilence(service, reports);
+    if (silence)
+      return `${isClaiming.map(getName).join(' and ')} claim to be the primary, but ${silence}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,272 @@
+/**
+ * The invariants that judge calls: A to D, and the part of E that concerns drains. Each rule
+ * compares one observation of a caller with the ground truth. To add one, append it to `CALL_RULES`.
+ */
+import {
+  hasExpiredAsCritical,
+  hasNamesake,
+  isBelowMinimumHealthy,
+  isFaultHidden,
+  isServedAsRestored,
+  isUnservedSuspect,
+  mayHaveHealthyInstance,
+  wasHealthy,
+} from './exceptions.js';
+import type { CallerSpec } from './scenario.js';
+import {
+  getEndpoint,
+  getName,
+  getPeriod,
+  respondToCall,
+  type Server,
+  type Service,
+  TRAITS,
+} from './truth/servers.js';
+import { PROPAGATION_MS, SETTLE_MS } from './truth/timing.js';
+import type { Truth } from './truth/truth.js';
+
+export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F';
+
+export interface Violation {
+  readonly invariant: Invariant;
+  /** Names the rule that was broken. A scenario is shrunk for as long as it breaks the same rule. */
+  readonly rule: string;
+  readonly text: string;
+  readonly service?: string;
+}
+
+/** The endpoints to which a caller sends its calls at one moment. */
+export interface Observation {
+  readonly caller: CallerSpec;
+  readonly startedAtMs: number;
+  /** As ADDRESS:PORT. Empty if the caller found no instance. */
+  readonly endpoints: readonly string[];
+  /** True for a whole list, and false for a sample of picks. */
+  readonly isComplete: boolean;
+  /** False if the caller cannot reach a quorum, or has asked a member that is outside it. */
+  readonly reachesQuorum: boolean;
+}
+
+interface Call extends Observation {
+  readonly truth: Truth;
+  readonly service: Service;
+  /** The servers of the service that have, or last had, the endpoints. */
+  readonly targets: readonly Server[];
+  /** The servers that match the caller's filter, and that nothing allows the cluster to omit. */
+  readonly candidates: readonly Server[];
+  /** The candidates that respond and pass their checks. */
+  readonly eligible: readonly Server[];
+}
+
+interface CallRule {
+  readonly invariant: Invariant;
+  readonly rule: string;
+  /**
+   * What must have been unchanged for the settling time: the service and the cluster, only the
+   * cluster, or nothing. With the first two, the caller must also reach a quorum.
+   */
+  readonly after: 'service' | 'cluster' | 'nothing';
+  /** Describes the violation, with the caller as its subject. */
+  check(call: Call): string | undefined;
+}
+
+const CALL_RULES: readonly CallRule[] = [
+  { invariant: 'A', rule: 'failed-target', after: 'service', check: findFailedTarget },
+  {
+    invariant: 'A',
+    rule: 'drained-target',
+    after: 'service',
+    check: (call) => call.eligible[0] && findDrainedTarget(call),
+  },
+  { invariant: 'B', rule: 'other-service', after: 'service', check: findOtherService },
+  { invariant: 'C', rule: 'no-instance', after: 'service', check: findLostService },
+  { invariant: 'C', rule: 'no-suspect', after: 'service', check: findLostSuspects },
+  { invariant: 'C', rule: 'missing-instance', after: 'service', check: findMissingInstance },
+  { invariant: 'C', rule: 'no-quorum', after: 'nothing', check: findLossWithoutQuorum },
+  { invariant: 'D', rule: 'two-primaries', after: 'nothing', check: findSecondPrimary },
+  { invariant: 'D', rule: 'superseded', after: 'cluster', check: findSupersededPrimary },
+  { invariant: 'D', rule: 'displaced', after: 'cluster', check: findDisplacedPrimary },
+  { invariant: 'E', rule: 'drain-ignored', after: 'cluster', check: findDrainedTarget },
+  { invariant: 'E', rule: 'fail-open', after: 'service', check: findClosedFailOpen },
+];
+
+export function checkObservation(truth: Truth, observation: Observation): Violation[] {
+  const call = toCall(truth, observation);
+  const isBound = isCallerBound(truth, observation);
+  const applies = {
+    nothing: true,
+    cluster: isBound,
+    service: isBound && truth.isSettled(call.service),
+  };
+  return CALL_RULES.flatMap(({ invariant, rule, after, check }) => {
+    const text = applies[after] ? check(call) : undefined;
+    if (!text) return [];
+    return {
+      invariant,
+      rule,
+      text: `${describeCaller(call.caller)} ${text}`,
+      service: call.service.name,
+    };
+  });
+}
+
+/** Returns whether the caller has reached the quorum of a settled cluster for the settling time. */
+export function isCallerBound(truth: Truth, { reachesQuorum, startedAtMs }: Observation): boolean {
+  return reachesQuorum && truth.isClusterSettled && truth.nowMs() >= startedAtMs + SETTLE_MS;
+}
+
+export function describeCaller({ service, via, host, version, role }: CallerSpec): string {
+  const filter = role ?? (version && `version ${version}`);
+  return `the ${via} caller of ${service}${filter ? ` (${filter})` : ''} on ${host}`;
+}
+
+/** Returns whether the cluster must know the server, and no operator has taken it out. */
+export function isCandidate(truth: Truth, server: Server): boolean {
+  return truth.drains.getServerState(server) === 'undrained' && isRegistered(truth, server);
+}
+
+/** Returns whether the server is certain to have its own registration, unless it has timed out. */
+export function isRegistered(truth: Truth, server: Server): boolean {
+  const isPending = TRAITS[server.kind].reporter === 'none' && server.acknowledged === undefined;
+  if (server.isLeaving || (isPending && !truth.reachesQuorum(server.host))) return false;
+  return !hasExpiredAsCritical(truth, server) && !hasNamesake(truth, server);
+}
+
+export function isHealthy(server: Server): boolean {
+  return getPeriod(server).condition === 'passing' && respondToCall(server) === 'ok';
+}
+
+function toCall(truth: Truth, observation: Observation): Call {
+  const { caller, endpoints } = observation;
+  const service = truth.getService(caller.service);
+  const matches = (server: Server) =>
+    caller.role === 'primary'
+      ? server === truth.getPrimary(service).server
+      : server.version === (caller.version ?? server.version) &&
+        server.role === (caller.role ?? server.role);
+  const candidates = service.servers.filter(
+    (server) => matches(server) && isCandidate(truth, server),
+  );
+  const targets = endpoints.flatMap(
+    (endpoint) =>
+      truth.getServersAt(endpoint).findLast((server) => server.service === service) ?? [],
+  );
+  return {
+    ...observation,
+    truth,
+    service,
+    targets,
+    candidates,
+    eligible: candidates.filter(isHealthy),
+  };
+}
+
+function describeServer(server: Server): string {
+  const { condition } = getPeriod(server);
+  return `${getName(server)} (${server.kind} on ${server.host.name}, ${condition})`;
+}
+
+function findFailedTarget({ truth, service, targets, eligible }: Call): string | undefined {
+  const healthy = service.servers.filter(
+    (server) => isHealthy(server) && isCandidate(truth, server),
+  );
+  if (eligible.length === 0 || isBelowMinimumHealthy(service, healthy.length)) return undefined;
+  const hasFailed = (server: Server) =>
+    respondToCall(server) !== 'ok' || getPeriod(server).condition === 'failing';
+  const isExcused = (server: Server) =>
+    isFaultHidden(server) ||
+    isServedAsRestored(server, eligible.length) ||
+    hasNamesake(truth, server);
+  const target = targets.find((server) => hasFailed(server) && !isExcused(server));
+  return target && `calls ${describeServer(target)}, although ${getName(eligible[0]!)} is healthy`;
+}
+
+function findDrainedTarget({ truth, targets }: Call): string | undefined {
+  const target = targets.find(
+    (server) => truth.drains.getServerState(server) === 'drained' && !hasNamesake(truth, server),
+  );
+  return target && `calls ${describeServer(target)}, which a command has reported as drained`;
+}
+
+function findOtherService({ truth, service, endpoints, targets }: Call): string | undefined {
+  for (const endpoint of endpoints) {
+    const target = targets.find((server) => getEndpoint(server) === endpoint);
+    if (target === undefined) return `calls ${endpoint}, where the service has never run`;
+    const listener = truth.findListener(endpoint);
+    if (listener !== undefined && listener.service !== service && !isFaultHidden(target))
+      return `reaches ${getName(listener)} at the address of ${describeServer(target)}`;
+  }
+  return undefined;
+}
+
+function findLostService({ endpoints, eligible: [server] }: Call): string | undefined {
+  if (endpoints.length > 0 || server === undefined) return undefined;
+  return `finds no instance, although ${describeServer(server)} responds`;
+}
+
+/** A primary is never served as a suspect, because D outranks C. */
+function findLostSuspects({ truth, caller, endpoints, candidates }: Call): string | undefined {
+  if (endpoints.length > 0 || caller.role === 'primary') return undefined;
+  const server = candidates.find(
+    (other) => respondToCall(other) === 'ok' && !isUnservedSuspect(truth, other),
+  );
+  return server && `finds no instance, although ${describeServer(server)} has only timed out`;
+}
+
+function findMissingInstance({ caller, isComplete, targets, eligible }: Call): string | undefined {
+  if (!isComplete || targets.length === 0 || caller.role === 'primary') return undefined;
+  const server = eligible.find((other) => other.weight > 0 && !targets.includes(other));
+  return server && `does not find ${describeServer(server)}`;
+}
+
+/** A service that was settled when the quorum was lost keeps its instances. */
+function findLossWithoutQuorum(call: Call): string | undefined {
+  const { truth, service, endpoints, candidates, startedAtMs } = call;
+  if (endpoints.length > 0 || truth.quorum.length > 0 || truth.clusterChanges > 0) return undefined;
+  const settledAtMs = truth.quorumChangedAtMs - SETTLE_MS;
+  if (Math.max(service.changedAtMs, startedAtMs) > settledAtMs || !truth.wasSettledAtQuorumLoss)
+    return undefined;
+  const server = candidates.find(
+    (other) =>
+      getPeriod(other).sinceMs === truth.quorumChangedAtMs &&
+      wasHealthy(other) &&
+      truth.drains.isUndrainedSince(other, settledAtMs),
+  );
+  return server && `has lost ${describeServer(server)} with the quorum`;
+}
+
+function findSecondPrimary({ caller, targets }: Call): string | undefined {
+  if (caller.role !== 'primary' || targets.length < 2) return undefined;
+  return `calls both ${getName(targets[0]!)} and ${getName(targets[1]!)}`;
+}
+
+function findSupersededPrimary({ truth, service, caller, targets }: Call): string | undefined {
+  if (caller.role !== 'primary') return undefined;
+  const { superseded } = truth.getPrimary(service);
+  const target = targets.find(
+    (server) =>
+      truth.nowMs() >= (superseded.get(server) ?? Number.POSITIVE_INFINITY) + PROPAGATION_MS,
+  );
+  return target && `calls ${describeServer(target)}, which was superseded`;
+}
+
+function findDisplacedPrimary({ truth, service, caller, targets }: Call): string | undefined {
+  const { server: primary, superseded } = truth.getPrimary(service);
+  if (caller.role !== 'primary' || primary === undefined) return undefined;
+  const target = targets.find((server) => server !== primary && !superseded.has(server));
+  return target && `calls ${describeServer(target)}, although ${getName(primary)} is the primary`;
+}
+
+function findClosedFailOpen(call: Call): string | undefined {
+  const { truth, service, caller, endpoints, targets, candidates } = call;
+  if (!service.settings.failOpen || caller.role === 'primary') return undefined;
+  const server = candidates.find(
+    (other) => getPeriod(other).condition === 'failing' && wasHealthy(other),
+  );
+  if (server === undefined || mayHaveHealthyInstance(truth, service)) return undefined;
+  if (endpoints.length === 0) return `finds no instance, although the service fails open`;
+  const target = targets.find(
+    (other) => getPeriod(other).condition === 'gone' && wasHealthy(other),
+  );
+  return target && `calls ${describeServer(target)}, although ${getName(server)} responds`;
+}

@@ -1,0 +1,156 @@
+/** The operations on members, routes and backups. */
+import { isRollcallError } from '../../../../src/model/errors.js';
+import { restore, takeBackup } from '../system/backups.js';
+import type { System } from '../system/system.js';
+import { getPeriod, type Service } from '../truth/servers.js';
+import { RESTORE_SETTLE_MS } from '../truth/timing.js';
+import type { Truth } from '../truth/truth.js';
+import { type Definitions, formatSeconds } from './definition.js';
+
+const RESTORE_DOWNTIME_MS = 3_000;
+const POLL_MS = 100;
+
+export const CLUSTER_OPERATIONS: Definitions<
+  'cut' | 'isolate' | 'stop-member' | 'backup' | 'restore'
+> = {
+  cut: {
+    describe: ({ hosts, members, forMs }) =>
+      `the routes between ${hosts.join(', ')} and ${members.join(', ')} fail for ${formatSeconds(forMs)}`,
+    run: (system, { hosts, members, forMs }) =>
+      injectFault(system, system.truth.cuts, { hosts, members }, forMs),
+  },
+  isolate: {
+    describe: ({ member, forMs }) =>
+      `${member} is cut off from the other members for ${formatSeconds(forMs)}`,
+    run: (system, { member, forMs }) =>
+      injectFault(system, system.truth.isolatedMembers, member, forMs),
+  },
+  'stop-member': {
+    describe: ({ member, cause, forMs }) =>
+      `${member} ${cause === 'kill' ? 'is killed' : 'loses power'}, and starts after ${formatSeconds(forMs)}`,
+    run(system, { member, cause, forMs }) {
+      system.members.get(member).stop(cause);
+      return injectFault(system, system.truth.stoppedMembers, member, forMs);
+    },
+  },
+  backup: {
+    describe: () => 'rollcall backup save',
+    run(system) {
+      // A member that stops during the backup never ends it.
+      system.spawn(
+        backUp(system).catch((error) => isRollcallError(error) || Promise.reject(error)),
+      );
+    },
+  },
+  restore: {
+    describe: () =>
+      'all members are lost; rollcall backup restore, and Consul clients register again',
+    async run(system) {
+      const { restoreBackup, truth } = system;
+      if (restoreBackup === undefined || truth.clusterChanges > 0) return;
+      truth.clusterChanges++;
+      await restoreBackup();
+      truth.clusterChanges--;
+    },
+  },
+};
+
+async function injectFault<T>(
+  system: System,
+  faults: Set<T>,
+  fault: T,
+  forMs: number,
+): Promise<void> {
+  if (faults.has(fault)) return;
+  faults.add(fault);
+  changeCluster(system);
+  await system.sleep(forMs);
+  faults.delete(fault);
+  changeCluster(system);
+}
+
+function changeCluster({ truth, members }: System, settleMs?: number): void {
+  truth.changeCluster(settleMs);
+  members.update();
+}
+
+/** Keeps a backup only if no command overlaps it, so that its content is known. */
+async function backUp(system: System): Promise<void> {
+  const { truth, operator, tokens, world } = system;
+  const member = truth.quorum.flatMap((name) => system.members.get(name).member ?? []).at(0);
+  if (member === undefined || operator.runningCount > 0 || !truth.isClusterSettled) return;
+  const { startedCount } = operator;
+  const savedTokens = [...tokens];
+  const restoreDrains = truth.drains.backUp();
+  const serviceBackups = new Map(
+    [...truth.services.values()].map((service) => [service, backUpService(truth, service)]),
+  );
+  const blocks = await takeBackup(member);
+  if (operator.startedCount !== startedCount) return;
+  system.restoreBackup = async () => {
+    const restored = await system.outsideTime(() => restore(blocks, world));
+    while (operator.runningCount > 0) await system.sleep(POLL_MS);
+    world.count('restores');
+    system.cluster.replace('power', restored);
+    truth.isAwaitingRestore = true;
+    restoreDrains();
+    for (const [name, token] of savedTokens) tokens.set(name, token);
+    changeCluster(system);
+    await system.sleep(RESTORE_DOWNTIME_MS);
+    truth.isAwaitingRestore = false;
+    changeCluster(system, RESTORE_SETTLE_MS);
+    for (const service of truth.services.values())
+      restoreService(system, service, serviceBackups.get(service));
+    for (const registrant of system.registrants.values()) registrant.repeat?.();
+  };
+}
+
+function backUpService(truth: Truth, service: Service) {
+  const primary = truth.getPrimary(service);
+  const superseded = new Map(primary.superseded);
+  return {
+    settings: service.settings,
+    primary: primary.server,
+    superseded,
+    hasRivals: primary.rivals.length > 0,
+  };
+}
+
+function restoreService(
+  { truth, world }: System,
+  service: Service,
+  backup: ReturnType<typeof backUpService> | undefined,
+): void {
+  const { suspectTimeoutMs } = service.settings;
+  service.settings = { minimumHealthy: 0, failOpen: false, ...backup?.settings, suspectTimeoutMs };
+  for (const server of service.servers) {
+    server.reuse &&= 'unnoticed';
+    server.isRestored =
+      server.acknowledged === 'deregistration' && server.kind === 'consul-long-ttl';
+    // Nothing tells a restored instance without a check from a live one.
+    if (server.kind === 'consul') server.acknowledged = undefined;
+  }
+  truth.changeService(service);
+  const primary = truth.getPrimary(service);
+  const { server: current, superseded } = primary;
+  primary.isRestored = true;
+  if (
+    current === backup?.primary &&
+    !backup?.hasRivals &&
+    superseded.size + primary.rivals.length === 0
+  )
+    return;
+  // The backup lacks the later failovers. Only the claim of the current primary can reveal them.
+  const forgotten = [...superseded].filter(
+    ([server, atMs]) => backup?.superseded.get(server) !== atMs,
+  );
+  for (const [server] of forgotten) superseded.delete(server);
+  const isLatest = primary.beginChange();
+  const period = current && getPeriod(current);
+  world.schedule(RESTORE_SETTLE_MS, () => {
+    if (!isLatest() || period?.condition !== 'passing' || getPeriod(current!) !== period) return;
+    if (current!.role !== 'primary' || current!.isLeaving) return;
+    for (const [server, atMs] of forgotten)
+      if (server.roleChangedAtMs < atMs) superseded.set(server, atMs);
+  });
+}

@@ -1,0 +1,192 @@
+/** The operations on servers and their callers. */
+import { hasBeenHealthy } from '../exceptions.js';
+import { describeCaller } from '../invariants.js';
+import { getServiceName, type ServerSpec } from '../scenario.js';
+import { startCaller } from '../system/callers.js';
+import { createRegistrant } from '../system/registrants.js';
+import type { System } from '../system/system.js';
+import { getEndpoint, getPeriod, type Server, TRAITS } from '../truth/servers.js';
+import { claimByRegistering, claimByTag, isEstablished } from './claims.js';
+import { type Definitions, formatSeconds } from './definition.js';
+
+/** How long a server goes on responding after it has begun to deregister. */
+const SHUTDOWN_MS = 1_500;
+
+export const SERVER_OPERATIONS: Definitions<
+  'start' | 'call' | 'stop' | 'crash' | 'hang' | 'fail' | 'dependency' | 'tag'
+> = {
+  start: {
+    describe: ({ server, host, port, kind, version, weight, role }) =>
+      [
+        `start ${server} on ${host}:${port} (${kind}`,
+        version && `version ${version}`,
+        weight !== undefined && `weight ${weight}`,
+        role && `role=${role}`,
+      ]
+        .filter(Boolean)
+        .join(', ')
+        .concat(')'),
+    run(system, spec) {
+      if (system.truth.findServer(spec.server) === undefined) addServer(system, spec);
+    },
+  },
+  call: { describe: (caller) => `start ${describeCaller(caller)}`, run: startCaller },
+  stop: {
+    describe: ({ server, forMs }) =>
+      `stop ${server}${forMs ? `, and start its next version after ${formatSeconds(forMs)}` : ''}`,
+    async run(system, { server: name, forMs }) {
+      const server = system.truth.findServer(name);
+      if (server === undefined || server.isLeaving) return;
+      retire(system, server);
+      system.registrants.get(server)!.leave();
+      await system.sleep(SHUTDOWN_MS);
+      exitProcess(system, server, 'exit');
+      if (forMs === undefined) return;
+      await system.sleep(forMs);
+      server.version++;
+      enable(system, server);
+    },
+  },
+  crash: {
+    describe: ({ server, forMs }) =>
+      `kill -9 ${server}${forMs ? `, and start it after ${formatSeconds(forMs)}` : ''}`,
+    async run(system, { server: name, forMs }) {
+      const server = system.truth.findServer(name);
+      if (!server?.isRunning || server.isLeaving) return;
+      server.isEnabled = false;
+      exitProcess(system, server, 'exit');
+      if (forMs === undefined) return;
+      await system.sleep(forMs);
+      if (!server.isLeaving) enable(system, server);
+    },
+  },
+  hang: {
+    describe: ({ server, forMs }) => `${server} hangs for ${formatSeconds(forMs)}`,
+    run: (system, { server, forMs }) => injectFault(system, server, 'isHung', forMs),
+  },
+  fail: {
+    describe: ({ server, forMs }) => `${server} responds with errors for ${formatSeconds(forMs)}`,
+    run: (system, { server, forMs }) => injectFault(system, server, 'isFailing', forMs),
+  },
+  dependency: {
+    describe: ({ service, fault, forMs }) =>
+      `a shared dependency makes all checks of ${service} ${fault === 'slow' ? 'time out' : 'fail'} for ${formatSeconds(forMs)}`,
+    async run(system, { service: name, fault, forMs }) {
+      const service = system.truth.getService(name);
+      if (service.dependency !== undefined) return;
+      service.dependency = fault;
+      system.truth.changeService(service);
+      await system.sleep(forMs);
+      service.dependency = undefined;
+      system.truth.changeService(service);
+    },
+  },
+  tag: {
+    describe: ({ server, role }) => `${server} changes its tag to role=${role}`,
+    run(system, { server: name, role }) {
+      const { truth } = system;
+      const server = truth.findServer(name);
+      if (server?.role === undefined || server.role === role || server.isLeaving) return;
+      const primary = truth.getPrimary(server.service);
+      const wasEstablished = isEstablished(truth, server);
+      server.role = role;
+      server.roleChangedAtMs = truth.nowMs();
+      primary.superseded.delete(server);
+      if (role === 'primary') claimByTag(system, server, wasEstablished);
+      else if (primary.server === server) primary.beginChange();
+      truth.changeService(server.service);
+      system.registrants.get(server)!.retag();
+    },
+  },
+};
+
+export function addServer(system: System, spec: ServerSpec): void {
+  const { truth } = system;
+  const { port, kind, version = 1, weight = 100, role } = spec;
+  const host = truth.hosts.get(spec.host)!;
+  const earlier = truth.getServersAt(getEndpoint({ host, port }));
+  const service = truth.getService(getServiceName(spec.server));
+  const isTaken = earlier.some(
+    (other) => other.isRunning || other.isEnabled || other.service === service,
+  );
+  if (!host.isUp || isTaken) return;
+  for (const other of earlier)
+    other.reuse = isReuseNoticed(system, other, spec) ? 'noticed' : 'unnoticed';
+  const id = spec.server.split('/')[1]!;
+  const server = truth.addServer({ service, id, host, port, kind, version, weight, role });
+  system.registrants.set(server, createRegistrant(system, server));
+  startProcess(system, server);
+  if (role === 'primary') claimByRegistering(system, server);
+  if (earlier.length === 0) return;
+  system.world.count(`addresses reused, ${earlier.at(-1)!.reuse}`);
+  // Only the new server's registration tells the cluster that the address has changed hands.
+  const period = getPeriod(server);
+  const isRegistering = () =>
+    truth.isClusterSettled && period === getPeriod(server) && period.condition === 'passing';
+  const excuse = (): void => {
+    if (!isRegistering()) for (const other of earlier) other.reuse = 'unnoticed';
+  };
+  excuse();
+  system.world.schedule(SHUTDOWN_MS, excuse);
+}
+
+/** Returns whether the cluster has seen the server pass and then fail, or has no use for either. */
+function isReuseNoticed({ truth }: System, server: Server, successor: ServerSpec): boolean {
+  const { reporter, isProbed } = TRAITS[server.kind];
+  if (server.reuse === 'unnoticed' || !truth.isSettled(server.service)) return false;
+  if (server.acknowledged === 'deregistration') return true;
+  if (!isProbed) return reporter !== 'none';
+  // Two service files of one agent that name one port state that one process serves both.
+  if (server.kind === 'agent-file' && successor.kind === 'agent-file' && !server.isLeaving)
+    return false;
+  return hasBeenHealthy(truth, server) && truth.hasBeen(server, 'gone');
+}
+
+/** Records that the server is going away on purpose. */
+export function retire({ truth }: System, server: Server): void {
+  const primary = truth.getPrimary(server.service);
+  if (primary.server === server && primary.rivals.length > 0) primary.beginChange();
+  server.isLeaving = true;
+  server.isEnabled = false;
+  truth.changeService(server.service);
+}
+
+/** Starts a stopped server again, unless another one has taken its port. */
+function enable(system: System, server: Server): void {
+  if (server.reuse !== undefined) return;
+  server.isEnabled = true;
+  startProcess(system, server);
+}
+
+export function startProcess(system: System, server: Server): void {
+  if (!server.isEnabled || server.isRunning || !server.host.isUp) return;
+  if (server.acknowledged === 'deregistration') server.acknowledged = undefined;
+  Object.assign(server, { isRunning: true, isLeaving: false, isRestored: false, history: [] });
+  system.truth.changeService(server.service);
+  system.registrants.get(server)!.start();
+}
+
+export function exitProcess(system: System, server: Server, mode: 'exit' | 'vanish'): void {
+  if (!server.isRunning) return;
+  Object.assign(server, { isRunning: false, isHung: false, isFailing: false });
+  system.truth.changeService(server.service);
+  system.registrants.get(server)!.exit?.(mode);
+}
+
+async function injectFault(
+  system: System,
+  name: string,
+  fault: 'isHung' | 'isFailing',
+  forMs: number,
+): Promise<void> {
+  const server = system.truth.findServer(name);
+  if (!server?.isRunning || server[fault]) return;
+  const set = (value: boolean): void => {
+    server[fault] = value;
+    system.truth.changeService(server.service);
+    system.registrants.get(server)!.setHung?.(server.isHung);
+  };
+  set(true);
+  await system.sleep(forMs);
+  if (server[fault]) set(false);
+}

@@ -1,0 +1,109 @@
+/**
+ * A scenario is plain data: a list of timed operations. An operation whose subject is missing or in
+ * the wrong state does nothing, so every part of a scenario is a scenario too.
+ */
+
+/** How a server is registered. `truth/servers.ts` says which faults each kind reveals. */
+export type Kind =
+  | 'session'
+  | 'session-check'
+  | 'stream'
+  | 'zookeeper'
+  | 'ttl'
+  | 'consul'
+  | 'consul-ttl'
+  | 'consul-long-ttl'
+  | 'consul-probe'
+  | 'static'
+  | 'agent-file'
+  | 'agent-consul';
+
+export type Role = 'primary' | 'replica';
+
+export interface ServerSpec {
+  /** SERVICE/ID. */
+  readonly server: string;
+  readonly host: string;
+  readonly port: number;
+  readonly kind: Kind;
+  /** Default: 1. */
+  readonly version?: number;
+  /** A multiple of 100, which is the default. */
+  readonly weight?: number;
+  readonly role?: Role;
+}
+
+export interface CallerSpec {
+  readonly service: string;
+  readonly host: string;
+  readonly via: 'sdk' | 'proxy' | 'dns' | 'consul';
+  /** Restricts the calls to one version. */
+  readonly version?: number;
+  readonly role?: Role;
+}
+
+export interface Settings {
+  readonly minimumHealthy: number;
+  readonly suspectTimeoutMs: number;
+  readonly failOpen: boolean;
+}
+
+type DrainTarget = { readonly server: string } | { readonly host: string };
+
+/** The arguments of each operation. A fault with `forMs` ends by itself after that time. */
+export interface OperationArguments {
+  start: ServerSpec;
+  call: CallerSpec;
+  /** Deregisters and stops a server. With `forMs`, it starts again as the next version. */
+  stop: { server: string; forMs?: number };
+  crash: { server: string; forMs?: number };
+  hang: { server: string; forMs: number };
+  fail: { server: string; forMs: number };
+  /** All checks of the service fail or time out, while its servers still respond to calls. */
+  dependency: { service: string; fault: 'failing' | 'slow'; forMs: number };
+  tag: { server: string; role: Role };
+  reboot: { host: string; forMs: number };
+  'stop-agent': { host: string; signal: 'TERM' | 'KILL'; forMs: number };
+  /** Boots a copy of a host's disk at a new address. The copy is powered off after `forMs`. */
+  clone: { host: string; as: string; keepsName: boolean; forMs: number };
+  /** Cuts the routes between the hosts and the members. */
+  cut: { hosts: readonly string[]; members: readonly string[]; forMs: number };
+  isolate: { member: string; forMs: number };
+  'stop-member': { member: string; cause: 'kill' | 'power'; forMs: number };
+  backup: object;
+  restore: object;
+  drain: DrainTarget & { forMs?: number; force?: boolean };
+  undrain: DrainTarget;
+  deregister: { server: string };
+  promote: { server: string };
+  set: { service: string; settings: Partial<Settings> };
+  rotate: { token: string; leaked: boolean };
+}
+
+export type OperationName = keyof OperationArguments;
+export type Operation<Name extends OperationName = OperationName> = {
+  [N in Name]: { readonly do: N } & Readonly<OperationArguments[N]>;
+}[Name];
+export type Step = { readonly atMs: number } & Operation;
+
+export interface Scenario {
+  /** Seeds the delays and the random choices of members and clients. */
+  readonly seed: number;
+  /** If true, access rules are enforced, and every program has a token. */
+  readonly isSecured: boolean;
+  /** In order of time. */
+  readonly steps: readonly Step[];
+}
+
+export const MEMBERS = ['r1', 'r2', 'r3'];
+export const AGENT_HOSTS = ['h1', 'h2', 'h3', 'h4'];
+/** The last one has no agent. */
+export const SERVER_HOSTS = [...AGENT_HOSTS, 'h5'];
+/** They have agents, but no servers. */
+export const CALLER_HOSTS = ['c1', 'c2'];
+/** The name of the token that all agents share. Each service has a token of its own name. */
+export const AGENT_TOKEN = 'agents';
+
+export function getServiceName(server: string): string {
+  return server.split('/')[0]!;
+}

@@ -1,0 +1,124 @@
+/**
+ * Runs a scenario: production members, agents, servers, callers and commands in virtual time,
+ * beside a ground truth. It checks that calls reach a server that can respond (invariants A to F in
+ * docs/internals/guarantees.md).
+ */
+import '../../../src/client/registration/periodic-checks.js';
+import { inspect } from './inspections.js';
+import type { Violation } from './invariants.js';
+import { describeOperation, runOperation } from './operations/index.js';
+import {
+  AGENT_HOSTS,
+  AGENT_TOKEN,
+  CALLER_HOSTS,
+  getServiceName,
+  type Scenario,
+  SERVER_HOSTS,
+} from './scenario.js';
+import { trace } from './system/program.js';
+import { ADMIN_TOKEN, System } from './system/system.js';
+
+/** The time for the first election, and for the agents to connect. */
+const STARTUP_MS = 2_000;
+/** Callers make a few calls in a settled system before its reports are inspected. */
+const QUIET_MS = 2_000;
+const POLL_MS = 250;
+const CALLER_NETWORK = '10.9.0';
+
+/** The times of the violations count from the scenario's time 0. */
+export type ScenarioResult = Pick<System, 'cluster' | 'violations'>;
+
+export interface RunLimits {
+  /** Ends the run at the first violation for which it returns true. */
+  readonly isFinal?: (violation: Violation) => boolean;
+  /** Ends the run at this time of the scenario. */
+  readonly untilMs?: number;
+}
+
+export async function runScenario(
+  scenario: Scenario,
+  { isFinal = () => false, untilMs }: RunLimits = {},
+): Promise<ScenarioResult> {
+  const system = new System(scenario);
+  let [startMs, isOver] = [0, false];
+  const run = async (): Promise<void> => {
+    await setUp(system, scenario);
+    startMs = system.world.nowMs();
+    const steps = runSteps(system, scenario);
+    await (untilMs === undefined ? steps : Promise.race([steps, system.sleep(untilMs)]));
+    isOver = true;
+  };
+  system.spawn(run());
+  await system.runUntil(() => isOver || system.violations.some(isFinal));
+  const violations = system.violations.map((found) => ({ ...found, atMs: found.atMs - startMs }));
+  return { cluster: system.cluster, violations };
+}
+
+async function setUp(system: System, scenario: Scenario): Promise<void> {
+  const { truth } = system;
+  for (const [i, name] of SERVER_HOSTS.entries()) {
+    const agentName = AGENT_HOSTS.includes(name) ? name : undefined;
+    truth.addHost({ name, address: `10.1.0.${i + 1}`, agentName, isClone: false });
+  }
+  for (const [i, name] of CALLER_HOSTS.entries())
+    truth.addHost({ name, address: `${CALLER_NETWORK}.${i + 1}`, agentName: name, isClone: false });
+  system.members.update();
+  await system.sleep(STARTUP_MS);
+  if (scenario.isSecured) await enforceAccessRules(system, scenario);
+  for (const host of truth.hosts.values()) system.startAgent(host);
+  await system.sleep(STARTUP_MS);
+}
+
+async function enforceAccessRules(
+  { operator, tokens }: System,
+  { steps }: Scenario,
+): Promise<void> {
+  const run = async (line: string): Promise<string> => {
+    const { outcome, stdout, error } = await operator.run(`access ${line}`);
+    if (outcome !== 'ok') throw new Error(`rollcall access ${line} has failed: ${error}`);
+    return stdout.trim();
+  };
+  tokens.set(ADMIN_TOKEN, await run(`token create ${ADMIN_TOKEN} --role admin`));
+  tokens.set(AGENT_TOKEN, await run(`token create ${AGENT_TOKEN} --role service`));
+  for (const service of new Set(
+    steps.flatMap((step) => (step.do === 'start' ? getServiceName(step.server) : [])),
+  ))
+    tokens.set(service, await run(`token create --service ${service}`));
+  await run(`grant ip:${CALLER_NETWORK}.0/24 caller`);
+  await run('mode enforce --allow-unauthenticated-peers');
+}
+
+/** Starts each step at its time, inspects at each quiet point, and ends with the last of those. */
+async function runSteps(system: System, { steps }: Scenario): Promise<void> {
+  const { world, truth } = system;
+  let remaining = steps.length;
+  let changeCount = 0;
+  for (const step of steps)
+    world.schedule(step.atMs, () => {
+      trace(world, `>>> ${describeOperation(step)}`);
+      world.count(`operation ${step.do}`);
+      changeCount++;
+      const end = (): void => {
+        remaining--;
+        changeCount++;
+      };
+      system.spawn(runOperation(system, step).then(end));
+    });
+  const isSettled = () =>
+    truth.isClusterSettled &&
+    !truth.drains.isAnyChanging &&
+    [...truth.services.values()].every((service) => truth.isSettled(service));
+  for (
+    let inspectedAt = -1;
+    remaining > 0 || inspectedAt !== changeCount;
+    await system.sleep(POLL_MS)
+  ) {
+    const count = changeCount;
+    const isUnchanged = () => changeCount === count && isSettled();
+    if (inspectedAt === count || !isSettled()) continue;
+    await system.sleep(QUIET_MS);
+    if (!isUnchanged()) continue;
+    await inspect(system, isUnchanged);
+    if (isUnchanged()) inspectedAt = count;
+  }
+}

@@ -1,0 +1,87 @@
+/** Runs the production CLI in virtual time, on a machine that always has a route to the members. */
+import { CommanderError } from 'commander';
+import { type CommandDeps, commandDepsStorage } from '../../../../src/cli/command-deps.js';
+import type { Command } from '../../../../src/cli/command-helpers.js';
+import { describeFailure, Exit, Failure } from '../../../../src/cli/errors.js';
+import { createProgram } from '../../../../src/cli/program.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
+import type { SimCluster } from '../../interfaces.js';
+import { type GetToken, Program, trace } from './program.js';
+
+const OPERATOR_HOST = { name: 'operator', address: '10.8.0.1' };
+const RETRY_MS = 1_000;
+
+export interface CommandResult {
+  /** `refused` means that nothing was changed, and `invalid` that the command does not exist. */
+  readonly outcome: 'ok' | 'refused' | 'unknown' | 'invalid';
+  readonly stdout: string;
+  readonly error: string;
+}
+
+export interface OperatorDeps {
+  readonly cluster: SimCluster;
+  readonly getToken: GetToken;
+  /** Runs a task that waits for real I/O, while virtual time stands still. */
+  outsideTime<T>(task: () => Promise<T>): Promise<T>;
+}
+
+export class Operator {
+  readonly #deps: OperatorDeps;
+  runningCount = 0;
+  startedCount = 0;
+
+  constructor(deps: OperatorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Runs a command line, without the word `rollcall`. Arguments must not contain spaces. */
+  async run(line: string): Promise<CommandResult> {
+    const { cluster, getToken, outsideTime } = this.#deps;
+    this.runningCount++;
+    const program = new Program(cluster, OPERATOR_HOST, `command ${++this.startedCount}`);
+    const args = [...line.split(' '), '--endpoints', program.net.endpoints.join()];
+    const command = silence(await outsideTime(() => createProgram(args)));
+    const output = { stdout: '', stderr: '' };
+    const deps: CommandDeps = {
+      time: program.time,
+      connect: async (_, options) => program.connect(getToken, { ...options, label: 'rollcall' }),
+      diagnoseEndpoints: async () => undefined,
+      write: (stream, text) => {
+        output[stream] += text;
+      },
+    };
+    const result = await commandDepsStorage
+      .run(deps, () => command.parseAsync(args, { from: 'user' }))
+      .then(() => ({ outcome: 'ok', error: '' }) as const, classify);
+    // The storage slows down every promise for as long as it is enabled.
+    if (--this.runningCount === 0) commandDepsStorage.disable();
+    program.exit('exit');
+    trace(cluster.world, `rollcall ${line}: ${result.outcome} ${result.error}`);
+    cluster.world.count(`command ${line.split(' ')[0]}: ${result.outcome}`);
+    return { ...result, stdout: output.stdout };
+  }
+
+  /** Repeats a command until it succeeds, unless it does not exist. */
+  async runUntilDone(line: string, onRetry = () => {}): Promise<CommandResult> {
+    for (;;) {
+      const result = await this.run(line);
+      if (result.outcome === 'ok' || result.outcome === 'invalid') return result;
+      onRetry();
+      await new Promise<void>((resolve) => this.#deps.cluster.world.schedule(RETRY_MS, resolve));
+    }
+  }
+}
+
+function silence(command: Command): Command {
+  command.configureOutput({ writeOut() {}, writeErr() {} });
+  command.commands.forEach(silence);
+  return command;
+}
+
+function classify(error: unknown): Omit<CommandResult, 'stdout'> {
+  if (error instanceof CommanderError) return { outcome: 'invalid', error: error.message };
+  if (!(error instanceof Exit) && !isRollcallError(error)) throw error;
+  const isRefused =
+    error instanceof Failure || (isRollcallError(error) && error.outcome === 'not-applied');
+  return { outcome: isRefused ? 'refused' : 'unknown', error: describeFailure(error, '').message };
+}

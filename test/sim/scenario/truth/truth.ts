@@ -1,0 +1,239 @@
+/**
+ * The ground truth of a scenario: which hosts, members and servers run, which routes are open, and
+ * what operators were told. It imports nothing from `src`, and never reads the cluster's state.
+ */
+import { MEMBERS, type Settings } from '../scenario.js';
+import { Drains } from './drains.js';
+import { Primary } from './primaries.js';
+import {
+  type Condition,
+  getEndpoint,
+  getPeriod,
+  type Host,
+  type Response,
+  respondToCall,
+  respondToCheck,
+  type Server,
+  type Service,
+  TRAITS,
+} from './servers.js';
+import { SETTLE_MS } from './timing.js';
+
+const DEFAULT_SETTINGS: Settings = {
+  minimumHealthy: 0,
+  suspectTimeoutMs: 300_000,
+  failOpen: false,
+};
+const LONG_AGO_MS = Number.NEGATIVE_INFINITY;
+
+export interface Cut {
+  readonly hosts: readonly string[];
+  readonly members: readonly string[];
+}
+
+export class Truth {
+  readonly nowMs: () => number;
+  readonly hosts = new Map<string, Host>();
+  readonly services = new Map<string, Service>();
+  readonly drains: Drains;
+  readonly cuts = new Set<Cut>();
+  readonly stoppedMembers = new Set<string>();
+  /** The members that are cut off from the other members. */
+  readonly isolatedMembers = new Set<string>();
+  /** True from the loss of all members until those of the restored cluster start. */
+  isAwaitingRestore = false;
+  /** When the members, their routes and the tokens have been unchanged for the settling time. */
+  clusterSettlesAtMs = LONG_AGO_MS;
+  /** The number of changes to the cluster that are in progress. */
+  clusterChanges = 0;
+  /** When the cluster last gained or lost its quorum. */
+  quorumChangedAtMs = LONG_AGO_MS;
+  /** Whether the cluster had settled before the change that cost it the quorum. */
+  wasSettledAtQuorumLoss = false;
+  #hadQuorum = true;
+  readonly #primaries = new Map<Service, Primary>();
+  readonly #serversByEndpoint = new Map<string, Server[]>();
+
+  constructor(nowMs: () => number) {
+    this.nowMs = nowMs;
+    this.drains = new Drains(nowMs);
+  }
+
+  get servers(): readonly Server[] {
+    return [...this.services.values()].flatMap(({ servers }) => servers);
+  }
+
+  addHost(identity: Pick<Host, 'name' | 'address' | 'agentName' | 'isClone'>): Host {
+    const state = { isUp: true, isAgentRunning: false, changedAtMs: LONG_AGO_MS };
+    const host = { ...identity, ...state };
+    this.hosts.set(host.name, host);
+    return host;
+  }
+
+  /** Adds a server whose process has not started yet. */
+  addServer(
+    spec: Pick<Server, 'service' | 'id' | 'host' | 'port' | 'kind' | 'version' | 'weight' | 'role'>,
+  ): Server {
+    const server: Server = {
+      ...spec,
+      roleChangedAtMs: this.nowMs(),
+      isEnabled: true,
+      isRunning: false,
+      isLeaving: false,
+      isHung: false,
+      isFailing: false,
+      acknowledged: undefined,
+      reuse: undefined,
+      isRestored: false,
+      history: [],
+    };
+    server.service.servers.push(server);
+    const endpoint = getEndpoint(server);
+    this.#serversByEndpoint.set(endpoint, [...this.getServersAt(endpoint), server]);
+    return server;
+  }
+
+  getService(name: string): Service {
+    const service = this.services.get(name) ?? {
+      name,
+      servers: [],
+      settings: DEFAULT_SETTINGS,
+      dependency: undefined,
+      changedAtMs: LONG_AGO_MS,
+      changingSettings: new Set(),
+    };
+    this.services.set(name, service);
+    return service;
+  }
+
+  getPrimary(service: Service): Primary {
+    const primary = this.#primaries.get(service) ?? new Primary(service);
+    this.#primaries.set(service, primary);
+    return primary;
+  }
+
+  findServer(name: string): Server | undefined {
+    const [service, id] = name.split('/');
+    return this.services.get(service!)?.servers.find((server) => server.id === id);
+  }
+
+  /** Returns all servers that have ever had the endpoint, oldest first. */
+  getServersAt(endpoint: string): readonly Server[] {
+    return this.#serversByEndpoint.get(endpoint) ?? [];
+  }
+
+  findListener(endpoint: string): Server | undefined {
+    return this.getServersAt(endpoint).find(({ isRunning }) => isRunning);
+  }
+
+  /** Returns the response to a request that reaches the endpoint's network. */
+  respond(endpoint: string, request: 'call' | 'check'): Response {
+    const server = this.findListener(endpoint) ?? this.getServersAt(endpoint)[0];
+    if (server === undefined) return 'refused';
+    return request === 'call' ? respondToCall(server) : respondToCheck(server);
+  }
+
+  // ---- Members and routes ----
+
+  /** The members that form the quorum, or none. */
+  get quorum(): readonly string[] {
+    const members = MEMBERS.filter(
+      (member) => !this.stoppedMembers.has(member) && !this.isolatedMembers.has(member),
+    );
+    return 2 * members.length > MEMBERS.length && !this.isAwaitingRestore ? members : [];
+  }
+
+  hasRoute(host: Host, member: string): boolean {
+    for (const { hosts, members } of this.cuts)
+      if (hosts.includes(host.name) && members.includes(member)) return false;
+    return true;
+  }
+
+  reachesQuorum(host: Host): boolean {
+    return host.isUp && this.quorum.some((member) => this.hasRoute(host, member));
+  }
+
+  /** Returns the other hosts that are up and report the same name. */
+  getNamesakes(host: Host): readonly Host[] {
+    return [...this.hosts.values()].filter(
+      (other) => other !== host && other.agentName === host.agentName && other.isUp,
+    );
+  }
+
+  // ---- Changes and settling ----
+
+  get isClusterSettled(): boolean {
+    return this.clusterChanges === 0 && this.nowMs() >= this.clusterSettlesAtMs;
+  }
+
+  isSettled(service: Service): boolean {
+    const isUnchanged = this.nowMs() >= service.changedAtMs + SETTLE_MS;
+    return this.isClusterSettled && isUnchanged && service.changingSettings.size === 0;
+  }
+
+  /** Returns whether the cluster has had the settling time to learn the server's condition. */
+  hasBeen(server: Server, ...conditions: readonly Condition[]): boolean {
+    const { condition, sinceMs } = getPeriod(server);
+    const isOld = this.nowMs() >= sinceMs + SETTLE_MS;
+    return this.isClusterSettled && isOld && conditions.includes(condition);
+  }
+
+  /** Records a change of the members, their routes or the tokens. */
+  changeCluster(settleMs = SETTLE_MS): void {
+    const hasQuorum = this.quorum.length > 0;
+    if (this.#hadQuorum) this.wasSettledAtQuorumLoss = this.isClusterSettled;
+    this.clusterSettlesAtMs = Math.max(this.clusterSettlesAtMs, this.nowMs() + settleMs);
+    if (hasQuorum !== this.#hadQuorum) this.quorumChangedAtMs = this.nowMs();
+    this.#hadQuorum = hasQuorum;
+    for (const service of this.services.values()) this.#updateConditions(service);
+  }
+
+  changeHost(host: Host): void {
+    host.changedAtMs = this.nowMs();
+    for (const service of this.services.values())
+      if (service.servers.some((server) => server.host === host)) this.changeService(service);
+  }
+
+  changeService(service: Service): void {
+    service.changedAtMs = this.nowMs();
+    this.#updateConditions(service);
+  }
+
+  #updateConditions(service: Service): void {
+    for (const server of service.servers) {
+      const condition = this.#getCondition(server);
+      if (server.history.at(-1)?.condition !== condition)
+        server.history.push({ condition, sinceMs: this.nowMs() });
+      // An agent that has lost its session registers its service files anew.
+      if (server.kind === 'agent-file' && condition === 'silent') server.reuse &&= 'unnoticed';
+    }
+    const primary = this.getPrimary(service);
+    const isContested = primary.server !== undefined && primary.rivals.length > 0;
+    if (
+      isContested &&
+      (!this.isClusterSettled || getPeriod(primary.server!).condition !== 'passing')
+    )
+      primary.beginChange();
+  }
+
+  #getCondition(server: Server): Condition {
+    const { reporter, hasCheck, seesExit } = TRAITS[server.kind];
+    if (server.acknowledged === 'deregistration') return 'gone';
+    if (reporter === 'none') return 'passing';
+    if (!this.#isHeard(server)) return 'silent';
+    const response = hasCheck ? respondToCheck(server) : respondToCall(server);
+    if (response === 'timeout') return 'silent';
+    if (response === 'refused') return seesExit ? 'gone' : 'silent';
+    return response === 'error' && hasCheck ? 'failing' : 'passing';
+  }
+
+  /** Returns whether the server's reporter is certain to reach the cluster. */
+  #isHeard({ kind, host }: Server): boolean {
+    const { reporter } = TRAITS[kind];
+    if (!this.reachesQuorum(host)) return false;
+    if (reporter === 'agent') return host.isAgentRunning;
+    // Two members without a route confirm each other's timeouts.
+    const cutOff = this.quorum.filter((member) => !this.hasRoute(host, member));
+    return reporter !== 'members' || cutOff.length < 2;
+  }
+}

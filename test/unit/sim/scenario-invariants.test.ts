@@ -1,0 +1,131 @@
+/** Shows that each rule for calls can fail, and that each exception excuses only what it names. */
+import { expect, test } from 'vitest';
+import { checkObservation, type Observation } from '../../sim/scenario/invariants.js';
+import type { CallerSpec, Kind } from '../../sim/scenario/scenario.js';
+import { getEndpoint, type Server } from '../../sim/scenario/truth/servers.js';
+import { SETTLE_MS } from '../../sim/scenario/truth/timing.js';
+import { Truth } from '../../sim/scenario/truth/truth.js';
+
+/** Creates a settled service `web` with three servers on one host. */
+function setUp(kind: Kind = 'consul-probe') {
+  let nowMs = 0;
+  const truth = new Truth(() => nowMs);
+  const host = truth.addHost({ name: 'h1', address: '10.0.0.1', agentName: 'h1', isClone: false });
+  const add = (service: string, id: string, port: number) =>
+    truth.addServer({
+      service: truth.getService(service),
+      id,
+      host,
+      port,
+      kind,
+      weight: 100,
+      version: 1,
+      role: undefined,
+    });
+  const [a, b, c] = [add('web', 'a', 1), add('web', 'b', 2), add('web', 'c', 3)];
+  const change = (apply: () => unknown = () => {}, forMs = SETTLE_MS): void => {
+    apply();
+    truth.changeService(a.service);
+    nowMs += forMs;
+  };
+  change(() => [a, b, c].map((server) => Object.assign(server, { isRunning: true })));
+  const check = (
+    targets: Server[],
+    filter: Pick<CallerSpec, 'role'> = {},
+    fields: Partial<Observation> = {},
+  ) => {
+    const caller = { service: 'web', host: 'c1', via: 'dns', ...filter } as const;
+    const observation = {
+      caller,
+      startedAtMs: 0,
+      isComplete: false,
+      reachesQuorum: true,
+      ...fields,
+    };
+    return checkObservation(truth, { ...observation, endpoints: targets.map(getEndpoint) }).map(
+      ({ rule }) => rule,
+    );
+  };
+  return { truth, a, b, c, add, change, check };
+}
+
+const crash = (server: Server) => () => Object.assign(server, { isRunning: false });
+
+test('a call to a dead server violates A, after the settling time and with a quorum', () => {
+  const { a, b, change, check } = setUp();
+  change(crash(a), SETTLE_MS - 1);
+  expect(check([a])).toEqual([]);
+  change();
+  expect(check([a])).toEqual(['failed-target']);
+  expect(check([a], {}, { reachesQuorum: false })).toEqual([]);
+  expect(check([b])).toEqual([]);
+});
+
+test('a call to a dead server is excused if nothing can reveal that it is dead', () => {
+  const { a, change, check } = setUp('static');
+  change(crash(a));
+  expect(check([a])).toEqual([]);
+});
+
+test('a call to the successor at an address violates B, if a check has failed in between', () => {
+  const { a, add, change, check } = setUp();
+  change(crash(a));
+  add('billing', 'x', a.port).isRunning = true;
+  a.reuse = 'noticed';
+  expect(check([a])).toContain('other-service');
+  a.reuse = 'unnoticed';
+  expect(check([a])).toEqual([]);
+});
+
+test('an empty or incomplete list of healthy servers violates C', () => {
+  const { a, b, check } = setUp();
+  expect(check([])).toEqual(['no-instance']);
+  expect(check([a, b], {}, { isComplete: true })).toEqual(['missing-instance']);
+});
+
+test('three servers that time out together must be served, but two need not', () => {
+  for (const [count, rules] of [
+    [3, ['no-suspect']],
+    [2, []],
+  ] as const) {
+    const { truth, c, change, check } = setUp('agent-file');
+    change(() => Object.assign(c.host, { isAgentRunning: true }));
+    if (count === 2) change(crash(c));
+    change(() => Object.assign(truth.hosts.get('h1')!, { isAgentRunning: false }));
+    expect(check([])).toEqual(rules);
+  }
+});
+
+test('an empty list during a loss of the quorum violates C', () => {
+  const { truth, check } = setUp();
+  truth.stoppedMembers.add('r1').add('r2');
+  truth.changeCluster();
+  expect(check([], {}, { reachesQuorum: false })).toEqual(['no-quorum']);
+});
+
+test('two primaries, a superseded one and a displaced one violate D', () => {
+  const { truth, a, b, c, change, check } = setUp();
+  for (const server of [a, b, c]) server.role = 'primary';
+  change(() => truth.getPrimary(a.service).replace(a, b, truth.nowMs()));
+  const filter = { role: 'primary' } as const;
+  expect(check([b], filter)).toEqual([]);
+  expect(check([a, b], filter)).toEqual(['two-primaries', 'superseded']);
+  expect(check([c], filter)).toEqual(['displaced']);
+});
+
+test('a call to a drained server violates A and E, until the drain expires', () => {
+  const { truth, a, change, check } = setUp();
+  change(() => truth.drains.beginCommand(a)({ state: 'drained', forMs: SETTLE_MS + 1 }));
+  expect(check([a])).toEqual(['drained-target', 'drain-ignored']);
+  change();
+  expect(check([a])).toEqual([]);
+});
+
+test('a service that fails open must keep servers whose checks fail', () => {
+  const { a, change, check } = setUp();
+  change(() => Object.assign(a.service, { dependency: 'failing' }));
+  expect(check([])).toEqual([]);
+  a.service.settings = { ...a.service.settings, failOpen: true };
+  expect(check([])).toEqual(['fail-open']);
+  expect(check([a])).toEqual([]);
+});
