@@ -31,6 +31,7 @@ import {
   isSentBy,
 } from './commands/managed-instances.js';
 import { checkReturn } from './commands/removed-instances.js';
+import { isRevokedInstance } from './rbac/revocation.js';
 import { isSameData } from './node-row-allocator.js';
 
 export type ManagedPreview =
@@ -87,6 +88,9 @@ function previewRegistration(body: Register, context: ApplyContext): ManagedPrev
   if (!isReregistration(body, context)) return CHANGED;
   const { nodes, suspects, extensions } = context.state;
   const path = instancePath(body.service, body.id);
+  // The instance is about to be removed for its old token, unless it gets a new incarnation.
+  const { state, time } = context;
+  if (isRevokedInstance(path, state, { policy: state.rbac, time })) return CHANGED;
   // The registration shows that the process at the address is the owner's again.
   if ((extensions.get(path)!.endpointHistory?.uncertainUntil ?? 0) > 0) return CHANGED;
   // The node of a served suspect has a marker that the owner did not write.
