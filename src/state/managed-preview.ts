@@ -31,8 +31,8 @@ import {
   isSentBy,
 } from './commands/managed-instances.js';
 import { checkReturn } from './commands/removed-instances.js';
-import { isRevokedInstance } from './rbac/revocation.js';
 import { isSameData } from './node-row-allocator.js';
+import { isRevokedInstance } from './rbac/revocation.js';
 
 export type ManagedPreview =
   | RejectedOutcome

@@ -3,7 +3,7 @@
  * event history. Every list is returned in bounded pages.
  */
 
-import { SERVICES_ROOT, servicePath } from '../codec/instance.js';
+import { isServicesRoot, SERVICES_ROOT, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import type { ExpiringToken } from '../model/access.js';
 import type { Departure, NodeVersion } from '../model/audit-records.js';
@@ -12,7 +12,7 @@ import type { InstanceHealth } from '../model/health-check.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import type { ManagedFilter } from '../model/instance-extension.js';
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../model/limits.js';
-import { toNamespaceName } from '../model/namespace.js';
+import { extractNamespaceRoot, qualifyName, toNamespaceName } from '../model/namespace.js';
 import {
   type AclEntry,
   type InstanceOverride,
@@ -24,7 +24,7 @@ import {
   READ,
   type TreeNode,
 } from '../model/node.js';
-import { comparePaths, parentPath, pathByteLength, ROOT } from '../model/path.js';
+import { comparePaths, lastPathSegment, parentPath, pathByteLength, ROOT } from '../model/path.js';
 import { isTtlSessionName, type SessionInfo, type TtlSession } from '../model/session.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import { getVisibleAcl, isAllowedByAcl, isAllowedByEntries } from './acl.js';
@@ -84,6 +84,8 @@ export interface Reapable {
   readonly childrenRevision: Revision;
   readonly createCount: number;
   readonly ttlMs: number;
+  /** Set for the node of a service that has lost an instance. */
+  readonly hasLostInstance?: true;
 }
 
 export interface NamespaceView {
@@ -547,7 +549,14 @@ export class TreeView {
       const { createRevision, modifyRevision, childrenRevision, createCount, ttlMs, kind } =
         node.stat;
       const observedStat = { createRevision, modifyRevision, childrenRevision, createCount };
-      yield { path: node.path, kind: kind === 'ttl' ? 'ttl' : 'container', ...observedStat, ttlMs };
+      const { path } = node;
+      const hasLoss =
+        isServicesRoot(node.parent?.path) &&
+        this.state.departures.hasLoss(
+          qualifyName(extractNamespaceRoot(path), lastPathSegment(path)),
+        );
+      const fields = { path, ...observedStat, ttlMs, ...(hasLoss && { hasLostInstance: hasLoss }) };
+      yield { ...fields, kind: kind === 'ttl' ? 'ttl' : 'container' };
     }
   }
 

@@ -9,6 +9,7 @@
  * last touch.
  */
 
+import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
 import type { ExpireHost } from '../../model/host-commands.js';
 import type { SessionId } from '../../model/id-types.js';
@@ -417,7 +418,9 @@ export class Reaper {
     const existingTimer = this.#currentScan.get(node.path) ?? this.#previousScan.get(node.path);
     const timer = isUnchangedSince(existingTimer, node) ? existingTimer : this.#start(node);
     this.#currentScan.set(node.path, timer);
-    const idleMs = node.kind === 'ttl' ? node.ttlMs : this.#options.containerIdleMs;
+    // The health of a service is reported only while its node exists.
+    const containerMs = node.hasLostInstance ? DEPARTURE_WINDOW_MS : this.#options.containerIdleMs;
+    const idleMs = node.kind === 'ttl' ? node.ttlMs : containerMs;
     const deadline = this.#clock.getDeadline(timer.idleSince, idleMs);
     if (timer.isProposed || deadline > this.#clock.now) return true;
     timer.isProposed = true;
