@@ -58,6 +58,8 @@ export class InstanceNodeWatch {
   #revision: number;
   readonly #registered: RegisterResultWithEpoch;
   #watch: TreeWatch | undefined;
+  /** True if the node was deleted with its session, or is listed as a suspect. */
+  #hasTimedOut = false;
 
   constructor(
     watches: WatchConnection,
@@ -131,9 +133,10 @@ export class InstanceNodeWatch {
     const { instance } = this.#registered;
     if (node.stat.incarnation !== instance.incarnation) {
       const replacingInstance = decodeInstance(node);
-      // The cluster lists a suspect in a new incarnation, after this registration's session expired.
-      if (replacingInstance?.suspect && replacingInstance.url === instance.url)
-        return this.#listener.onMissing();
+      // After a timeout, neither the listing of a suspect nor another server's
+      // registration is a takeover. Registering again reveals whether the ID is in use now.
+      const isSuccessor = this.#hasTimedOut && replacingInstance?.url !== instance.url;
+      if (replacingInstance?.suspect || isSuccessor) return this.#listener.onMissing();
       const reason = new RollcallError('REPLACED', describeTakeover(replacingInstance, instance));
       this.#listener.onReplaced(reason, replacingInstance);
     } else if (type === 'deleted') this.#onDeleted(cause);
@@ -143,6 +146,7 @@ export class InstanceNodeWatch {
   #onWritten(instance: Instance | undefined): void {
     if (instance === undefined || instance.revision < this.#revision) return;
     this.#revision = instance.revision;
+    this.#hasTimedOut = instance.suspect === true;
     this.#listener.onChanged({ instance, revision: instance.revision });
   }
 
@@ -154,8 +158,8 @@ export class InstanceNodeWatch {
     // The permission may be granted again, so keep retrying the registration.
     if (cause === 'denied') return this.#listener.onMissing();
     const removalReason = DELIBERATE_REMOVAL_MESSAGES[cause];
-    if (removalReason === undefined) return;
-    this.#listener.onDeregistered(new RollcallError('DEREGISTERED', removalReason));
+    if (removalReason === undefined) this.#hasTimedOut = true;
+    else this.#listener.onDeregistered(new RollcallError('DEREGISTERED', removalReason));
   }
 }
 
