@@ -2,7 +2,7 @@
 import { CommanderError } from 'commander';
 import { type CommandDeps, commandDepsStorage } from '../../../../src/cli/command-deps.js';
 import type { Command } from '../../../../src/cli/command-helpers.js';
-import { describeFailure, Exit, Failure } from '../../../../src/cli/errors.js';
+import { describeFailure, EXIT, Exit } from '../../../../src/cli/errors.js';
 import { createProgram } from '../../../../src/cli/program.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import type { SimCluster } from '../../interfaces.js';
@@ -82,6 +82,7 @@ function classify(error: unknown): Omit<CommandResult, 'stdout'> {
   if (error instanceof CommanderError) return { outcome: 'invalid', error: error.message };
   if (!(error instanceof Exit) && !isRollcallError(error)) throw error;
   const isRefused =
-    error instanceof Failure || (isRollcallError(error) && error.outcome === 'not-applied');
+    (error instanceof Exit && error.code === EXIT.failure) ||
+    (isRollcallError(error) && error.outcome === 'not-applied');
   return { outcome: isRefused ? 'refused' : 'unknown', error: describeFailure(error, '').message };
 }
