@@ -5,10 +5,12 @@ import {
   PRIMARY_ROLE,
   type PrimaryRecord,
 } from '../model/primary.js';
-import { COUNT, FLAG, NAME, oneOf, text } from './command-field-codecs.js';
+import { COUNT, FLAG, oneOf, text } from './command-field-codecs.js';
 import { listOf, optional, structCodec } from './struct-codec.js';
 
-const CLAIMANT_FIELDS = { id: NAME, address: text(Number.MAX_SAFE_INTEGER), port: COUNT };
+/** A client that creates the node directly is not bound by the limits of a registration. */
+const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
+const CLAIMANT_FIELDS = { id: ANY_TEXT, address: ANY_TEXT, port: COUNT };
 
 export const PRIMARY_RECORD = structCodec<PrimaryRecord>({
   primary: optional(structCodec<Claimant>(CLAIMANT_FIELDS)),

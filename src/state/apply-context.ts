@@ -89,9 +89,10 @@ export interface InstanceClaim {
   readonly extension: InstanceExtension | undefined;
 }
 
-/** The data and the extension of a node before a log entry changed its data. */
+/** A node as it was before a log entry changed its data. */
 export interface PreviousVersion {
   readonly data: Uint8Array;
+  readonly owner: SessionId;
   readonly extension: InstanceExtension | undefined;
 }
 
@@ -591,7 +592,7 @@ export class ApplyContext {
     this.#previousVersions ??= new Map();
     if (this.#previousVersions.has(node)) return;
     const extension = this.state.extensions.get(node.path);
-    this.#previousVersions.set(node, { data: node.data, extension });
+    this.#previousVersions.set(node, { data: node.data, owner: node.owner, extension });
   }
 
   /**

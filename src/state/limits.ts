@@ -63,7 +63,7 @@ export const PRIMARY_RECORDS_MAX = 5_000;
  */
 export const EXCLUDED_CLAIMANTS_MAX = 64;
 /** Maximum length of an address in a record: that of a DNS name. */
-export const CLAIMANT_ADDRESS_LENGTH_MAX = 253;
+export const STORED_ADDRESS_LENGTH_MAX = 253;
 /**
  * How long after a restore a second claim leaves a service without a primary. It allows for hosts
  * that return late, and ends so that a stray registration cannot cause an outage months later.

@@ -20,7 +20,7 @@ import { comparePaths, parentPath, ROOT } from '../model/path.js';
 import { formatEndpoint } from './departed-instances.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { getExtensionBytes } from './instance-extensions.js';
-import { SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
+import { STORED_ADDRESS_LENGTH_MAX, SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
 import { ManagedIndex } from './managed-index.js';
 
 export type RemovedRow = SuspectRow & Required<Pick<SuspectRow, 'extension'>>;
@@ -148,7 +148,17 @@ export class SuspectTable {
  */
 export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
   const hostPort = decodeHostPort(data);
-  return hostPort === undefined ? '' : `${extractNamespaceRoot(path)} ${formatEndpoint(hostPort)}`;
+  if (hostPort === undefined) return '';
+  const address = toStoredAddress(hostPort.address);
+  return `${extractNamespaceRoot(path)} ${formatEndpoint({ ...hostPort, address })}`;
+}
+
+/**
+ * Returns an address in a form that is bounded and that a checkpoint preserves. Data that a client
+ * wrote directly can have any string as its address.
+ */
+export function toStoredAddress(address: string): string {
+  return address.slice(0, STORED_ADDRESS_LENGTH_MAX).toWellFormed();
 }
 
 /** Returns whether the data is that of a suspect that timed out and is served. */

@@ -24,10 +24,12 @@ export const EMPTY_RECORD: PrimaryRecord = {
 type Comparison = (a: Claimant, b: Claimant) => boolean;
 
 const hasSameId: Comparison = (a, b) => a.id === b.id;
-const hasSameEndpoint: Comparison = (a, b) => a.address === b.address && a.port === b.port;
+export const hasSameEndpoint: Comparison = (a, b) => a.address === b.address && a.port === b.port;
 /** A generated id contains the port, so a server that restarts on a free port changes both. */
 const mayHaveChangedPort: Comparison = (a, b) =>
   a.address === b.address && [a, b].every(({ id, port }) => id.includes(`-${port}`));
+
+const TRAITS = [hasSameId, hasSameEndpoint, mayHaveChangedPort];
 
 export function isSameClaimant(a: Claimant | undefined, b: Claimant): boolean {
   return a !== undefined && hasSameId(a, b) && hasSameEndpoint(a, b);
@@ -50,7 +52,7 @@ function findExcluded({ excluded }: PrimaryRecord, claimant: Claimant) {
  */
 function findSimilarExcluded(record: PrimaryRecord, claimant: Claimant) {
   const { primary, excluded } = record;
-  const comparisons = [hasSameId, hasSameEndpoint, mayHaveChangedPort].filter(
+  const comparisons = TRAITS.filter(
     (matches) => primary === undefined || !matches(primary, claimant),
   );
   return (
@@ -86,8 +88,9 @@ export function decideClaim(
   if (mayBeOutdated && primary !== undefined) return contest(record, [claimant]);
   const similar = findSimilarExcluded(record, claimant);
   if (similar !== undefined) return exclude(record, claimant, similar.status);
-  // Only one server can listen at an endpoint, so the primary's registration there is obsolete.
-  const isVacant = primary === undefined || hasPrimaryFailed || hasSameEndpoint(primary, claimant);
+  const isVacant = primary === undefined || hasPrimaryFailed;
+  // It is the primary under a second id, so it may take the role when the first one has ended.
+  if (!isVacant && hasSameEndpoint(primary, claimant)) return record;
   if (!isVacant || isContested || isIncomplete) return exclude(record, claimant, 'refused');
   return { ...elect(record, claimant), isUnconfirmed: mayBeOutdated };
 }
@@ -153,5 +156,14 @@ function exclude(
   if (findExcluded(record, claimant) !== undefined) return record;
   const excluded = [...record.excluded, { ...claimant, status }];
   if (excluded.length <= EXCLUDED_CLAIMANTS_MAX) return { ...record, excluded };
-  return { ...record, excluded: excluded.slice(1), isIncomplete: true };
+  // A server that keeps changing its id or its address must not displace the entries of others.
+  const earlier = record.excluded.find((other) =>
+    TRAITS.some((matches) => matches(other, claimant)),
+  );
+  const dropped = earlier ?? excluded[0];
+  return {
+    ...record,
+    excluded: excluded.filter((other) => other !== dropped),
+    isIncomplete: record.isIncomplete || earlier === undefined,
+  };
 }

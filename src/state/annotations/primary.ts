@@ -10,17 +10,21 @@ import { decodeSpec, deriveState, isServicesRoot } from '../../codec/instance.js
 import { mayHavePrimaryTag } from '../../codec/primary-record.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import type { TreeEvent } from '../../model/event.js';
+import { hasNoResponse } from '../../model/health-check.js';
+import { NO_SESSION } from '../../model/id-types.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { childPath, comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import { type Claimant, hasPrimaryTag, type PrimaryRecord } from '../../model/primary.js';
 import type { ApplyContext, PreviousVersion } from '../apply-context.js';
-import { CLAIMANT_ADDRESS_LENGTH_MAX, RESTORE_CONTEST_MS } from '../limits.js';
+import { RESTORE_CONTEST_MS } from '../limits.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
+import { toStoredAddress } from '../suspect-instances.js';
 import {
   decideClaim,
   decideUnorderedClaims,
   EMPTY_RECORD,
   getStatus,
+  hasSameEndpoint,
   isSameClaimant,
   move,
   promote,
@@ -46,12 +50,13 @@ export function updatePrimaries(context: ApplyContext): void {
   // The events that this function appends need no examination.
   for (let i = 0, count = events.length; i < count; i++) {
     const event = events[i]!;
-    if (event.type === 'overridden' || event.type === 'healthChanged') continue;
+    if (event.type === 'overridden') continue;
     const parent = parentPath(event.path);
     if (isServicesRoot(parent)) applySettingsChange(event, context);
     else if (parent !== undefined && isServicesRoot(parentPath(parent))) {
-      const node = state.nodes.get(event.path);
+      const node = event.type === 'healthChanged' ? undefined : state.nodes.get(event.path);
       if (node !== undefined) applyInstanceWrite(node, context);
+      reviewDuplicates(parent, event.path, context);
       if (!state.primaries.get(parent)?.isUnconfirmed) continue;
       unconfirmedServices ??= new Set();
       unconfirmedServices.add(parent);
@@ -85,6 +90,17 @@ function applyInstanceWrite(node: NodeRecord, context: ApplyContext): void {
   annotateInstance(node, context);
 }
 
+/** After a change of the primary, decides again about the other registrations at its endpoint. */
+function reviewDuplicates(service: string, changedPath: string, context: ApplyContext): void {
+  const { primaries, nodes } = context.state;
+  const primary = primaries.get(service)?.primary;
+  if (primary === undefined || primary.id !== lastPathSegment(changedPath)) return;
+  for (const node of listInstances(nodes.get(service))) {
+    const claimant = node.path === changedPath ? undefined : readClaim(node);
+    if (claimant && hasSameEndpoint(claimant, primary)) applyInstanceWrite(node, context);
+  }
+}
+
 function isRecorded(record: PrimaryRecord | undefined, { path }: NodeRecord): boolean {
   if (record === undefined) return false;
   const id = lastPathSegment(path);
@@ -101,8 +117,10 @@ function decide(node: NodeRecord, current: Observation, context: ApplyContext): 
   const previous = version && observe({ path: node.path, data: version.data });
   const isUpdate = node.stat.incarnation !== revision;
   if (previous && !previous.isRetained) {
-    const isSameServer = isUpdate || isSameClaimant(previous.claimant, claimant);
-    if (isSameServer && previous.hasWithdrawn) return promote(record, claimant, revision);
+    const isContinued =
+      isUpdate ||
+      (isSameClaimant(previous.claimant, claimant) && isSameRegistrant(version, node, context));
+    if (isContinued && previous.hasWithdrawn) return promote(record, claimant, revision);
     if (isUpdate && previous.hasTag) return move(record, previous.claimant, claimant);
   }
   const restore = state.lastRestore.get();
@@ -113,6 +131,20 @@ function decide(node: NodeRecord, current: Observation, context: ApplyContext): 
       restore.revision > record.promotionRevision &&
       (record.isUnconfirmed || context.time < restore.time + RESTORE_CONTEST_MS),
   });
+}
+
+/**
+ * Returns whether a registration comes from the process that made the previous one. A process that
+ * has restarted may have an outdated configuration.
+ */
+function isSameRegistrant(
+  { owner, extension }: PreviousVersion,
+  node: NodeRecord,
+  { state }: ApplyContext,
+): boolean {
+  if (owner !== NO_SESSION || node.owner !== NO_SESSION) return owner === node.owner;
+  const hasSameHost = extension?.owner?.host === state.extensions.get(node.path)?.owner?.host;
+  return hasSameHost && !extension?.health.checks.some(hasNoResponse);
 }
 
 /**
@@ -130,7 +162,7 @@ function hasPrimaryFailed(
   const version: PreviousVersion | undefined =
     node === claimantNode
       ? context.getPreviousVersion(node)
-      : { data: node.data, extension: extensions.get(node.path) };
+      : { data: node.data, owner: node.owner, extension: extensions.get(node.path) };
   const observation = version && observe({ path: node.path, data: version.data });
   if (!observation || observation.hasWithdrawn || !isSameClaimant(primary, observation.claimant))
     return true;
@@ -225,11 +257,9 @@ export function hasSinglePrimary(service: Pick<NodeRecord, 'data'> | undefined):
 function observe({ path, data }: Pick<NodeRecord, 'path' | 'data'>): Observation | undefined {
   const spec = decodeSpec('', lastPathSegment(path), data);
   if (spec === undefined) return undefined;
-  // Data that a client wrote directly can have any string as its address.
-  const address = spec.address.slice(0, CLAIMANT_ADDRESS_LENGTH_MAX).toWellFormed();
   const hasTag = hasPrimaryTag(spec.tags);
   return {
-    claimant: { id: spec.id, address, port: spec.port },
+    claimant: { id: spec.id, address: toStoredAddress(spec.address), port: spec.port },
     hasTag,
     isRetained: spec.suspect === true && spec.isProbeSuspect !== true,
     hasWithdrawn: !hasTag && spec.state !== 'STARTING',

@@ -32,6 +32,12 @@ export class PrimaryDriver extends Driver {
     return this.#run({ kind: 'updateInstance', service: 'db', id, incarnation, data }, owner);
   }
 
+  /** Registers an instance again in its session, as an agent does at a reload. */
+  registerAgain(id: string, fields: Fields): this {
+    const body = register('db', id, { data: encodeServer(id, fields), takeover: true });
+    return this.#run(body, this.#stat(id).owner);
+  }
+
   stop(id: string): this {
     return this.#run({ kind: 'deregister', ...AUTHOR, id, incarnation: rev(0) });
   }

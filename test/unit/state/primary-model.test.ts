@@ -20,8 +20,8 @@ class Model {
   readonly #excluded = new Map<string, string>();
   #primary = '';
 
-  write(id: string, server: Server): void {
-    const previous = this.servers.get(id);
+  write(id: string, server: Server, isUpdate: boolean): void {
+    const previous = isUpdate ? this.servers.get(id) : undefined;
     const primary = this.servers.get(this.#primary);
     const runsWithoutTag = (other?: Server) =>
       other !== undefined && !other.hasTag && other.state !== 'STARTING' && !other.isSuspect;
@@ -56,7 +56,7 @@ function applyToBoth({ kind, id, hasTag, state }: Operation, db: PrimaryDriver, 
   const isLive = server !== undefined && !server.isSuspect;
   if (kind === 'start' || (kind === 'update' && isLive)) {
     db[kind](id, { ...(hasTag ? PRIMARY : REPLICA), state });
-    model.write(id, { hasTag, state });
+    model.write(id, { hasTag, state }, kind === 'update');
   } else if (kind === 'stop' && server !== undefined) {
     db.stop(id);
     model.servers.delete(id);

@@ -8,7 +8,7 @@ import {
   RESTORE_CONTEST_MS,
 } from '../../../src/state/limits.js';
 import { bytes, create, register, remove, rev, set } from '../../support/state/driver.js';
-import { managed, reload, report, ttlCheck } from '../../support/state/managed.js';
+import { expireCheck, managed, reload, report, ttlCheck } from '../../support/state/managed.js';
 import {
   AUTHOR,
   encodeServer,
@@ -37,7 +37,9 @@ test.each<Case>([
   ['a replica gains the valueless tag', (db) => db.update('b', { tags: { Primary: '' } }), 'a superseded, b current'],
   ['a replica has the valueless tag beside its role', (db) => db.update('b', { tags: { primary: '', role: 'replica' } }), 'a current'],
   ['a replica that is DOWN gains the tag', (db) => db.update('b', DOWN), 'a superseded, b current'],
-  ['a replica replaces its registration with one that has the tag', (db) => db.start('b', PRIMARY), 'a superseded, b current'],
+  ['a replica replaces its registration with one that has the tag', (db) => db.registerAgain('b', PRIMARY), 'a superseded, b current'],
+  ['a replica restarts with the tag', (db) => db.start('b', PRIMARY), 'a current, b refused'],
+  ['it is demoted and restarts from its old configuration', (db) => db.update('a', REPLICA).update('b', PRIMARY).start('a', PRIMARY), 'a refused, b current'],
   ['a clone of the replica takes over its id with the tag', (db) => db.start('b', at('c')), 'a current, b refused'],
   ['a replica returns from a timeout with the tag', (db) => db.expire('b').start('b', PRIMARY), 'a current, b refused'],
   ['an instance registers with the tag', (db) => db.start('c', PRIMARY), 'a current, c refused'],
@@ -52,7 +54,11 @@ test.each<Case>([
   ['it returns from a timeout', (db) => db.expire('a', 'unlisted').start('a', PRIMARY), 'a current'],
   ['it changes its address', (db) => db.update('a', at('c')), 'a current'],
   ['it restarts twice at a new address', (db) => db.stop('a').start('a', at('c')).stop('a').start('a', at('d')), 'a current'],
-  ['it restarts under a new id', (db) => db.start('c', at('a')), 'a superseded, c current'],
+  ['it restarts under a new id', (db) => db.start('c', at('a')), 'a current, c refused'],
+  ['it restarts under a new id, and the old one times out', (db) => db.start('c', at('a')).expire('a'), 'a superseded, c current'],
+  ['it restarts under a new id, and the old one is removed', (db) => db.start('c', at('a')).stop('a'), 'c current'],
+  ['it has a second id for a while', (db) => db.start('c', at('a')).stop('c'), 'a current'],
+  ['it has a second id and is replaced', (db) => db.start('c', at('a')).update('b', PRIMARY).stop('a').stop('b').start('c', at('a')), 'c superseded'],
   ['a clone takes over its id', (db) => db.start('a', at('c')), 'a refused'],
   ['it takes its id back from a clone', (db) => db.start('a', at('c')).start('a', PRIMARY), 'a current'],
   ['a refused clone changes its address', (db) => db.start('a', at('c')).update('a', at('d')), 'a refused'],
@@ -130,6 +136,25 @@ test('a managed instance gains the tag by registering again, and a critical chec
   expect(put('c', PRIMARY)).toBe('a superseded, b superseded, c current');
 });
 
+test('a managed replica that returns with the tag after its TTL has expired does not gain it', () => {
+  const db = new PrimaryDriver();
+  const put = (id: string, fields: object) =>
+    db.execute(managed(id, { checks: [ttlCheck('c')] }, { data: encodeServer(id, fields) }));
+  put('a', REPLICA);
+  put('b', PRIMARY);
+  db.execute(expireCheck(db, 'c'));
+  put('a', PRIMARY);
+  expect(db.tree.get('/services/web/a')!.extension!.health.annotations?.primary).toBe('refused');
+});
+
+test('the second id of a managed primary takes the role once the first is critical', () => {
+  const db = new PrimaryDriver();
+  db.execute(registerManaged('a', PRIMARY));
+  db.execute(registerManaged('c', at('a')));
+  db.execute({ ...report('ttl', 'critical'), service: 'db' });
+  expect(db.claims).toBe('a superseded, c current');
+});
+
 test('a primary that is served only because its service fails open is replaceable', () => {
   const db = new PrimaryDriver();
   const data = bytes('{"fields":{"failOpen":"on"}}');
@@ -161,6 +186,12 @@ test('an address that is not valid Unicode has the same status after a checkpoin
   const db = new PrimaryDriver().start('a', at(`\ud800${'x'.repeat(300)}`));
   reload(db.tree).checkTree();
   expect(db.claims).toBe('a current');
+});
+
+test('the claim of a node whose name is longer than any id can be loaded from a checkpoint', () => {
+  const db = new PrimaryDriver().start('b', REPLICA);
+  db.execute(create(`/services/db/${'a'.repeat(1_100)}`, { data: encodeServer('a', PRIMARY) }));
+  expect(reload(db.tree).digest()).toBe(db.tree.digest());
 });
 
 describe('after a restore', () => {
@@ -276,6 +307,15 @@ describe('limits', () => {
     db.checksInvariants = true;
     expect(db.start('s0', PRIMARY).claims).toBe('s0 refused');
     expect(db.start('b', REPLICA).update('b', PRIMARY).claims).toBe('b current, s0 refused');
+  });
+
+  test('a server that restarts at ever new addresses stays the primary, and displaces no other entry', () => {
+    const db = failOver();
+    db.checksInvariants = false;
+    for (let i = 0; i <= EXCLUDED_CLAIMANTS_MAX + 1; i++) db.stop('b').start('b', at(`ip${i}`));
+    db.checksInvariants = true;
+    expect(db.claims).toBe('b current');
+    expect(db.stop('b').start('a', PRIMARY).claims).toBe('a superseded');
   });
 
   test('a service for whose record the table has no capacity has no primary', () => {
