@@ -5,6 +5,7 @@
  * after it has stopped responding is another process.
  */
 import { decodeSpec, isInstancePath } from '../../codec/instance.js';
+import { groupBy } from '../../lib/collections/group-by.js';
 import type { TreeEvent } from '../../model/event.js';
 import { type HealthCheck, hasNoResponse, isProbe } from '../../model/health-check.js';
 import type { EndpointHistory } from '../../model/instance-extension.js';
@@ -31,20 +32,25 @@ export function annotateReusedAddresses(context: ApplyContext): void {
   const writes = events.filter(({ type }) => type !== 'healthChanged' && type !== 'overridden');
   for (const { path } of writes) index.update(path);
   // The earlier users of an endpoint come first, so that a new one does not share with the dead.
-  for (const event of writes)
-    for (const other of listNeighbors(event, index)) evaluate(other, index, context);
+  for (const path of listNeighbors(writes, index)) evaluate(path, index, context);
   for (const { path } of events) evaluate(path, index, context);
 }
 
-/** Returns the instances of other services at the same endpoint, unless it is a gateway. */
-function listNeighbors(event: TreeEvent, index: EndpointIndex): string[] {
-  const { path } = event;
-  const users = index.getUsers(index.getKey(path) ?? addressKey(event));
-  if (users.size > ENDPOINT_SERVICES_MAX + 1) return [];
-  const service = lastPathSegment(parentPath(path)!);
-  return [...users]
-    .flatMap(([name, paths]) => (name === service ? [] : [...paths]))
-    .sort(comparePaths);
+/** Returns the instances that share an endpoint, other than a gateway, with a write to another service. */
+function listNeighbors(writes: readonly TreeEvent[], index: EndpointIndex): string[] {
+  const byEndpoint = groupBy(writes, (event) => index.getKey(event.path) ?? addressKey(event));
+  const neighbors = [...byEndpoint].flatMap(([endpoint, events]) => {
+    const users = index.getUsers(endpoint);
+    if (users.size > ENDPOINT_SERVICES_MAX + 1) return [];
+    return [...users].flatMap(([service, paths]) =>
+      events.some(({ path }) => getService(path) !== service) ? [...paths] : [],
+    );
+  });
+  return neighbors.sort(comparePaths);
+}
+
+function getService(path: string): string {
+  return lastPathSegment(parentPath(path)!);
 }
 
 function evaluate(path: string, index: EndpointIndex, context: ApplyContext): void {
@@ -59,19 +65,23 @@ function evaluate(path: string, index: EndpointIndex, context: ApplyContext): vo
     context.setExtension(node, others);
     return context.annotate(node, 'addressReused', undefined);
   }
-  const registeredAt = toCount(decodeSpec('', '', node.data)!.registeredAt);
+  const spec = decodeSpec('', '', node.data)!;
+  const registeredAt = toCount(spec.registeredAt);
   const isSame = previous?.endpoint === endpoint && previous.registeredAt === registeredAt;
   const initial = { hasPassed: false, uncertainUntil: 0, sharedWith: [], isReused: false };
   const history = advance(isSame ? previous : { endpoint, registeredAt, ...initial }, {
     checks,
     time: context.time,
+    writeTime: node.stat.modifyTime,
+    isRestored: spec.restored === true && extension.owner !== undefined,
     listServices: () => listOtherServices(path, index, context.state),
   });
   if (JSON.stringify(history) !== JSON.stringify(previous))
     context.setExtension(node, { ...extension, endpointHistory: history });
   // Only the instance's own process sends heartbeats, so another cannot make a TTL check pass.
-  const isReused =
-    history.isReused && checks.some(isProbe) && checks.every((c) => c.kind !== 'ttl');
+  const ttlChecks = checks.filter(({ kind }) => kind === 'ttl');
+  const mayBeGone = ttlChecks.length > 0 ? ttlChecks.every(hasNoResponse) : checks.some(isProbe);
+  const isReused = history.isReused && mayBeGone;
   context.annotate(node, 'addressReused', isReused ? 'true' : undefined);
 }
 
@@ -83,32 +93,50 @@ function toCount(value: number): number {
 interface Observation {
   readonly checks: readonly HealthCheck[];
   readonly time: number;
+  /** When the instance's data was last written. */
+  readonly writeTime: number;
+  /** True if the instance is from a backup, and has no session in which it would register again. */
+  readonly isRestored: boolean;
   /** Returns the other services at the endpoint, in order. */
   listServices(): readonly string[];
 }
 
 function advance(history: EndpointHistory, observation: Observation): EndpointHistory {
-  const { checks, time } = observation;
+  const { checks, time, writeTime, isRestored } = observation;
   // A gateway serves many services, and they come and go while it restarts.
   if (history.sharedWith.length >= ENDPOINT_SERVICES_MAX) return history;
   const hasPassed = history.hasPassed || checks.every(({ status }) => status !== 'critical');
   let { uncertainUntil, sharedWith, isReused } = history;
-  if (hasPassed && checks.some(hasNoResponse)) uncertainUntil = UNTIL_RESPONSE;
+  const isUnresponsive = checks.some(hasNoResponse);
+  if (isRestored || (hasPassed && isUnresponsive)) uncertainUntil = UNTIL_RESPONSE;
   else if (uncertainUntil === UNTIL_RESPONSE) uncertainUntil = time + REGISTRATION_DELAY_MS;
-  const newServices = observation.listServices().filter((name) => !sharedWith.includes(name));
+  // A process may register all its services before it listens, but not for long.
+  const hasFailedToStart = isUnresponsive && time >= writeTime + REGISTRATION_DELAY_MS;
+  const services = observation.listServices();
   // The other process may outlive its registration. It has ended once connections are refused.
   const mayStillListen = isReused && !checks.some(({ connectFailed }) => connectFailed);
-  if (isReused || time < uncertainUntil) isReused = newServices.length > 0 || mayStillListen;
-  else sharedWith = [...sharedWith, ...newServices].slice(0, ENDPOINT_SERVICES_MAX);
+  if (isReused || time < uncertainUntil || hasFailedToStart)
+    isReused = services.some((name) => !sharedWith.includes(name)) || mayStillListen;
+  else sharedWith = addShared(sharedWith, services);
   return { ...history, hasPassed, uncertainUntil, sharedWith, isReused };
+}
+
+/** Keeps the most recent services. The list is full only if all of them were there at once. */
+function addShared(sharedWith: readonly string[], services: readonly string[]): readonly string[] {
+  const capacity = ENDPOINT_SERVICES_MAX - (services.length < ENDPOINT_SERVICES_MAX ? 1 : 0);
+  return [...sharedWith.filter((name) => !services.includes(name)), ...services].slice(-capacity);
 }
 
 /** An instance that has itself lost the endpoint does not count. */
 function listOtherServices(path: string, index: EndpointIndex, state: TreeState): string[] {
-  const service = lastPathSegment(parentPath(path)!);
-  const hasEndpoint = (other: string) => !state.extensions.get(other)?.endpointHistory?.isReused;
+  const service = getService(path);
+  const hasEndpoint = (paths: Iterable<string>) => {
+    for (const other of paths)
+      if (!state.extensions.get(other)?.endpointHistory?.isReused) return true;
+    return false;
+  };
   return [...index.getUsers(index.getKey(path)!)]
-    .filter(([name, paths]) => name !== service && [...paths].some(hasEndpoint))
+    .filter(([name, paths]) => name !== service && hasEndpoint(paths))
     .map(([name]) => name)
     .sort();
 }

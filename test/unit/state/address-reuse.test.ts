@@ -1,11 +1,15 @@
 /** Tests what happens to a probed instance of `web` when another service registers at its port. */
 import { expect, test } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { CommandBody } from '../../../src/model/command.js';
+import { asTerm } from '../../../src/model/id-types.js';
 import { ENDPOINT_SERVICES_MAX } from '../../../src/state/limits.js';
 import { spec } from '../../support/builders/instance.js';
-import { Driver, register, rev } from '../../support/state/driver.js';
+import { Driver, register, rev, set } from '../../support/state/driver.js';
 import {
+  A,
+  expireCheck,
   HOST,
   managed,
   readInstance,
@@ -42,11 +46,16 @@ const STEPS = {
   searchJoins: join('search'),
 } as const satisfies Record<string, CommandBody>;
 
-type Step = keyof typeof STEPS | 'minutesPass';
+type Step = keyof typeof STEPS | 'minutesPass' | 'isRestored';
+
+function restore({ tree, time }: Driver): void {
+  tree.applyRestore({ revision: rev(tree.revision + 1), term: asTerm(1), time });
+}
 
 function run(steps: readonly Step[], driver = new Driver()): Driver {
   for (const step of steps) {
     if (step === 'minutesPass') driver.time += 120_000;
+    else if (step === 'isRestored') restore(driver);
     else expect(driver.execute(STEPS[step]).type).not.toBe('refused');
   }
   return driver;
@@ -60,6 +69,13 @@ test.each<[string, Step[]]>([
   ['DOWN', ['registers', 'isRefused', 'billingJoins', 'passes', 'billingLeaves']],
   ['DOWN', ['registers', 'isRefused', 'billingJoins', 'isRefused', 'billingJoins', 'passes']],
   ['DOWN', ['registers', 'billingJoins', 'isRefused', 'searchJoins', 'passes']],
+  ['DOWN', ['registers', 'isRestored', 'billingJoins', 'passes']],
+  ['DOWN', ['registers', 'isRestored', 'passes', 'billingJoins']],
+  ['DOWN', ['starts', 'fails', 'isRefused', 'minutesPass', 'billingJoins', 'passes']],
+  ['DOWN', ['starts', 'isRefused', 'minutesPass', 'billingJoins', 'passes']],
+  ['DOWN', ['registers', 'isRefused', 'registersAgain', 'isRefused', 'minutesPass', 'billingJoins', 'passes']],
+  ['UP', ['registers', 'billingJoins', 'isRestored', 'passes', 'billingJoins']],
+  ['UP', ['starts', 'isRefused', 'minutesPass', 'passes', 'billingJoins']],
   ['UP', ['registers', 'isRefused', 'billingJoinsElsewhere', 'passes']],
   ['UP', ['registers', 'billingJoins']],
   ['UP', ['registers', 'fails', 'billingJoins', 'passes']],
@@ -107,6 +123,34 @@ test('an instance stays DOWN when its agent registers it again in a new session'
   run(['billingJoins'], driver);
   registerIn(driver.open(), {});
   expect(readInstance(driver)!.state).toBe('DOWN');
+});
+
+test('a service that fails open does not serve an expired TTL at a reused address', () => {
+  const driver = new Driver();
+  const data = encodeSettings({ policy: '', minimumHealthy: 0, fields: { failOpen: 'on' } });
+  driver.execute(managed('a', { checks: [ttlCheck('c')] }));
+  driver.execute({ kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' });
+  driver.execute(expireCheck(driver, 'c'));
+  expect(readInstance(run(['minutesPass'], driver))!.state).toBe('UP');
+  expect(readInstance(run(['billingJoins'], driver))!.state).toBe('DOWN');
+  expect(readInstance(run(['passes'], driver))!.state).toBe('UP');
+});
+
+test('members agree on an address that is not valid Unicode after one has restarted', () => {
+  const driver = run(['registers']);
+  driver.execute(set(A, '{"address":"x\\ud800","port":1}'));
+  run(['isRefused'], driver);
+  const other = Object.assign(new Driver(reload(driver.tree)), { time: driver.time });
+  expect(run(['passes'], other).tree.digest()).toBe(run(['passes'], driver).tree.digest());
+});
+
+test('services that come and go one by one do not make a gateway', () => {
+  const driver = run(['registers']);
+  for (let i = 0; i < ENDPOINT_SERVICES_MAX; i++) {
+    driver.execute(join(`service-${i}`));
+    driver.execute({ ...STEPS.billingLeaves, service: `service-${i}` });
+  }
+  expect(readInstance(run(['isRefused', 'billingJoins', 'passes'], driver))!.state).toBe('DOWN');
 });
 
 test('a gateway can gain a service while it restarts', () => {
