@@ -173,7 +173,7 @@ export function checkForce(
 
 export const explainCapacityRejection = rethrowWithHint({
   code: 'CONFIRMATION_REQUIRED',
-  hint: 'the service has just changed: see `rollcall instances SERVICE`, or add --force',
+  hint: 'see `rollcall instances SERVICE`, or add --force',
 });
 
 /** Formats who set a drain or block and why, for example `ann: "new disk"`. */

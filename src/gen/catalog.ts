@@ -38,7 +38,8 @@ export type Catalog = {
   /**
    * Sets an operator override (drain or deregister) on an instance, replacing any existing one. The
    * override survives re-registration and applies until it is deleted or expires. Without `force`,
-   * a drain fails with CONFIRMATION_REQUIRED if it takes the last capacity of the service.
+   * a drain fails with CONFIRMATION_REQUIRED if it takes the last capacity of the service, or ends
+   * before the override that it replaces.
    */
   readonly SetOverride: Method<SetOverrideRequest, SetOverrideResponse>;
   /** Deletes the operator override of an instance. */
@@ -51,7 +52,7 @@ export type Catalog = {
    * Drains the present and later instances of a host, replacing its earlier drain. It needs the
    * `operate` permission on the service of each present instance, and on the services of the
    * earlier drain. Without `force`, it fails with NO_NODE if the host is unknown, and with
-   * CONFIRMATION_REQUIRED if the host has the last capacity of a service.
+   * CONFIRMATION_REQUIRED if the host has the last capacity of a service or is drained for longer.
    */
   readonly DrainHost: Method<DrainHostRequest, DrainHostResponse>;
   /**

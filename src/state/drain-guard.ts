@@ -7,6 +7,7 @@ import { groupBy } from '../lib/collections/group-by.js';
 import type { RejectedOutcome } from '../model/command-outcome.js';
 import type { DrainImpact } from '../model/hosts.js';
 import { type Instance, isHealthy } from '../model/instance.js';
+import type { Override } from '../model/node.js';
 import { lastPathSegment } from '../model/path.js';
 import { rejected } from './apply-context.js';
 import { toTreeNode } from './node-listing.js';
@@ -31,6 +32,19 @@ export function checkCapacity(
     ...(moreCount > 0 ? [`${moreCount} more`] : []),
   ];
   const text = `${listed.join('; ')}: start or promote another instance first, or force the drain`;
+  return rejected('CONFIRMATION_REQUIRED', text);
+}
+
+/** Returns CONFIRMATION_REQUIRED if a drain until this time would shorten the one that it replaces. */
+export function checkReplacement(
+  subject: string,
+  previous: Pick<Override, 'until' | 'actor' | 'reason'> | undefined,
+  until: number,
+): RejectedOutcome | undefined {
+  if (previous === undefined || until === 0 || (previous.until !== 0 && previous.until <= until))
+    return undefined;
+  const author = `${previous.actor || 'an unknown user'}${previous.reason && ` (${previous.reason})`}`;
+  const text = `${subject} is already drained for longer by ${author}: force the drain to shorten that`;
   return rejected('CONFIRMATION_REQUIRED', text);
 }
 

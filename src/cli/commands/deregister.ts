@@ -201,7 +201,7 @@ export function addDrain(program: Command): void {
       'expires after this long; default: never, until `undrain`',
       parseDurationOrForever,
     )
-    .option('--force', "drain even a service's last capacity, or a host that is not known")
+    .option('--force', "drain a service's last capacity or an unknown host, or shorten a drain")
     .dryRun()
     .quickAction(runDrain)
     .examples([

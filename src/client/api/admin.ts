@@ -123,7 +123,7 @@ export interface Admin {
   /**
    * Marks an instance as DRAINING regardless of the state it reports, until `undrain` is called or
    * `options.until` passes. Fails with CONFIRMATION_REQUIRED if it is the last capacity of its
-   * service, unless `options.force` is set.
+   * service or is already drained for longer, unless `options.force` is set.
    */
   drain(service: string, id: string, options?: DrainOptions): Promise<RevisionNumber>;
   /**
@@ -144,7 +144,8 @@ export interface Admin {
    * Drains the present and later instances of a host, until `undrainHost` is called or
    * `options.until` passes. It needs `operate` on the services of the present ones, and covers only
    * services that the client may operate. Unless `options.force` is set, it fails with NO_NODE if the
-   * host is unknown, and with CONFIRMATION_REQUIRED if it has the last capacity of a service.
+   * host is unknown, and with CONFIRMATION_REQUIRED if it has the last capacity of a service or is
+   * already drained for longer.
    */
   drainHost(host: string, options?: DrainOptions): Promise<RevisionNumber>;
   /** Lifts the drain of a host, if it has one. The overrides of its instances stay. */

@@ -12,13 +12,17 @@ import type {
   RemoveHost,
   UndrainHost,
 } from '../../model/host-commands.js';
-import { ALL_SERVICES, coversService, toHostKey } from '../../model/hosts.js';
+import { ALL_SERVICES, coversService } from '../../model/hosts.js';
 import { qualifyName, qualifyPath } from '../../model/namespace.js';
 import { WRITE } from '../../model/node.js';
 import { lastPathSegment } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
-import { checkCapacity } from '../drain-guard.js';
-import { findHostRow, listReachedInstances } from '../hosts/host-resolution.js';
+import { checkCapacity, checkReplacement } from '../drain-guard.js';
+import {
+  findHostRow,
+  listCurrentAddresses,
+  listReachedInstances,
+} from '../hosts/host-resolution.js';
 import { findAgents, getAgentExpiry, getExpiry, isAgentUp } from '../hosts/host-table.js';
 import { AGENTS_PER_HOST_MAX, HOSTS_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
@@ -35,12 +39,12 @@ export function authorizeAnnounce(
 }
 
 /**
- * Requires `operate` on the service of every instance that a drain of the host reaches, and on all
- * that its present drain covers. The denial names no service, because the sender may not be allowed
- * to read it.
+ * Requires `operate` on all that the host's present drain covers and, except to lift that drain, on
+ * the service of every instance that a drain reaches. The denial names no service, because the
+ * sender may not be allowed to read it.
  */
 export function authorizeHostOperation(
-  { host }: DrainHost | UndrainHost | RemoveHost,
+  { kind, host }: DrainHost | UndrainHost | RemoveHost,
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { state, envelope, root } = context;
@@ -48,9 +52,8 @@ export function authorizeHostOperation(
   if (operated.includes(ALL_SERVICES)) return undefined;
   if (operated.length > 0) {
     const row = findHostRow(state, { root, name: host });
-    const services = [...listReachedInstances(state, row)].map(({ parent }) =>
-      lastPathSegment(parent!.path),
-    );
+    const nodes = kind === 'undrainHost' ? [] : [...listReachedInstances(state, row)];
+    const services = nodes.map(({ parent }) => lastPathSegment(parent!.path));
     const needed = [...services, ...(row.drain?.services ?? [])];
     if (needed.every((service) => coversService(operated, service))) return undefined;
   }
@@ -113,9 +116,13 @@ export interface HostTarget {
 }
 
 /** Rejects a sender without the permission in a service's ACL that an instance drain needs. */
-function findTarget(name: string, context: ApplyContext): HostTarget | RejectedOutcome {
+function findTarget(
+  name: string,
+  context: ApplyContext,
+  isAffected?: (path: string) => boolean,
+): HostTarget | RejectedOutcome {
   const row = findHostRow(context.state, { root: context.root, name });
-  const nodes = [...listReachedInstances(context.state, row)];
+  const nodes = [...listReachedInstances(context.state, row, isAffected)];
   if (nodes.every(({ parent }) => context.hasPermission(WRITE, parent!))) return { row, nodes };
   return rejected('DENIED', `the ACL of a service on host ${row.name} does not allow this`);
 }
@@ -145,10 +152,12 @@ export function applyDrainHost(body: DrainHost, context: ApplyContext): Outcome 
     state.rbac.mode === 'enforce'
       ? state.rbac.listOperatedServices(identities, root)
       : [ALL_SERVICES];
-  const addresses = row.agents.map(({ address }) => toHostKey(address));
+  const addresses = listCurrentAddresses(state, row);
   const drain = { actor, reason, until, revision, services, identities, addresses };
-  const rejection =
-    (body.force ? undefined : checkCapacity(state, nodes)) ?? storeHost({ ...row, drain }, context);
+  const warning = body.force
+    ? undefined
+    : (checkReplacement(`host ${row.name}`, row.drain, until) ?? checkCapacity(state, nodes));
+  const rejection = warning ?? storeHost({ ...row, drain }, context);
   if (rejection !== undefined) return rejection;
   context.audit('hostDrain', row.name, body);
   return DONE;
@@ -156,7 +165,9 @@ export function applyDrainHost(body: DrainHost, context: ApplyContext): Outcome 
 
 /** Like the undrain of an instance, it succeeds if there is no drain, so that it can be repeated. */
 export function applyUndrainHost(body: UndrainHost, context: ApplyContext): Outcome {
-  const target = findTarget(body.host, context);
+  const isDrained = (path: string) =>
+    context.state.extensions.get(path)?.health.annotations?.drainedHost !== undefined;
+  const target = findTarget(body.host, context, isDrained);
   if ('type' in target) return target;
   const { drain, ...row } = target.row;
   if (drain === undefined) return DONE;

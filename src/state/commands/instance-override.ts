@@ -8,7 +8,7 @@ import type { ExpireOverride, SetOverride } from '../../model/command.js';
 import type { DoneOutcome, RejectedOutcome } from '../../model/command-outcome.js';
 import { DELETE, WRITE } from '../../model/node.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
-import { checkCapacity } from '../drain-guard.js';
+import { checkCapacity, checkReplacement } from '../drain-guard.js';
 import { OVERRIDES_MAX } from '../limits.js';
 
 const AUDIT_ACTION_BY_OVERRIDE: Readonly<Record<SetOverride['action'], AuditAction>> = {
@@ -30,8 +30,11 @@ export function applyOverride(
   const path = instancePath(service, id);
   if (!canOverride(body, context)) return rejected('DENIED', path);
   const node = context.state.nodes.get(path);
-  const isGuarded = action === 'drain' && !body.force && node !== undefined;
-  const rejection = isGuarded ? checkCapacity(context.state, [node]) : undefined;
+  const rejection =
+    action === 'drain' && !body.force
+      ? (checkReplacement(`${service}/${id}`, overrides.get(path), until) ??
+        (node && checkCapacity(context.state, [node])))
+      : undefined;
   if (rejection !== undefined) return rejection;
   if (action === 'lift') {
     if (!overrides.removeAt(path)) return DONE;

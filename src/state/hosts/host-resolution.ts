@@ -9,7 +9,7 @@ import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import { isAllowedByAcl } from '../acl.js';
 import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
-import { findAgents, type HostRef } from './host-table.js';
+import { findAgents, type HostRef, isAgentUp } from './host-table.js';
 
 export type HostAnnotations = {
   readonly [Name in 'host' | 'drainedHost']: InstanceAnnotations[Name] | undefined;
@@ -31,37 +31,11 @@ export function resolveHost(
   const root = extractNamespaceRoot(path);
   if (location === undefined || !state.hosts.hasRows(root))
     return { host: undefined, drainedHost: undefined };
-  const drained = listLinks(state, root, location)
+  const drained = listLinks(state, path, location)
     .map(({ name, address }) => ({ row: state.hosts.get(root, name), address }))
     .find(({ row, address }) => row !== undefined && isCovered(state, path, row, address));
-  const key = location.host || location.address;
-  const host = state.hosts.findByAddress(root, key);
-  const drainedHost = drained?.row ?? (host && findDisplacedDrain(state, path, host, key));
-  return { host: host?.name, drainedHost: drainedHost?.name };
-}
-
-/**
- * Returns a host that was drained before `holder` took its address. An agent must not be able to
- * undrain other services by advertising their address, so that ends the drain only for its own.
- */
-function findDisplacedDrain(
-  state: TreeState,
-  path: string,
-  holder: HostRow,
-  address: string,
-): HostRow | undefined {
-  const isDisplaced = ({ drain, name }: HostRow) =>
-    drain !== undefined &&
-    name !== holder.name &&
-    findAgents(holder, address).every(({ revision }) => revision > drain.revision);
-  return state.hosts
-    .listByAddress(holder.root, address)
-    .find(
-      (row) =>
-        isDisplaced(row) &&
-        !controlsService(state, holder, parentPath(path)!) &&
-        isCovered(state, path, row, address),
-    );
+  const host = state.hosts.findByAddress(root, location.host || location.address);
+  return { host: host?.name, drainedHost: drained?.row?.name };
 }
 
 /** Returns whether the host's agent may register or operate the service. */
@@ -76,18 +50,56 @@ function controlsService({ rbac }: TreeState, { identities }: HostRow, service: 
  * Returns the instance's own host first. A drain of the machine at the instance's address reaches it
  * too, because its calls go there: an agent may register a server on another machine.
  */
-function listLinks({ hosts }: TreeState, root: string, location: InstanceLocation): Link[] {
+function listLinks(state: TreeState, path: string, location: InstanceLocation): Link[] {
+  const { hosts } = state;
+  const [root, service] = [extractNamespaceRoot(path), parentPath(path)!];
   const { address } = location;
   const name = location.host || address;
-  const own = hosts.findByAddress(root, name);
-  const isOwnAddress = findAgents(own ?? hosts.get(root, name), address).length > 0;
-  const other = isOwnAddress ? undefined : hosts.findByAddress(root, address);
+  const advertiser = hosts.findByAddress(root, name);
+  const own = advertiser ?? hosts.get(root, name);
+  const isOwnAddress = findAgents(hosts.get(root, location.host), address).length > 0;
+  const others = isOwnAddress ? [] : hosts.listByAddress(root, address);
+  // The host's address may have been drained before an agent advertised it.
+  const aliases = own?.agents.filter(
+    (agent) =>
+      hosts.get(root, agent.address)?.agents.length === 0 && controlsService(state, own, service),
+  );
   return [
-    ...(own === undefined ? [] : [{ name: own.name, address: name }]),
+    ...(advertiser === undefined ? [] : [{ name: advertiser.name, address: name }]),
     { name },
-    ...(other === undefined ? [] : [{ name: other.name, address }]),
+    ...others
+      .filter((row) => hasAddress(state, row, address, service))
+      .map((row) => ({ name: row.name, address })),
     { name: address },
+    ...(aliases ?? []).map((agent) => ({ name: agent.address })),
   ];
+}
+
+/**
+ * Returns whether a host has an address, as far as a service is concerned. A drained host keeps the
+ * addresses that it had at the drain: an agent must not be able to undrain other services by
+ * advertising or giving up their address, so that counts only for the services that it controls.
+ */
+function hasAddress(state: TreeState, row: HostRow, address: string, service: string): boolean {
+  const { drain } = row;
+  const agents = findAgents(row, address);
+  const holder = state.hosts.findByAddress(row.root, address);
+  if (holder === row || agents.some(isAgentUp)) return true;
+  if (!drain?.addresses.includes(toHostKey(address))) return false;
+  if (holder === undefined) return agents.length > 0 || !controlsService(state, row, service);
+  const isSuccessor = findAgents(holder, address).every(
+    ({ revision }) => revision > drain.revision,
+  );
+  return !isSuccessor || !controlsService(state, holder, service);
+}
+
+/** Returns the addresses of a host, as by `toHostKey`, without those that another has taken over. */
+export function listCurrentAddresses({ hosts }: TreeState, row: HostRow): string[] {
+  return row.agents
+    .filter(
+      (agent) => isAgentUp(agent) || (hosts.findByAddress(row.root, agent.address) ?? row) === row,
+    )
+    .map(({ address }) => toHostKey(address));
 }
 
 /**
@@ -116,13 +128,14 @@ export function* listReachedInstances(
   { root, name }: HostRef,
   isCandidate?: (path: string) => boolean,
 ): Iterable<NodeRecord> {
-  const addresses = state.hosts.get(root, name)?.agents.map(({ address }) => address) ?? [];
-  const paths = [name, ...addresses].flatMap((key) => [...state.hostIndex.find(root, key)]);
+  const row = state.hosts.get(root, name);
+  const keys = row === undefined ? [name] : state.hosts.listRelatedKeys(row);
+  const paths = keys.flatMap((key) => [...state.hostIndex.find(root, key)]);
   const key = toHostKey(name);
   for (const path of [...new Set(paths)].sort(comparePaths)) {
     if (isCandidate?.(path) === false) continue;
     const node = state.nodes.get(path)!;
-    const links = listLinks(state, root, decodeLocation(node.data)!);
+    const links = listLinks(state, path, decodeLocation(node.data)!);
     if (links.some((link) => toHostKey(link.name) === key)) yield node;
   }
 }

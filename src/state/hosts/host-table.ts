@@ -74,13 +74,19 @@ export class HostTable {
     const claims = [...rows].flatMap((row) =>
       findAgents(row, address).map((agent) => ({ row, agent })),
     );
-    return claims.sort((a, b) => compareClaims(a.agent, b.agent))[0]!.row;
+    return claims.sort((a, b) => compareClaims(a.agent, b.agent))[0]?.row;
   }
 
-  /** Returns all hosts that advertise an address, sorted by name. */
+  /** Returns the hosts that advertise an address or did so at their drain, sorted by name. */
   listByAddress(root: string, address: string): HostRow[] {
     const rows = [...(this.#byAddress.get(toAddressKey(root, address)) ?? [])];
     return rows.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** Returns the host names and addresses of all instances that a row may affect. */
+  listRelatedKeys(row: HostRow): string[] {
+    const advertisers = row.agents.length === 0 ? this.listByAddress(row.root, row.name) : [];
+    return [row, ...advertisers].flatMap((host) => [host.name, ...listAddresses(host)]);
   }
 
   /** The rows of which something expires at `getExpiry`, in unspecified order. */
@@ -105,8 +111,8 @@ export class HostTable {
     const isUnchanged = previous !== undefined && this.#hasSameEffect(previous, row);
     if (row.agents.length > 0 || row.drain !== undefined) this.#tracker.markCreated(this.load(row));
     if (isUnchanged) return;
-    const addresses = [...(previous?.agents ?? []), ...row.agents].map(({ address }) => address);
-    for (const name of [row.name, ...addresses]) this.#changed.push({ root: row.root, name });
+    const keys = [previous ?? row, row].flatMap((version) => this.listRelatedKeys(version));
+    for (const name of new Set(keys)) this.#changed.push({ root: row.root, name });
   }
 
   /** Marks the agent of a session as down, if the session has one. */
@@ -135,11 +141,11 @@ export class HostTable {
     const record = new RetainedRow(`h${row.root} ${row.name}`, row);
     const records = this.#byRoot.get(row.root) ?? new Map();
     this.#byRoot.set(row.root, records.set(toHostKey(row.name), record));
-    for (const { address, session } of row.agents) {
+    for (const address of listAddresses(row)) {
       const key = toAddressKey(row.root, address);
       this.#byAddress.set(key, (this.#byAddress.get(key) ?? new Set()).add(row));
-      if (session !== NO_SESSION) this.#bySession.set(session, row);
     }
+    for (const { session } of row.agents.filter(isAgentUp)) this.#bySession.set(session, row);
     if (Number.isFinite(getExpiry(row))) this.#expiring.add(row);
     this.#perOwner.add(toOwnerKey(row), 1);
     this.#size++;
@@ -152,13 +158,13 @@ export class HostTable {
     this.#tracker.markRemoved(records.get(toHostKey(row.name))!);
     records.delete(toHostKey(row.name));
     if (records.size === 0) this.#byRoot.delete(row.root);
-    for (const { address, session } of row.agents) {
+    for (const address of listAddresses(row)) {
       const key = toAddressKey(row.root, address);
       const rows = this.#byAddress.get(key);
       rows?.delete(row);
       if (rows?.size === 0) this.#byAddress.delete(key);
-      this.#bySession.delete(session);
     }
+    for (const { session } of row.agents) this.#bySession.delete(session);
     this.#expiring.delete(row);
     this.#perOwner.add(toOwnerKey(row), -1);
     this.#size--;
@@ -208,6 +214,10 @@ export function getExpiry({ drain, agents }: HostRow): number {
 function compareClaims(a: StoredAgent, b: StoredAgent): number {
   if (isAgentUp(a) !== isAgentUp(b)) return isAgentUp(a) ? -1 : 1;
   return (isAgentUp(a) ? 0 : b.since - a.since) || a.revision - b.revision;
+}
+
+function listAddresses({ agents, drain }: HostRow): string[] {
+  return [...agents.map(({ address }) => address), ...(drain?.addresses ?? [])];
 }
 
 function toAddressKey(root: string, address: string): string {

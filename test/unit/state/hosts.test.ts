@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm } from '../../../src/model/id-types.js';
+import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { READ } from '../../../src/model/node.js';
 import { AGENTS_PER_HOST_MAX, HOST_DOWN_RETENTION_MS } from '../../../src/state/limits.js';
@@ -226,9 +226,11 @@ describe('the drain of a host', () => {
     driver.run(drainHost(X));
     driver.startAgent('two', X);
     driver.run(registration('web/c', { address: X, host: 'two' }));
-    expect(driver.locate('web/a', 'web/c')).toEqual(['two:DRAINING', 'two:DRAINING']);
+    driver.run(registration('web/d', { address: Z, host: 'two' }));
+    expect(driver.locate('web/a', 'web/c', 'web/d')).toEqual(Array(3).fill('two:DRAINING'));
+    expect(driver.list({ name: X })).toEqual({ [X]: ['web/a', 'web/c', 'web/d'] });
     driver.run(undrainHost(X));
-    expect(driver.locate('web/a', 'web/c')).toEqual(['two:UP', 'two:UP']);
+    expect(driver.locate('web/a', 'web/c', 'web/d')).toEqual(Array(3).fill('two:UP'));
   });
 
   it("covers another agent's instance at its address, unless that agent advertises it too", () => {
@@ -278,6 +280,33 @@ describe('the drain of a host', () => {
     expect(driver.instance('web/a').state).toBe('UP');
     const [entry] = driver.tree.audit({ before: rev(0), limit: 1 }).entries;
     expect(entry).toMatchObject({ action: 'hostDrainExpired', subject: X, actor: 'ann' });
+  });
+
+  it.each([
+    ['a host', (until: number, force: boolean) => drainHost(X, { until, force })],
+    [
+      'an instance',
+      (until: number, force: boolean) => ({
+        ...override('web/a', 'drain'),
+        until,
+        ...(force && { force }),
+      }),
+    ],
+  ])('needs force to end an earlier drain of %s sooner', (_, drain) => {
+    const driver = setUp();
+    const [soon, late] = [driver.time + 10_000, driver.time + 20_000];
+    const codes = [soon, late, late, soon, 0, late].map((until) => driver.run(drain(until, false)));
+    const rejected = 'CONFIRMATION_REQUIRED';
+    expect(codes).toEqual(['done', 'done', 'done', rejected, 'done', rejected]);
+    expect(driver.run(drain(soon, true))).toBe('done');
+  });
+
+  it('can be lifted by its author after an instance of another service has named the host', () => {
+    const driver = setUpEnforcing();
+    driver.run(drainHost(Y), 'cert:webops');
+    driver.run(registration('db/b', { address: Z, host: Y }));
+    driver.run(setAcl('/services/db', [{ scheme: 'world', id: 'anyone', permissions: READ }]));
+    expect(driver.run(undrainHost(Y), 'cert:webops')).toBe('done');
   });
 
   it('needs force if the host is unknown', () => {
@@ -333,6 +362,47 @@ describe('the drain of a host', () => {
     driver.run({ kind: 'closeSession' }, 'cert:agent', { session });
     driver.startAgent('two', X, 'cert:rival');
     expect(driver.locate('web/a', 'db/b')).toEqual(['two:DRAINING', 'two:UP']);
+  });
+
+  it('is not ended or evaded by any sequence of agents that may not register the service', () => {
+    const action = fc.record({
+      kind: fc.constantFrom('start', 'move', 'expire'),
+      host: fc.constantFrom('one', 'two', X),
+      address: fc.constantFrom(X, Z),
+    });
+    const actions = fc.array(action, { maxLength: 5 });
+    const property = fc.property(actions, actions, (before, after) => {
+      const driver = setUpEnforcing();
+      const sessions = new Map<string, SessionId>();
+      const act = ({ kind, host, address }: (typeof before)[number]) => {
+        const session = sessions.get(host);
+        if (session === undefined)
+          sessions.set(host, driver.startAgent(host, address, 'cert:agent').session);
+        else if (kind === 'move') driver.run(announce(host, address), 'cert:agent', { session });
+        else if (kind === 'expire' && sessions.delete(host)) driver.expire(session);
+      };
+      for (const step of before) if (step.host !== 'one') act(step);
+      act({ kind: 'start', host: 'one', address: X });
+      driver.run(drainHost('one'));
+      for (const step of [undefined, ...after]) {
+        if (step !== undefined) act(step);
+        expect(driver.instance('web/a').state).toBe('DRAINING');
+        expect(driver.list({ name: 'one' }).one).toContain('web/a');
+      }
+      driver.run(undrainHost('one'));
+      expect(driver.instance('web/a').state).toBe('UP');
+    });
+    fc.assert(property, { numRuns: 60 });
+  });
+
+  it('of a dead host does not cover the machine that has taken its address', () => {
+    const driver = setUp();
+    driver.expire(driver.startAgent('old', X).session);
+    const { session } = driver.startAgent('new', X);
+    driver.run(drainHost('old'));
+    expect(driver.locate('web/a')).toEqual(['new:UP']);
+    driver.expire(session);
+    expect(driver.locate('web/a')).toEqual(['new:UP']);
   });
 });
 
