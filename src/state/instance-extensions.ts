@@ -71,7 +71,8 @@ function getDeregisterAfterMs(
 /** Returns whether the instance has or needs a history (`annotations/address-reuse.ts`). */
 export function needsEndpointHistory(extension: InstanceExtension): boolean {
   const { endpointHistory, definitions, health } = extension;
-  return endpointHistory !== undefined || definitions.size > 0 || health.checks.some(isProbe);
+  const mayOutliveProcess = health.checks.some((check) => isProbe(check) || check.kind === 'ttl');
+  return endpointHistory !== undefined || definitions.size > 0 || mayOutliveProcess;
 }
 
 export class ExtensionTable {

@@ -79,9 +79,9 @@ function evaluate(path: string, index: EndpointIndex, context: ApplyContext): vo
   if (JSON.stringify(history) !== JSON.stringify(previous))
     context.setExtension(node, { ...extension, endpointHistory: history });
   // Only the instance's own process sends heartbeats, so another cannot make a TTL check pass.
-  const ttlChecks = checks.filter(({ kind }) => kind === 'ttl');
-  const mayBeGone = ttlChecks.length > 0 ? ttlChecks.every(hasNoResponse) : checks.some(isProbe);
-  const isReused = history.isReused && mayBeGone;
+  // Without them, a service that fails open would still serve the instance.
+  const isOnlyProbed = checks.some(isProbe) && checks.every(({ kind }) => kind !== 'ttl');
+  const isReused = history.isReused && (isOnlyProbed || checks.some(hasNoResponse));
   context.annotate(node, 'addressReused', isReused ? 'true' : undefined);
 }
 
