@@ -26,15 +26,16 @@ export function testSeeds(seeds: readonly number[], name: string, scenario?: Sce
 }
 
 /** Runs each seed twice. Both runs must be equal, and neither may violate a guarantee. */
-export function testDeterminism(seeds: readonly number[]): void {
-  test('the simulator produces an identical run when given the same seed twice', {
+export function testDeterminism(seeds: readonly number[], scenario?: Scenario): void {
+  const subject = scenario === undefined ? 'the simulator' : `the ${scenario} scenario`;
+  test(`${subject} produces an identical run when given the same seed twice`, {
     timeout: 600_000,
   }, async () => {
     for (const seed of seeds) {
-      const firstRun = await runSeed({ seed, ...RUN });
-      const secondRun = await runSeed({ seed, ...RUN });
+      const firstRun = await runSeed({ seed, scenario, ...RUN });
+      const secondRun = await runSeed({ seed, scenario, ...RUN });
       expect([seed, secondRun]).toEqual([seed, firstRun]);
-      expect(firstRun.problems, formatReplayCommand(seed)).toEqual([]);
+      expect(firstRun.problems, formatReplayCommand(seed, scenario)).toEqual([]);
     }
   });
 }

@@ -2,7 +2,9 @@
  * Regression test: replays the seeds in `seeds.txt`, each of which once violated a guarantee, in
  * the same way as `sim.test.ts`.
  */
-import { testSeeds } from '../../sim/range.js';
+import { testDeterminism, testSeeds } from '../../sim/range.js';
 import { knownSeeds } from '../../sim/seeds.js';
 
 testSeeds(knownSeeds(), 'seeds that once violated a guarantee');
+// This scenario has access rules, a rotated token, a cloned host and a restore.
+testDeterminism([134], 'operations');

@@ -27,7 +27,10 @@ export function isBelowMinimumHealthy({ servers, settings }: Service, healthy: n
   return healthy * 100 < settings.minimumHealthy * known.length;
 }
 
-/** Exception: too few instances have registered again after a restore to do without those of the backup. */
+/**
+ * Exception: too few instances have registered again after a restore to do without those of the
+ * backup.
+ */
 export function isServedAsRestored({ isRestored, service }: Server, eligible: number): boolean {
   const isUnconfirmed = (other: Server) =>
     other.isRestored || (other.kind === 'consul-long-ttl' && isFaultHidden(other));
@@ -72,7 +75,9 @@ function isSuspect(truth: Truth, server: Server): boolean {
   );
 }
 
-/** Returns whether the server had been passing for the settling time before its current condition. */
+/**
+ * Returns whether the server had been passing for the settling time before its current condition.
+ */
 export function wasHealthy({ history }: Server): boolean {
   const [previous, current] = history.slice(-2);
   if (current === undefined || previous!.condition !== 'passing') return false;
@@ -87,7 +92,9 @@ export function hasBeenHealthy(truth: Truth, { history }: Server): boolean {
   );
 }
 
-/** Exception: the server asked to be deregistered after a long failure, and does not register again. */
+/**
+ * Exception: the server asked to be deregistered after a long failure, and does not register again.
+ */
 export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: Server): boolean {
   if (kind !== 'consul-probe') return false;
   let outage: { sinceMs: number; hasFailed: boolean } | undefined;

@@ -112,7 +112,9 @@ function findSilence({ name }: Service, { unhealthy, reasons }: Reports): string
   return ALERTED_REASONS.has(reason) ? undefined : `no alert fires for its health, ${reason}`;
 }
 
-/** A caller finds no server that responds. A filter is the caller's own matter, except `primary`. */
+/**
+ * A caller finds no server that responds. A filter is the caller's own matter, except `primary`.
+ */
 function findUnreportedOutage(
   { truth, observations }: System,
   reports: Reports,

@@ -29,7 +29,9 @@ export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F';
 
 export interface Violation {
   readonly invariant: Invariant;
-  /** Names the rule that was broken. A scenario is shrunk for as long as it breaks the same rule. */
+  /**
+   * Names the rule that was broken. A scenario is shrunk for as long as it breaks the same rule.
+   */
   readonly rule: string;
   readonly text: string;
   readonly service?: string;

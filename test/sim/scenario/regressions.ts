@@ -1,4 +1,6 @@
-/** The shrunk scenarios that once violated an invariant, each under the behavior that it requires. */
+/**
+ * The shrunk scenarios that once violated an invariant, each under the behavior that it requires.
+ */
 import { readFileSync } from 'node:fs';
 import type { Scenario } from './scenario.js';
 

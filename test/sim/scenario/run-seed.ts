@@ -5,7 +5,9 @@ import { describeScenario } from './operations/index.js';
 import { type Failure, shrink } from './shrink.js';
 import { runScenario } from './simulation.js';
 
-/** Runs a seed. With `shrinks`, its first violation comes with the shortest scenario that has it. */
+/**
+ * Runs a seed. With `shrinks`, its first violation comes with the shortest scenario that has it.
+ */
 export async function runGeneratedScenario(seed: number, shrinks: boolean) {
   const scenario = generateScenario(seed);
   const { cluster, violations } = await runScenario(scenario);

@@ -8,9 +8,11 @@ import type { Scenario } from '../../sim/scenario/scenario.js';
 import { findFailure, shrink } from '../../sim/scenario/shrink.js';
 import { runScenario } from '../../sim/scenario/simulation.js';
 import { sampleRows } from '../../support/runner/property-runs.js';
-import { FIXED_SEED } from '../../tiers.mjs';
 
-test.for(sampleRows(readRegressions(), 9))('%s', async ([, scenario]) => {
+/** A seed with few servers, whose first operations come early. */
+const SMALL_SEED = 10;
+
+test.for(sampleRows(readRegressions(), 18))('%s', async ([, scenario]) => {
   const { violations, cluster } = await runScenario(scenario);
   expect(violations.map(describeViolation), describeScenario(scenario).join('\n')).toEqual([]);
   expect(cluster.world.counts.get('inspections')).toBeGreaterThan(0);
@@ -18,7 +20,7 @@ test.for(sampleRows(readRegressions(), 9))('%s', async ([, scenario]) => {
 
 test('the beginning of a generated scenario violates nothing, and runs the same twice', async () => {
   const run = async () => {
-    const { cluster, violations } = await runScenario(generateScenario(FIXED_SEED), {
+    const { cluster, violations } = await runScenario(generateScenario(SMALL_SEED), {
       untilMs: 22_000,
     });
     const { traceHash, events, counts } = cluster.world;

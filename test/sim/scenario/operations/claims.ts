@@ -37,7 +37,9 @@ export function claimByTag(system: System, server: Server, wasEstablished: boole
   confirmClaim(system, server, () => wasEstablished && isUncontested);
 }
 
-/** Records a gain of the tag or a promotion. Returns false if an earlier one may arrive after it. */
+/**
+ * Records a gain of the tag or a promotion. Returns false if an earlier one may arrive after it.
+ */
 export function challenge(truth: Truth, server: Server): boolean {
   const { challengers, rivals } = truth.getPrimary(server.service);
   server.roleChangedAtMs = truth.nowMs();

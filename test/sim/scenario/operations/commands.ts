@@ -114,7 +114,9 @@ async function runDrain(system: System, operation: Operation<'drain'>): Promise<
   if (operation.forMs !== undefined) await system.sleep(operation.forMs);
 }
 
-/** Returns whether the drain, and others that needed no --force or came first, have left no server. */
+/**
+ * Returns whether the drain, and others that needed no --force or came first, have left no server.
+ */
 function isEmptiedBy(truth: Truth, service: Service, subject: DrainSubject): boolean {
   const { drains } = truth;
   const own = drains.get(subject);

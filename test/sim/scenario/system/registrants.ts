@@ -1,4 +1,6 @@
-/** Creates the registrant of each kind of server, and implements those that send single requests. */
+/**
+ * Creates the registrant of each kind of server, and implements those that send single requests.
+ */
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { toCatalogId } from '../../../../src/model/instance-extension.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';

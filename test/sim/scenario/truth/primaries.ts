@@ -10,7 +10,9 @@ export class Primary {
   server: Server | undefined;
   /** The former primaries that have kept their tag, each with the time of its replacement. */
   readonly superseded = new Map<Server, number>();
-  /** The servers that have gained the tag or been promoted, which displaces even a healthy primary. */
+  /**
+   * The servers that have gained the tag or been promoted, which displaces even a healthy primary.
+   */
   readonly challengers = new Set<Server>();
   /** True from a restore until the next promotion. A second claim then leaves no primary. */
   isRestored = false;

@@ -48,9 +48,10 @@ export class Truth {
   clusterChanges = 0;
   /** When the cluster last gained or lost its quorum. */
   quorumChangedAtMs = LONG_AGO_MS;
-  /** Whether the cluster had settled before the change that cost it the quorum. */
+  /** Whether the cluster had settled, without a partition, before it lost its quorum. */
   wasSettledAtQuorumLoss = false;
   #hadQuorum = true;
+  #hadPartition = false;
   readonly #primaries = new Map<Service, Primary>();
   readonly #serversByEndpoint = new Map<string, Server[]>();
 
@@ -181,7 +182,8 @@ export class Truth {
   /** Records a change of the members, their routes or the tokens. */
   changeCluster(settleMs = SETTLE_MS): void {
     const hasQuorum = this.quorum.length > 0;
-    if (this.#hadQuorum) this.wasSettledAtQuorumLoss = this.isClusterSettled;
+    if (this.#hadQuorum) this.wasSettledAtQuorumLoss = this.isClusterSettled && !this.#hadPartition;
+    this.#hadPartition = this.isolatedMembers.size + this.cuts.size > 0;
     this.clusterSettlesAtMs = Math.max(this.clusterSettlesAtMs, this.nowMs() + settleMs);
     if (hasQuorum !== this.#hadQuorum) this.quorumChangedAtMs = this.nowMs();
     this.#hadQuorum = hasQuorum;
