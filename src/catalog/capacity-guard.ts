@@ -7,6 +7,8 @@ import type { Split } from '../model/split.js';
 import { isCurrentPrimary } from './roles.js';
 import { alwaysReceivesTraffic, isRoutable, route } from './routing.js';
 
+const PRIMARY_LOSS = 'would have no primary until another instance is promoted';
+
 export interface ServiceDrain {
   readonly service: string;
   readonly split: Split | undefined;
@@ -26,7 +28,7 @@ export function findCapacityLoss(drain: ServiceDrain): string | undefined {
   const { service, split, drained } = drain;
   if (!drained.some(isRoutable)) return undefined;
   if (drained.some((instance) => isRoutable(instance) && isCurrentPrimary(instance)))
-    return `${service} would have no primary until another instance is promoted`;
+    return `${service} ${PRIMARY_LOSS}`;
   const others: Instance[] = [];
   for (const instance of drain.others) {
     if (alwaysReceivesTraffic(instance, split)) return undefined;
@@ -42,4 +44,10 @@ export function findCapacityLoss(drain: ServiceDrain): string | undefined {
   return healthy.length === 0
     ? `only suspects of ${service} would receive traffic`
     : `all traffic of ${service} would move to instances that have weight 0 or the idle version of its split`;
+}
+
+/** Returns what avoids the losses that `findCapacityLoss` has described. */
+export function describeRemedy(losses: readonly string[]): string {
+  const verbs = losses.map((loss) => (loss.endsWith(PRIMARY_LOSS) ? 'promote' : 'start'));
+  return `${new Set(verbs).size === 1 ? verbs[0] : 'start or promote'} another instance first`;
 }

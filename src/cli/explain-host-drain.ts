@@ -17,6 +17,6 @@ export function describeHostDrain(host: Host | undefined, now: number): string[]
   const { name, drain } = host;
   const attribution = `${describeAuthor(drain)}, revision ${drain.revision}`;
   return [
-    `An operator has drained host ${name}, ${describeUntil(drain.until, now)} (${attribution}); undo it with \`rollcall undrain --host ${name}\`.`,
+    `An operator has drained host ${name}, ${describeUntil(drain.until, now, name)} (${attribution}); undo it with \`rollcall undrain --host ${name}\`.`,
   ];
 }

@@ -4,7 +4,12 @@
  */
 import { isCurrentPrimary } from '../catalog/roles.js';
 import type { Client, DrainPreview, Host, Instance } from '../client/index.js';
-import { DRAIN_LIMITS, describeDrainScope, describeSharedName } from '../format/hosts.js';
+import {
+  DRAIN_LIMITS,
+  describeDrainScope,
+  describeHostFaults,
+  describeSharedName,
+} from '../format/hosts.js';
 import { describeDuration, describeUntil } from '../format/units.js';
 import { sleep } from '../lib/time/timeout.js';
 import { isRollcallError } from '../model/errors.js';
@@ -33,7 +38,7 @@ export async function drainHost(client: Client, name: string, flags: DrainFlags)
   const impacts = await addSubscribers(client, preview.impacts);
   const now = wallMs();
   const until = getOverrideExpiry(flags.for, now);
-  const result = `drained ${describeUntil(until, now)}`;
+  const result = `drained ${describeUntil(until, now, preview.host)}`;
   const write = () =>
     client.admin.drainHost(preview.host, { reason, until, force }).catch(explainCapacityRejection);
   const outcome = dryRun ? `would be ${result}` : `${result}, revision ${await write()}`;
@@ -46,7 +51,12 @@ export async function drainHost(client: Client, name: string, flags: DrainFlags)
   await printImpacts(client, impacts, dryRun);
   const warning = host && describeSharedName(host);
   if (warning !== undefined) note(printable(warning));
-  if (!dryRun) await waitForCallers(client, preview.host, impacts);
+  const waitMs = Math.max(0, ...impacts.map(({ drainWaitMs }) => drainWaitMs));
+  if (until !== 0 && until - now <= waitMs)
+    note(
+      `the drain ends after ${describeDuration(until - now)}, before all callers know of it, which takes ${describeDuration(waitMs)}: use a longer --for`,
+    );
+  if (!dryRun) await waitForCallers(client, preview.host, waitMs);
   printText('A drain does not move:');
   for (const limit of DRAIN_LIMITS) printText(`  ${limit}`);
   for (const primary of host?.instances.filter(isCurrentPrimary) ?? [])
@@ -72,12 +82,7 @@ async function previewHostDrain(
 const isHostDrained = ({ annotations }: Instance) => annotations?.drainedHost !== undefined;
 
 /** Waits until callers know of the drain. Throws if the host receives traffic again by then. */
-async function waitForCallers(
-  client: Client,
-  name: string,
-  impacts: readonly { readonly drainWaitMs: number }[],
-): Promise<void> {
-  const waitMs = Math.max(0, ...impacts.map(({ drainWaitMs }) => drainWaitMs));
+async function waitForCallers(client: Client, name: string, waitMs: number): Promise<void> {
   if (waitMs > 0) {
     note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
     await sleep(getCommandDeps().time, waitMs);
@@ -110,7 +115,9 @@ export async function undrainHost(client: Client, name: string, flags: Flags): P
     `host ${host.name} ${dryRun ? `would be ${result}` : `${result}, revision ${await write()}`}`,
   );
   const current = dryRun ? host : await client.admin.host(host.name);
-  for (const line of current === undefined ? [] : describeOtherDrains(current)) printText(line);
+  if (current === undefined) return;
+  for (const line of describeOtherDrains(current)) printText(line);
+  for (const line of describeHostFaults(current, wallMs())) printText(`warning: ${line}`);
 }
 
 /** Describes the instances of a host that have an override other than the host's own drain. */

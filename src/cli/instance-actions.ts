@@ -4,6 +4,7 @@
  *
  * Invariant: nothing is changed until every name has been resolved.
  */
+import { describeRemedy } from '../catalog/capacity-guard.js';
 import type { Client, DrainImpact, OverrideView } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { count } from '../format/units.js';
@@ -168,7 +169,7 @@ export function checkForce(
 ): void {
   const warnings = impacts.flatMap(({ warning }) => (warning === '' ? [] : warning));
   if (force || warnings.length === 0) return;
-  throw new Failure(warnings.join('; '), 'start or promote another instance first, or add --force');
+  throw new Failure(warnings.join('; '), `${describeRemedy(warnings)}, or add --force`);
 }
 
 export const explainCapacityRejection = rethrowWithHint({

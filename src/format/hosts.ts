@@ -1,5 +1,7 @@
 /** Describes hosts and overrides, for the CLI and the web UI. */
-import { ALL_SERVICES, type Host, type HostDrain } from '../model/hosts.js';
+import { worstStatus } from '../model/health-check.js';
+import { ALL_SERVICES, getAgentDownTime, type Host, type HostDrain } from '../model/hosts.js';
+import { summarizeHealth } from './instance-health.js';
 import { describeAge } from './units.js';
 
 /** Returns the distinct addresses of a host's agents, those of running agents first. */
@@ -14,7 +16,7 @@ export function describeAgents({ agents }: Pick<Host, 'agents'>, now: number): s
   const running = agents.filter(({ isUp }) => isUp);
   if (running.length > 1) return `${running.length} up`;
   if (running.length === 1) return `up ${describeAge(running[0]!.since, now)}`;
-  return `down ${describeAge(Math.max(...agents.map(({ since }) => since)), now)}`;
+  return `down ${describeAge(getAgentDownTime({ agents })!, now)}`;
 }
 
 /** Returns a warning if several agents run under the host's name, and otherwise undefined. */
@@ -28,6 +30,21 @@ export function describeSharedName({ name, agents }: Pick<Host, 'name' | 'agents
 export function describeDrainScope({ services }: HostDrain): string | undefined {
   if (services.includes(ALL_SERVICES)) return undefined;
   return `The drain covers only ${services.join(', ')}: other services that register on this host receive traffic.`;
+}
+
+/** Describes the faults that the state DRAINING hides: an agent that is down, and critical checks. */
+export function describeHostFaults(host: Host, now: number): string[] {
+  const downTime = getAgentDownTime(host);
+  const failing = host.instances.filter(({ checks = [] }) => worstStatus(checks) === 'critical');
+  return [
+    ...(downTime === undefined
+      ? []
+      : [`the agent of ${host.name} has been down for ${describeAge(downTime, now)}`]),
+    ...failing.map(
+      ({ service, id, checks = [] }) =>
+        `${service}/${id} on ${host.name} fails a check: ${summarizeHealth({ checks })}`,
+    ),
+  ];
 }
 
 /** The traffic that can still reach a drained host. */

@@ -81,10 +81,10 @@ export function describeAge(time: number, now: number): string {
 
 /**
  * Formats when an operator's drain or block of an instance expires. `until` is 0 if it lasts until
- * it is removed.
+ * it is removed. `host` is the name of the host, if the drain is a host's.
  */
-export function describeUntil(until: number, now: number): string {
-  if (until === 0) return 'until `rollcall undrain`';
+export function describeUntil(until: number, now: number, host?: string): string {
+  if (until === 0) return `until \`rollcall undrain${host ? ` --host ${host}` : ''}\``;
   const remainingText = until > now ? ` (${describeDuration(until - now)})` : '';
   return `until ${describeTime(until, now)}${remainingText}`;
 }

@@ -99,13 +99,18 @@ export function coversService(patterns: readonly string[], service: string): boo
   );
 }
 
+/** Returns when a host's last agent went down. Undefined if one is up, or the host has none. */
+export function getAgentDownTime({ agents }: Pick<Host, 'agents'>): number | undefined {
+  if (agents.length === 0 || agents.some(({ isUp }) => isUp)) return undefined;
+  return Math.max(...agents.map(({ since }) => since));
+}
+
 export type HostState = 'UP' | 'DRAINING' | 'DEGRADED' | 'DOWN';
 
 /** Summarizes a host. It is DRAINING only if none of its instances can receive traffic. */
 export function getHostState({ agents, drain, instances }: Omit<Host, 'name'>): HostState {
   const isDrained = drain !== undefined || instances.length > 0;
   if (isDrained && instances.every(({ state }) => state === 'DRAINING')) return 'DRAINING';
-  const isAgentDown = agents.length > 0 && !agents.some(({ isUp }) => isUp);
-  if (!isAgentDown && instances.every(isHealthy)) return 'UP';
+  if (getAgentDownTime({ agents }) === undefined && instances.every(isHealthy)) return 'UP';
   return instances.some(isHealthy) ? 'DEGRADED' : 'DOWN';
 }

@@ -1,5 +1,5 @@
 /** Applies `catalog/capacity-guard.ts` to the state, for drains and for their dry runs. */
-import { findCapacityLoss, type ServiceDrain } from '../catalog/capacity-guard.js';
+import { describeRemedy, findCapacityLoss, type ServiceDrain } from '../catalog/capacity-guard.js';
 import { parseSplit } from '../catalog/traffic-split.js';
 import { decodeInstance } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
@@ -31,7 +31,7 @@ export function checkCapacity(
     ...warnings.slice(0, WARNINGS_MAX),
     ...(moreCount > 0 ? [`${moreCount} more`] : []),
   ];
-  const text = `${listed.join('; ')}: start or promote another instance first, or force the drain`;
+  const text = `${listed.join('; ')}: ${describeRemedy(warnings)}, or force the drain`;
   return rejected('CONFIRMATION_REQUIRED', text);
 }
 

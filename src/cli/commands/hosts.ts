@@ -3,10 +3,12 @@ import type { Client, Host, HostDrain } from '../../client/index.js';
 import {
   describeAgents,
   describeDrainScope,
+  describeHostFaults,
   describeSharedName,
   listHostAddresses,
 } from '../../format/hosts.js';
 import { count, describeUntil } from '../../format/units.js';
+import { worstStatus } from '../../model/health-check.js';
 import { getHostState } from '../../model/hosts.js';
 import { getDisplayState, type Instance, isHealthy } from '../../model/instance.js';
 import { wallMs } from '../command-deps.js';
@@ -54,8 +56,11 @@ function explainHost(host: Host, now: number): string[] {
   const { name, drain } = host;
   const drainLine =
     drain &&
-    `${name} is drained ${describeUntil(drain.until, now)}, by ${describeAuthor(drain)}. ${describeDrainScope(drain) ?? ''}`;
-  return [drainLine?.trimEnd(), describeSharedName(host)].filter((line) => line !== undefined);
+    `${name} is drained ${describeUntil(drain.until, now, name)}, by ${describeAuthor(drain)}. ${describeDrainScope(drain) ?? ''}`;
+  const faults = getHostState(host) === 'DRAINING' || drain ? describeHostFaults(host, now) : [];
+  return [drainLine?.trimEnd(), ...faults, describeSharedName(host)].filter(
+    (line) => line !== undefined,
+  );
 }
 
 async function removeHost(client: Client, name: string, { reason, dryRun }: Flags): Promise<void> {
@@ -98,7 +103,10 @@ function hostColumns(now: number): readonly Column<Host>[] {
 
 function describeInstance(instance: Instance): string {
   const name = describeInstanceName(instance);
-  return isHealthy(instance) ? name : `${name} (${getDisplayState(instance)})`;
+  if (isHealthy(instance)) return name;
+  const state = getDisplayState(instance);
+  const hidesFailure = state === 'DRAINING' && worstStatus(instance.checks ?? []) === 'critical';
+  return `${name} (${state}${hidesFailure ? ', critical' : ''})`;
 }
 
 function toDrainJson({ actor, reason, until, revision, services }: HostDrain): object {
@@ -115,8 +123,14 @@ function toHostJson(host: Host): object {
     }),
     drain: drain === undefined ? null : toDrainJson(drain),
     instances: instances.map((instance) => {
-      const { service, id, url } = instance;
-      return { service, id, url, state: getDisplayState(instance) };
+      const { service, id, url, checks = [] } = instance;
+      return {
+        service,
+        id,
+        url,
+        state: getDisplayState(instance),
+        checkStatus: worstStatus(checks),
+      };
     }),
   };
 }

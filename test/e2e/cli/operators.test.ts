@@ -309,7 +309,7 @@ describe('drain', () => {
     expect(code).toBe(1);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: no instance of web would remain UP
-        hint: start or promote another instance first, or add --force"
+        hint: start another instance first, or add --force"
     `);
     expect(err).toContain('--force');
     const forcedOutput = await runForLines('drain', ...targets, '--reason', 'x', '--force');

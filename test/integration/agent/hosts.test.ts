@@ -101,10 +101,35 @@ test('`drain --host` covers every kind of instance and waits, and `undrain` leav
   await expect(run('undrain', '--host', 'one')).rejects.toBeInstanceOf(Failure);
 });
 
+test('`hosts` and `undrain --host` show the critical checks and the stopped agent of a drained host', async () => {
+  const { sdk, agent, run, notes } = await setUp();
+  expect(await run(...DRAIN_ONE)).toContain('drained until `rollcall undrain --host one`');
+  expect(await run('undrain', '--host', 'one', '--dry-run')).not.toContain('warning');
+  await sdk.reportCheck({ id: 'ready', status: 'critical', output: '503' });
+  await agent.registry.leave();
+  expect(await run('hosts')).toContain('web/sdk (DRAINING, critical)');
+  expect(JSON.parse(await run('hosts', '-o', 'json'))[2].instances).toMatchObject([
+    { state: 'DRAINING', checkStatus: 'critical' },
+  ]);
+  const faults = /agent of one has been down.*web\/sdk on one fails a check: ready critical: 503/s;
+  expect(notes.mock.calls.join('')).toMatch(faults);
+  expect(await run('undrain', '--host', 'one')).toMatch(faults);
+});
+
+test('`drain --host` says before it waits that the drain ends before all callers know', async () => {
+  const { client, run, notes } = await setUp();
+  const drain = run(...DRAIN_ONE, '--for', '100ms');
+  // Its outcome depends on how soon the leader lifts the drain.
+  await drain.catch((error) => expect(error).toBeInstanceOf(Failure));
+  expect(notes.mock.calls.join('')).toMatch(/ends after 100 ?ms, before all callers.*waiting/s);
+  await expect.poll(async () => (await client.admin.host('one'))!.drain, WAIT).toBeUndefined();
+});
+
 test('`drain` needs --force for the last capacity, and drains none of several instances without it', async () => {
   const { run, listDrained } = await setUp();
   const drainAll = run('drain', 'web/a', 'web/b', 'web/sdk', '--reason', 'x');
   await expect(drainAll).rejects.toThrow(/no instance of web/);
+  await expect(drainAll).rejects.toMatchObject({ hint: expect.stringMatching(/^start another/) });
   await run('drain', '--host', '10.0.0.2', '--reason', 'x');
   await expect(run(...DRAIN_ONE)).rejects.toThrow(/no instance of web/);
   expect(await listDrained()).toEqual(['web/b']);
@@ -116,7 +141,9 @@ test('`drain --host` needs --force for a primary, and says that it stays the pri
   const { client, run } = await setUp();
   await client.register('pg', at(1, 5432), { id: 'a', tags: { role: 'primary' } });
   await client.register('pg', at(2, 5432), { id: 'b' });
-  await expect(run(...DRAIN_ONE)).rejects.toThrow(/pg would have no primary/);
+  const drain = run(...DRAIN_ONE);
+  await expect(drain).rejects.toThrow(/pg would have no primary/);
+  await expect(drain).rejects.toMatchObject({ hint: expect.stringMatching(/^promote another/) });
   expect(await run(...DRAIN_ONE, '--force')).toMatch(/does not move.*the primary pg\/a/s);
 });
 
