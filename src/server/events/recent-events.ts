@@ -47,6 +47,8 @@ export class RecentEvents {
    */
   #nextBulkChangeNumber = 0;
   readonly #departureIndex = new DepartureIndex();
+  /** The bulk change that last counted each suspect, which the leader may unlist and list again. */
+  readonly #suspectIndex = new DepartureIndex();
   /**
    * The latest bulk change (a group of instances that joined or left together) of each kind.
    * Further instances may still be added to it.
@@ -190,11 +192,15 @@ export class RecentEvents {
   #add(type: BulkChangeKind, change: InstanceChange, isPartial = false): void {
     const latestBulkChange = this.#latest.get(type);
     const extendsLatest = latestBulkChange?.accepts(change) === true;
-    if (extendsLatest) latestBulkChange.add(change);
+    const isCounted =
+      type === 'suspect' &&
+      this.#suspectIndex.getBulkChangeNumber(change.name) === latestBulkChange?.number;
+    if (extendsLatest && !isCounted) latestBulkChange.add(change);
     const bulkChange = extendsLatest
       ? latestBulkChange
       : this.#startBulkChange(type, change, isPartial);
     if (type !== 'joined') this.#departureIndex.add(change.name, bulkChange.number);
+    if (type === 'suspect') this.#suspectIndex.add(change.name, bulkChange.number);
   }
 
   #startBulkChange(

@@ -214,12 +214,15 @@ test('a timed-out instance that is still listed and registers again is reported 
   expect(counts()).toEqual(['suspect 1', 'joined 1']);
 });
 
-test('an instance whose health probe timed out produces one suspect event, and no second one when it is later unlisted', () => {
+test('an instance whose health probe timed out produces one suspect event, and counts once when it is unlisted and listed again', () => {
   const { driver, apply, counts } = setUpWithSession();
   driver.apply(managed('a', { checks: [ttlCheck('x', { probe: TCP_PROBE })] }));
   apply(report('x', 'critical', { timedOut: true }));
   const { revision } = driver.tree;
   apply({ kind: 'updateSuspect', path: '/services/web/a', revision, action: 'unlist' });
   expect(driver.tree.members.suspects('/services/web')).toMatchObject([{ isListed: false }]);
+  expect(counts()).toEqual(['suspect 1']);
+  apply({ kind: 'updateSuspect', path: '/services/web/a', revision, action: 'list' });
+  expect(driver.tree.members.suspects('/services/web')).toMatchObject([{ isListed: true }]);
   expect(counts()).toEqual(['suspect 1']);
 });
