@@ -1,5 +1,5 @@
 /** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
-import type { Instance } from '../client/index.js';
+import type { Client, Instance } from '../client/index.js';
 import { describePrimaryStatus } from '../format/primary-status.js';
 import { count } from '../format/units.js';
 import { describeInstanceName } from './option-parsers.js';
@@ -31,4 +31,24 @@ export function explainServicePrimary(instances: readonly Instance[]): string[] 
   if (claimants.length <= LISTED_MAX) return lines;
   const others = count(claimants.length - LISTED_MAX, 'other claim');
   return [...lines, `For ${others}, see \`rollcall instances ${claimants[0]!.service}\`.`];
+}
+
+/**
+ * Says so if callers of a service's primary get no instance. Only the service's health tells that a
+ * primary has left, because its record is not listed.
+ */
+export async function explainMissingPrimary(
+  client: Client,
+  service: string,
+  instances: readonly Instance[],
+): Promise<string[]> {
+  const statuses = instances.flatMap(({ annotations }) => annotations?.primary ?? []);
+  const hasOnlyOtherClaims = statuses.length > 0 && !statuses.includes('current');
+  if (!hasOnlyOtherClaims) {
+    const summaries = await client.services().catch(() => []);
+    if (summaries.find((row) => row.service === service)?.reason !== 'no_primary') return [];
+  }
+  return [
+    `${service} has no primary that is UP. To choose one, give a replica the tag role=primary, or run \`rollcall promote ${service}/ID\` for an instance that has it.`,
+  ];
 }

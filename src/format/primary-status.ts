@@ -4,7 +4,7 @@ import type { PrimaryStatus } from '../model/primary.js';
 const DESCRIPTIONS: Readonly<Record<PrimaryStatus, string>> = {
   current: 'is the primary',
   unconfirmed:
-    'was the primary in the backup, and is not used as one until it and the other restored instances have registered again',
+    'was the primary in the backup, and is not used as one until it and the other restored instances have registered again; a static or Consul primary does not register again, and needs `rollcall promote`',
   superseded: 'has the primary tag, but was superseded by another primary',
   refused: 'has the primary tag, but its claim was refused because it competed with another',
 };

@@ -52,9 +52,14 @@ async function promote(client: Client, name: InstanceName, options: PromoteOptio
   const instances = await readPromotable(client, name);
   const title = describeInstanceName(name);
   if (options.dryRun) {
+    const instance = instances.find((other) => other.id === id)!;
     const previous = instances.find((other) => isPrimary(other) && other.id !== id);
     const suffix = previous ? `, and supersede ${describeInstanceName(previous)}` : '';
-    return printText(`${title} would become the primary${suffix}`);
+    const result = isPrimary(instance) ? 'is already' : 'would become';
+    printText(`${title} ${result} the primary${suffix}`);
+    if (!isRoutable(instance))
+      printText(`Callers would have no primary while ${title} is ${instance.state}.`);
+    return;
   }
   const revision = await client.admin.promote(service, id, { reason: options.reason });
   printText(`${title} promoted, revision ${revision}`);

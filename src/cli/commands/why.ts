@@ -43,7 +43,11 @@ import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
 import { describeHostDrain, fetchDrainedHost } from '../explain-host-drain.js';
-import { explainPrimary, explainServicePrimary } from '../explain-primary.js';
+import {
+  explainMissingPrimary,
+  explainPrimary,
+  explainServicePrimary,
+} from '../explain-primary.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
@@ -113,6 +117,7 @@ async function explainService(client: Client, service: string, output: Output): 
     ...describeDeparted(serviceState, wallMs()),
     ...explainServiceHealth(instances),
     ...explainServicePrimary(instances),
+    ...(await explainMissingPrimary(client, service, instances)),
     ...explainXdsExclusions(service, instances),
   ];
   for (const line of lines) printText(line);

@@ -223,10 +223,11 @@ function describeSessionless(paths: readonly string[]): string[] {
     `these services have Consul or static registrations, which do not reconnect: ${names.join(', ')}`,
     'register again their instances that started after the backup, and those of any newer such service; ' +
       'an instance from the backup is a suspect until a check gets a response, and one without checks stays until you deregister it',
+    'a service whose primary is a Consul or static registration has no primary until you run `rollcall promote SERVICE/ID`',
   ];
 }
 
-function describeRestored(
+export function describeRestored(
   restoreResult: RestoreResult,
   targetDir: string,
   isReplacing: boolean,
@@ -240,7 +241,7 @@ function describeRestored(
     isReplacing
       ? `it replaces ${cluster}: members of the old cluster stop permanently when they learn about it`
       : 'it is a separate cluster: members of the original cluster are not affected',
-    'instances from the backup stay registered for one minute after startup, and reclaim their registrations when they reconnect',
+    'instances that had a session stay registered for one minute after startup, and reclaim their registrations when they reconnect',
     ...describeSessionless(restoreResult.sessionlessServices),
     `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${self.peerAddress}`,

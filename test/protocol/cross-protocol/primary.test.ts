@@ -131,7 +131,10 @@ test('the CLI shows a refused claim and a missing primary, and `promote` resolve
   expect(await rollcall('promote db/b --dry-run')).toBe(
     'db/b would become the primary, and supersede db/a\n',
   );
+  expect(await rollcall('promote db/a --dry-run')).toBe('db/a is already the primary\n');
+  expect(await rollcall('why db')).not.toContain('no primary');
   await first.setState('DOWN');
+  expect(await rollcall('promote db/a --dry-run')).toContain('no primary while db/a is DOWN');
   expect(await findPrimaries('db')).toEqual([]);
   expect(await getHealth('db')).toBe('no_primary');
   expect(await rollcall('why db/b')).toEqual(mentioning('was refused', 'rollcall promote db/b'));
@@ -154,6 +157,15 @@ test('the CLI shows a refused claim and a missing primary, and `promote` resolve
       .map(({ id, status }) => `${id} ${status}`),
   ).toEqual(['a current', 'b refused', 'a superseded', 'b current']);
   expect(await rollcall('promote db/a')).toEqual(mentioning('no primary while db/a is DOWN'));
+});
+
+test('`why` says that a service has no primary after it has left', async () => {
+  const primary = await register('left', 'a', 'primary');
+  await register('left', 'b', 'replica');
+  await primary.close();
+  expect(await rollcall('why left')).toEqual(
+    mentioning('left/a left', 'left has no primary', 'rollcall promote left/ID'),
+  );
 });
 
 test('a service that no longer has a primary is unhealthy until its record is reset', async () => {

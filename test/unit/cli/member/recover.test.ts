@@ -1,6 +1,6 @@
 /** Checks that the disaster recovery report tells the operator which data may be lost. */
 import { expect, test } from 'vitest';
-import { describeRecovery } from '../../../../src/cli/member/recover.js';
+import { describeRecovery, describeRestored } from '../../../../src/cli/member/recover.js';
 import type { DataDirSummary, Recovery } from '../../../../src/server/disaster-recovery/recover.js';
 
 const TIME = new Date(2026, 0, 2, 12, 4, 9).getTime();
@@ -62,4 +62,13 @@ test('the recovery report says how many committed entries of a damaged log are l
 test('the recovery report does not say that the selected member wrote without itself', () => {
   const report = formatRecoveryReport([makeSurvivor('r1', { damage: 'log segment 1: torn' })]);
   expect(report).toMatch(/^possibly lost: writes after [\d:]+$/m);
+});
+
+test('the report of a restore says that a primary without a session must be promoted', () => {
+  const report = (sessionlessServices: string[]) => {
+    const result = { head: { cluster: 'c', takenMs: TIME }, self: voters[0], sessionlessServices };
+    return describeRestored(result as never, '/new', false).join('\n');
+  };
+  expect(report(['/services/db'])).toMatch(/that had a session.*: db\n.*rollcall promote/s);
+  expect(report([])).not.toContain('promote');
 });
