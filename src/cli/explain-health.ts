@@ -2,6 +2,7 @@
 import type { HealthCheck, Instance, Prober } from '../client/index.js';
 import { listFailingChecks, summarizeHealth, toOneLine } from '../format/instance-health.js';
 import { count, describeAge } from '../format/units.js';
+import { getDisplayState } from '../model/instance.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of failing instances to list individually. */
@@ -42,19 +43,21 @@ const OUTCOME_TEXTS: Readonly<Record<Prober['outcome'], string>> = {
 };
 
 /** Names the members that ran a check, unless it passes and all of them reach its target. */
-function explainProbers({ id, status, probers = [] }: HealthCheck): string[] {
+function explainProbers({ id, status, connectFailed, probers = [] }: HealthCheck): string[] {
   const hasFailure = probers.some(({ outcome }) => outcome !== 'responded');
   if (probers.length === 0 || (status === 'passing' && !hasFailure)) return [];
-  const outcomes = probers.map(({ member, outcome }) => `${member} ${OUTCOME_TEXTS[outcome]}`);
+  const texts = { ...OUTCOME_TEXTS, ...(connectFailed && { unreachable: 'failed to connect' }) };
+  const outcomes = probers.map(({ member, outcome }) => `${member} ${texts[outcome]}`);
   return [`Members run its check "${id}": ${outcomes.join(', ')}.`];
 }
 
 /** Lists the instances of a service that have a failing check or are in maintenance mode. */
 export function explainServiceHealth(instances: readonly Instance[]): string[] {
   const failing = instances.filter((instance) => summarizeHealth(instance) !== '');
-  const lines = failing
-    .slice(0, LISTED_MAX)
-    .map((row) => `${describeInstanceName(row)} is ${row.state}, ${summarizeHealth(row)}`);
+  const lines = failing.slice(0, LISTED_MAX).map((row) => {
+    const failOpen = row.annotations?.failOpen ? ' (served because of --fail-open)' : '';
+    return `${describeInstanceName(row)} is ${getDisplayState(row)}${failOpen}, ${summarizeHealth(row)}`;
+  });
   if (failing.length <= LISTED_MAX) return lines;
   const others = count(failing.length - LISTED_MAX, 'other');
   return [...lines, `For ${others}, see \`rollcall instances ${failing[0]!.service}\`.`];

@@ -86,5 +86,5 @@ function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot)
   if (isSelected(suspect, snapshot, { split: undefined, minimumHealthy: 0 }))
     return 'the split gives its side no traffic';
   const window = describeDuration(SUSPECT_BURST_WINDOW_MS);
-  return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other`;
+  return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other (see --minimum-healthy)`;
 }

@@ -37,7 +37,7 @@ const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
   expired: {
     describe: (departure) =>
       wasServedSuspect(departure)
-        ? 'it had timed out, was served as a suspect, and did not register again'
+        ? 'it had timed out and did not register again, and the cluster stopped serving it as a suspect'
         : `its session ${describeSession(departure.session)} expired: no heartbeat for ` +
           `${describeDuration(departure.sessionTimeoutMs)}${memberNote(departure)}`,
     hint: (departure) =>
@@ -74,9 +74,9 @@ const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
         : `two processes use the id ${departure.id}: if both should run, give each its own with --id`,
   },
   restored: {
-    describe: () => 'the cluster was restored to a state without it',
-    hint: () =>
-      'instances that registered after the backup must register again: restart any that do not',
+    describe: () => 'it did not register again after the cluster was restored',
+    hint: (departure) =>
+      `its server may have stopped since the backup; if it still runs at ${formatAddress(departure)}, check that it can reach the cluster`,
   },
 };
 
@@ -104,6 +104,21 @@ const AFTER_TOKEN_EXPIRY: ReasonText = {
     `the server at ${formatAddress(departure)}; \`rollcall access list\` shows which tokens have expired`,
 };
 
+const AFTER_CRITICAL_CHECK: ReasonText = {
+  describe: ({ reason, actorReason }) =>
+    reason === 'restored'
+      ? `it was restored from a backup, no check got a response, and its ${actorReason}`
+      : `its ${actorReason}, so the cluster deregistered it`,
+  hint: (departure) =>
+    `check the server at ${formatAddress(departure)}, and that no firewall rejects the members' probes; ` +
+    'if it does not return, register it again, because Consul clients do that only when they start',
+};
+
+/** Returns whether the cluster removed a managed instance. `actorReason` then names the check. */
+function leftOnCriticalCheck({ reason, session, actorReason }: DepartureView): boolean {
+  return session === 0 && actorReason !== '' && (reason === 'expired' || reason === 'restored');
+}
+
 /** Returns whether the instance was deregistered because its access token expired. */
 export function leftOnTokenExpiry({
   actor,
@@ -114,6 +129,7 @@ export function leftOnTokenExpiry({
 
 function getReasonText(departure: DepartureView): ReasonText {
   if (leftOnTokenExpiry(departure)) return AFTER_TOKEN_EXPIRY;
+  if (leftOnCriticalCheck(departure)) return AFTER_CRITICAL_CHECK;
   return TEXT_BY_REASON[departure.reason] ?? unknownReasonText(departure.reason);
 }
 

@@ -34,6 +34,7 @@ import {
   describeUntil,
 } from '../../format/units.js';
 import { extractHost } from '../../lib/net/address.js';
+import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
 import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
@@ -42,7 +43,15 @@ import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
-import { describeHostDrain, fetchDrainedHost } from '../explain-host-drain.js';
+import {
+  describeAgentDown,
+  describeEndpointSharers,
+  describeHostDrain,
+  fetchDrainedHost,
+  fetchEndpointSharers,
+  fetchHost,
+  getAgentHint,
+} from '../explain-host.js';
 import {
   explainMissingPrimary,
   explainPrimary,
@@ -170,13 +179,21 @@ const FLAPS_MIN = 3;
 const FLAP_WINDOW_MS = 3_600_000;
 
 /**
- * Describes an instance restored from a backup. Its server has one minute from the member's start
- * to re-register.
+ * Describes an instance restored from a backup. If it had a session, its server has one minute from
+ * the member's start to re-register.
  */
-function describeRestored({ label, until }: RestoredPlaceholder, now: number): string {
+function describeRestored({ instance, session, restored }: CurrentInstance, now: number): string[] {
+  if (instance.restored && session === 0)
+    return [
+      'It is a suspect: it was restored from a backup, and none of its checks has had a response or a heartbeat since.',
+    ];
+  if (restored === undefined) return [];
+  const { label, until } = restored;
   const deadlineText =
     until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
-  return `It ${label}, and its server has not re-registered since: unless it does, it is deregistered ${deadlineText}.`;
+  return [
+    `It ${label}, and its server has not re-registered since: unless it does, it is deregistered ${deadlineText}.`,
+  ];
 }
 
 export function describeWhy(details: InstanceDetails, now: number): string[] {
@@ -189,7 +206,8 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...explainXdsExclusion(current?.serviceInstances ?? [], details.id),
-    ...(current?.restored === undefined ? [] : [describeRestored(current.restored, now)]),
+    ...describeEndpointSharers(current?.endpointSharers),
+    ...(current === undefined ? [] : describeRestored(current, now)),
     // Say here whether the instance is a suspect (timed out, but possibly alive), unless it has
     // left: then that follows the description of how it left.
     ...(current === undefined && lastDeparture !== undefined
@@ -197,6 +215,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
       : describeSuspicion(details, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...describeHostDrain(details.drainedHost, now),
+    ...describeAgentDown(details.host, now),
     ...(lastDeparture === undefined ? [] : describeLastDeparture(lastDeparture, details, now)),
     ...(bulkChange === undefined ? [] : describeBulkChange(bulkChange, now)),
     ...describeFlapping(details, now),
@@ -264,7 +283,7 @@ function describeOverride(override: OverrideView, now: number): string {
  * registered again and is not flapping.
  */
 function chooseHint(
-  { departures, current, rejections }: InstanceDetails,
+  { departures, current, rejections, host, suspect }: InstanceDetails,
   now: number,
 ): string | undefined {
   const lastDeparture = departures.at(-1);
@@ -273,9 +292,12 @@ function chooseHint(
   // the ID from each other.
   const isResolved = current !== undefined && lastDeparture.reason !== 'replaced';
   if (isResolved && detectFlapping(departures, now) === undefined) return undefined;
-  return rejections.length > 0 && !leftOnTokenExpiry(lastDeparture)
-    ? REJECTED_HINT
-    : getDepartureHint(lastDeparture);
+  if (leftOnTokenExpiry(lastDeparture)) return getDepartureHint(lastDeparture);
+  if (rejections.length > 0) return REJECTED_HINT;
+  const hasLostSession = isLoss(lastDeparture) && lastDeparture.session !== 0;
+  const lossTime = suspect?.suspectRecord.timedOutAt ?? lastDeparture.time;
+  const agentHint = hasLostSession ? getAgentHint(host, lossTime) : undefined;
+  return agentHint ?? getDepartureHint(lastDeparture);
 }
 
 function describeLastDeparture(
@@ -439,6 +461,8 @@ export interface InstanceDetails extends InstanceName {
   /** The current registration, or undefined if the instance is not registered. */
   readonly current: CurrentInstance | undefined;
   readonly override: OverrideView | undefined;
+  /** The host on which the instance runs, or last ran. */
+  readonly host?: Host | undefined;
   /** The host whose drain covers the instance. */
   readonly drainedHost?: Host | undefined;
   /** Set while the instance is tracked as a suspect after a timeout. */
@@ -484,6 +508,8 @@ interface CurrentInstance {
   readonly instance: Instance;
   /** All instances of the service, including this one. */
   readonly serviceInstances?: readonly Instance[];
+  /** The other services at its address and port. Set only if it has probes. */
+  readonly endpointSharers?: readonly string[];
   /** When the instance registered, in Unix milliseconds by the leader's clock. */
   readonly joinedTime: number;
   readonly changedTime: number;
@@ -541,19 +567,8 @@ export async function fetchInstanceDetails(
   )
     return fetchInstanceDetails(client, name);
   const currentInstance =
-    node === undefined || instance === undefined
-      ? undefined
-      : {
-          instance,
-          serviceInstances: instances,
-          joinedTime: node.stat.createTime,
-          changedTime: node.stat.modifyTime,
-          session: node.stat.owner,
-          starting: await diagnoseStarting(client, instance, node.stat.owner),
-          restored: instance.restored
-            ? await fetchRestoredPlaceholder(client, node.stat.owner)
-            : undefined,
-        };
+    node && instance && (await fetchCurrentInstance(client, { node, instance, instances }));
+  const knownInstance = instance ?? suspect?.suspectRecord.instance;
   const departures = serviceDepartures.filter((departure) => departure.id === id);
   const lastDeparture = departures.at(-1);
   // A server whose requests are rejected cannot deregister cleanly, so look for authentication
@@ -567,7 +582,11 @@ export async function fetchInstanceDetails(
     current: currentInstance,
     suspect,
     override: overrides.find((override) => override.id === id),
-    drainedHost: await fetchDrainedHost(client, instance ?? suspect?.suspectRecord.instance),
+    host: await fetchHost(
+      client,
+      knownInstance ? getHostName(knownInstance) : lastDeparture?.address,
+    ),
+    drainedHost: await fetchDrainedHost(client, knownInstance),
     departures,
     bulkChange: lastDeparture === undefined ? await fetchBulkChange(client, name) : undefined,
     lostTokens:
@@ -583,6 +602,28 @@ export async function fetchInstanceDetails(
       oldestTime: serviceDepartures[0]?.time,
       ids: [...new Set(serviceDepartures.map((departure) => departure.id))],
     },
+  };
+}
+
+async function fetchCurrentInstance(
+  client: Client,
+  {
+    node,
+    instance,
+    instances,
+  }: { node: TreeNode; instance: Instance; instances: readonly Instance[] },
+): Promise<CurrentInstance> {
+  const { createTime, modifyTime, owner } = node.stat;
+  return {
+    instance,
+    serviceInstances: instances,
+    endpointSharers: await fetchEndpointSharers(client, instance),
+    joinedTime: createTime,
+    changedTime: modifyTime,
+    session: owner,
+    starting: await diagnoseStarting(client, instance, owner),
+    restored:
+      instance.restored && owner !== 0 ? await fetchRestoredPlaceholder(client, owner) : undefined,
   };
 }
 

@@ -114,6 +114,8 @@ test('`hosts` and `undrain --host` show the critical checks and the stopped agen
   const faults = /agent of one has been down.*web\/sdk on one fails a check: ready critical: 503/s;
   expect(notes.mock.calls.join('')).toMatch(faults);
   expect(await run('undrain', '--host', 'one')).toMatch(faults);
+  for (const name of ['web/a', 'web/sdk'])
+    expect(await run('why', name)).toContain('The agent of its host one has been down');
 });
 
 test('`drain --host` says before it waits that the drain ends before all callers know', async () => {

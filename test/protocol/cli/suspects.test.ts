@@ -7,6 +7,7 @@ import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.j
 import { startRollout } from '../../../src/cli/commands/rollout/rollout-controller.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { services } from '../../../src/rpc/service-definitions.js';
+import { CONTAINER_IDLE_MS } from '../../../src/server/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
@@ -130,7 +131,9 @@ describe('with only suspects', () => {
   it('`rollcall why` says that a timed-out instance that is no longer listed was served as a suspect and did not re-register', async () => {
     await addHealthy('h');
     await harness.advanceUntil(async () => (await suspects()).every(({ served }) => !served));
-    expect(await rollcall('why web/a')).toContain('was served as a suspect, and did not register');
+    expect(await rollcall('why web/a')).toContain(
+      'did not register again, and the cluster stopped serving it as a suspect',
+    );
   });
 
   it('`rollcall url` fails with NO_INSTANCE when all instances of the service have timed out', async () => {
@@ -143,6 +146,26 @@ describe('with only suspects', () => {
     expect(read().instances).toMatchObject(Array(3).fill({ state: 'DOWN' }));
     await lists.return(undefined);
   });
+});
+
+it('`rollcall services set` knows a service that has only unserved suspects', async () => {
+  await addSuspects('a', 'unserved');
+  await harness.time.advance(CONTAINER_IDLE_MS + 5_000);
+  expect(await rollcall('why web/a')).toContain('(see --minimum-healthy)');
+  expect(await rollcall('services set web --minimum-healthy 50')).not.toMatch(/not found|typo/);
+  expect(await rollcall('services set wbe --minimum-healthy 50')).toMatch(/not found.*typo/s);
+});
+
+it('`rollcall why` shows an instance that fails open as SUSPECT, and names the services at its port', async () => {
+  const target = { ...instance('a', '7'), static: true };
+  const checks = [{ id: 'ready', kind: 'http', status: 'critical', output: '503' }];
+  await harness.call(Catalog.Register, { ...target, checks });
+  await harness.call(Catalog.Register, { ...target, service: 'mail', host: 'other' });
+  await harness.call(Catalog.Register, { ...target, service: 'shop', port: 999 });
+  await rollcall('services set web --fail-open on');
+  expect(await rollcall('why web')).toContain('web/a is SUSPECT (served because of --fail-open)');
+  expect(await rollcall('why web/a')).toContain('at its address and port: mail.');
+  expect(await rollcall('why mail/a')).not.toContain('at its address and port');
 });
 
 describe('split, when the old version has only unlisted suspects', () => {

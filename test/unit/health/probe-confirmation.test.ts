@@ -126,6 +126,12 @@ test('the second member confirms with its first probe, and `why` names the probe
   );
 });
 
+test('`why` does not call a target unreachable that refuses connections', async () => {
+  const cluster = new Cluster();
+  await cluster.run(only(0, 'refused', 'refused'));
+  expect(explainHealth(readInstance(cluster.driver)!, 0).at(-1)).toContain('r1 failed to connect');
+});
+
 test('after any sequence of faults, a check passes exactly if a live member reaches it, and writes stop', async () => {
   const anyRoute = fc.constantFrom<Route>('passing', 'timeout', 'refused', 'forbidden', 'dead');
   const anyRoutes = fc

@@ -24,10 +24,10 @@ const LEAVE_REASONS_HELP = `
 Leave reasons:
   closed        it deregistered itself or closed its session: it was stopped or exited
   disconnected  its process died: the connection closed and was not restored within the grace period
-  expired       its session sent no heartbeat within the session timeout
+  expired       its session timed out, or a check was critical for too long
   deregistered  a client or an operator removed it
   revoked       an operator revoked its session
-  restored      the cluster was restored to a state without it`;
+  restored      the cluster was restored, and it did not register again or respond to a check`;
 
 const HOOKS_HELP = `
 With --exec a command runs for the current list, then after every change: one run at a time. Changes during a

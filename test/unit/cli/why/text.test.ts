@@ -54,6 +54,37 @@ it('explains that an instance is DOWN because callers cannot reach its address',
   );
 });
 
+it('explains why a restored instance without a session is a suspect', () => {
+  const { instance: registered, ...rest } = registeredSince(NOW, 5000)!;
+  const restored = { ...registered, suspect: true, restored: true } as const;
+  const current = { ...rest, session: 0, instance: restored };
+  expect(describeWhy(makeWhyInput({ current }), NOW)[1]).toMatch(/suspect: it was restored/);
+});
+
+it.each(['expired', 'restored'] as const)(
+  'names the critical check of a managed instance that left with reason %s',
+  (reason) => {
+    const actorReason = 'check "x" was critical for 60 s';
+    const departures = [departure({ reason, session: 0, sessionTimeoutMs: 0, actorReason })];
+    const text = describeWhy(makeWhyInput({ departures }), NOW).join('\n');
+    expect(text).toContain(`its ${actorReason}`);
+    expect(text.includes('restored from a backup')).toBe(reason === 'restored');
+    expect(text).not.toMatch(/session|without it/);
+  },
+);
+
+it('blames the agent of the host only if it went down together with the instance', () => {
+  const explain = (since: number, isUp = false) => {
+    const host = { name: 'one', agents: [{ address: '10.0.0.5', isUp, since }], instances: [] };
+    return describeWhy(makeWhyInput({ host, departures: [departure()] }), NOW).join('\n');
+  };
+  const { time } = departure();
+  expect(explain(time)).toMatch(/agent of its host one has been down.*Hint: check that one/s);
+  expect(explain(time)).not.toContain('long pauses');
+  expect(explain(time - 3_600_000)).toMatch(/has been down.*long pauses/s);
+  expect(explain(time, true)).not.toContain('agent');
+});
+
 type Case = readonly [DepartureView['reason'], Partial<DepartureView>];
 
 const REASONS: readonly Case[] = [
