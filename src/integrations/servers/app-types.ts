@@ -108,6 +108,8 @@ export interface ServeOptions
   readonly port?: number | undefined;
   /** The address to listen on. Default: all interfaces. */
   readonly host?: string | undefined;
+  /** The host on which the instance runs, which is `host` in `register`. Default: `ROLLCALL_HOST`. */
+  readonly hostName?: string | undefined;
   /**
    * The application's health check, which is reported with the id `health`. It passes only by
    * returning `true` in time; `signal` aborts on timeout.

@@ -147,6 +147,7 @@ const SERVE_OPTION_SCHEMA: OptionSchemaFor<ServeOptions> = {
   ...REGISTRATION_FIELD_SCHEMA,
   port: true,
   host: true,
+  hostName: true,
   checks: true,
   health: true,
   healthIntervalMs: true,

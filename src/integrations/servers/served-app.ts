@@ -232,6 +232,8 @@ function buildRegisterOptions({ adapter, options }: ServedAppOptions) {
   };
   return {
     ...pickRegistrationFields(options),
+    // The option `host` is the listen address.
+    host: options.hostName,
     ...registrationOptions,
     protocol: options.protocol ?? adapter.protocol,
   };

@@ -29,8 +29,14 @@ test('serve registers all instance fields that are passed as options', async () 
   const addressFields = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
   const otherFields = { basePath: '/api', weight: 7, zone: 'a', host: 'node1', tags: { v: '2' } };
   const fields: RegistrationFields = { ...addressFields, ...otherFields, state: 'DRAINING' };
-  await stage.serve('said', createHelloServer(), fields);
+  const options = { ...fields, host: '127.0.0.1', hostName: fields.host };
+  await stage.serve('said', createHelloServer(), options);
   expect(await stage.find('said')).toMatchObject(fields);
+});
+
+test('serve does not take the listen address for the name of the host', async () => {
+  await stage.serve('unnamed', createHelloServer(), { host: '127.0.0.1' });
+  expect(await stage.find('unnamed')).toMatchObject({ host: '' });
 });
 
 describe('with an unreachable cluster', () => {
