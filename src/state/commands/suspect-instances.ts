@@ -107,7 +107,12 @@ function getExceededTimeoutMs(
   session: SessionRecord | undefined,
 ): number | undefined {
   const check = health.checks.find(({ timedOut }) => timedOut);
-  return check && (definitions.get(check.id)?.ttlMs ?? session?.timeoutMs ?? 0);
+  if (check === undefined) return undefined;
+  const { probe, ttlMs } = definitions.get(check.id) ?? {};
+  // A probe's TTL is much longer, because it allows for the failure of a member. One cycle is for
+  // the probe, and one for its confirmation by a second member.
+  if (probe !== undefined) return 2 * (probe.intervalMs + probe.timeoutMs);
+  return ttlMs ?? session?.timeoutMs ?? 0;
 }
 
 /** Returns the data that the instance's owner wrote, without the marker of a timed-out check. */
@@ -262,9 +267,12 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   if (type === 'deleted' || event.cause === 'loss') return;
   const service = lastPathSegment(parentPath(path)!);
   for (const other of suspects.findByAddress(event)) {
+    const history = other.extension?.endpointHistory;
     // A removed instance cannot come back by itself, so another service of its process must not end it.
-    const isSameProcess = other.extension?.endpointHistory?.sharedWith.includes(service) === true;
-    if (other.source !== 'removed' || !isSameProcess) endSuspect(other, context);
+    if (other.source === 'removed' && history?.sharedWith.includes(service)) continue;
+    // This suspect is DOWN, and only its row can keep it so when its agent registers it again.
+    if (other.source === 'session' && other.extension?.health.annotations?.addressReused) continue;
+    endSuspect(other, context);
   }
 }
 

@@ -3,10 +3,11 @@ import { expect, test } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm } from '../../../src/model/id-types.js';
+import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import { ENDPOINT_SERVICES_MAX } from '../../../src/state/limits.js';
 import { spec } from '../../support/builders/instance.js';
 import { Driver, register, rev, set } from '../../support/state/driver.js';
+import { HostDriver } from '../../support/state/hosts.js';
 import {
   A,
   expireCheck,
@@ -121,6 +122,25 @@ test('an instance stays DOWN when its agent registers it again in a new session'
   registerIn(first, {});
   registerIn(first, { status: 'critical', connectFailed: true });
   run(['billingJoins'], driver);
+  registerIn(driver.open(), {});
+  expect(readInstance(driver)!.state).toBe('DOWN');
+});
+
+test('an instance stays DOWN when it and the other service return from a partition', () => {
+  const driver = new HostDriver();
+  const registerIn = (session: SessionId, result: object) => {
+    const checks = [{ id: 'c', kind: 'tcp', status: 'passing', output: '', ...result } as const];
+    driver.execute(register('web', 'a', { extension: { checks } }), { session, epoch: 1 });
+  };
+  const joinIn = (session: SessionId) =>
+    driver.execute(register('billing', 'b'), { session, epoch: 1 });
+  const [web, billing] = [driver.open(), driver.open()];
+  registerIn(web, {});
+  registerIn(web, { status: 'critical', connectFailed: true });
+  joinIn(billing);
+  registerIn(web, {});
+  for (const session of [web, billing]) driver.expire(session);
+  joinIn(driver.open());
   registerIn(driver.open(), {});
   expect(readInstance(driver)!.state).toBe('DOWN');
 });
