@@ -8,6 +8,7 @@ import { freshSeed } from '../../tiers.mjs';
 
 const SEED_COUNT = 200;
 const STORM_SEED_COUNT = 60;
+const OPERATIONS_SEED_COUNT = 60;
 
 test(`simulated cluster runs with ${SEED_COUNT} new random seeds violate no consistency guarantee`, {
   timeout: 30 * MINUTE_MS,
@@ -20,4 +21,11 @@ test(`simulated clusters recover from the reconnect storms of ${STORM_SEED_COUNT
 }, async () => {
   const seeds = ['--first', freshSeed() + 100, '--seeds', STORM_SEED_COUNT];
   await runTool('test/tools/simulate.mjs', '--scenario', 'storm', ...seeds);
+});
+
+test(`calls reach servers that respond in ${OPERATIONS_SEED_COUNT} new scenarios of operations`, {
+  timeout: 30 * MINUTE_MS,
+}, async () => {
+  const seeds = ['--first', freshSeed() + 100, '--seeds', OPERATIONS_SEED_COUNT];
+  await runTool('test/tools/simulate.mjs', '--scenario', 'operations', ...seeds);
 });
