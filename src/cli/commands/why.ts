@@ -10,7 +10,6 @@ import type {
   DepartureView,
   Host,
   Instance,
-  LogLineEvent,
   MemberEvents,
   OverrideView,
   RememberedSuspect,
@@ -33,7 +32,6 @@ import {
   describeTime,
   describeUntil,
 } from '../../format/units.js';
-import { extractHost } from '../../lib/net/address.js';
 import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
 import { toClientExtension } from '../../model/instance-extension.js';
@@ -42,6 +40,13 @@ import { callEachMember } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
+import {
+  describeLostTokens,
+  fetchAuditEntries,
+  fetchRejections,
+  findLostTokens,
+  REJECTED_HINT,
+} from '../explain-authentication.js';
 import { explainHealth, explainServiceHealth } from '../explain-health.js';
 import {
   describeAgentDown,
@@ -76,7 +81,6 @@ import {
   parseName,
 } from '../option-parsers.js';
 import { printList, printObject, printText } from '../output.js';
-import { takeFirst } from '../paginated-listing.js';
 import { readSettings, type ServiceSnapshot } from '../service-settings.js';
 
 export function addWhy(program: Command): void {
@@ -688,10 +692,6 @@ async function diagnoseStarting(
   return { connectError, registrar: session?.label ?? '' };
 }
 
-/** Returns recent audit entries, or none if the client may not read the audit log. */
-const fetchAuditEntries = (client: Client) =>
-  takeFirst(client.admin.audit(), AUDIT_ENTRIES_MAX).catch(() => []);
-
 /** Returns whether the cluster has any information about the instance. */
 function isKnown({ current, override, departures, bulkChange, suspect }: InstanceDetails): boolean {
   return [current, suspect, override, departures[0], bulkChange].some(
@@ -741,117 +741,3 @@ function describeBulkChange(bulkChange: BulkChangeEvent, now: number): string[] 
     `For other events at that time, run \`rollcall events --since ${minutes}m\`.`,
   ];
 }
-
-/** Maximum number of audit entries to search. */
-const AUDIT_ENTRIES_MAX = 1_000;
-/** Maximum number of revoked or replaced tokens to report as possible causes of a timeout. */
-const TOKENS_MAX = 5;
-const TOKEN_PREFIX = 'token ';
-const REMOVED_SUFFIX = ' removed';
-
-/**
- * Returns the audit entries of tokens that were revoked or replaced while the instance was
- * registered. A server that loses its token times out just like one on a hung machine, and the
- * token that it used is not recorded, so this is only a hint. Input and output are newest first.
- */
-export function findLostTokens(
-  entries: readonly AuditView[],
-  { createRevision, revision }: Pick<DepartureView, 'createRevision' | 'revision'>,
-): AuditView[] {
-  const lostTokens = entries.filter((entry, i) => {
-    const isDuringRegistration = entry.revision > createRevision && entry.revision < revision;
-    return isDuringRegistration && isTokenLoss(entry, entries.slice(i + 1));
-  });
-  return lostTokens.slice(0, TOKENS_MAX);
-}
-
-/**
- * Returns whether an audit entry revoked or replaced a token. A creation counts only if a token of
- * that name already existed.
- */
-function isTokenLoss({ action, subject }: AuditView, olderEntries: readonly AuditView[]): boolean {
-  if (action !== 'access' || !subject.startsWith(TOKEN_PREFIX)) return false;
-  if (subject.endsWith(REMOVED_SUFFIX)) return true;
-  const previousEntry = olderEntries.find((entry) =>
-    [subject, subject + REMOVED_SUFFIX].includes(entry.subject),
-  );
-  return previousEntry?.subject === subject;
-}
-
-function describeLostTokens(lostTokens: readonly AuditView[]): string {
-  const descriptions = lostTokens.map(({ subject, revision, actor }) => {
-    const isRemoved = subject.endsWith(REMOVED_SUFFIX);
-    const token = isRemoved ? subject.slice(0, -REMOVED_SUFFIX.length) : subject;
-    const change = isRemoved ? 'was revoked' : 'was replaced or changed';
-    return `${token} ${change} (by ${actor || 'an unknown actor'}, revision ${revision})`;
-  });
-  return (
-    `Its token may have been rejected: while it was registered, ${descriptions.join(', ')}. ` +
-    'If its server uses that token, give it a new one.'
-  );
-}
-
-/** Members log repeats of the same rejection at most once per minute. */
-const LOG_THROTTLE_MS = 60_000;
-/** Maximum number of authentication rejections to report as possible causes of a timeout. */
-const REJECTIONS_MAX = 3;
-const REJECTION_EVENTS: ReadonlySet<string> = new Set(['access.login_failed', 'client.refused']);
-
-/**
- * Fetches the members' logged authentication rejections that may explain why an instance was
- * deregistered. Returns none if the client may not read the members' events.
- */
-async function fetchRejections(
-  client: Client,
-  departure: DepartureView,
-): Promise<readonly string[]> {
-  const { diagnosis } = client.admin;
-  const since = rejectionWindowStart(departure);
-  const results = callEachMember(client, (options) => diagnosis.events({ ...options, since }));
-  const { responses } = await results.catch(() => ({ responses: [] }));
-  return extractRejections(responses, departure);
-}
-
-/**
- * Returns the distinct reasons why members rejected clients from the instance's address, newest
- * first. A rejected server times out just like one on a hung machine, and members know a rejected
- * client only by its address, so this is only a hint.
- */
-function extractRejections(members: readonly MemberEvents[], departure: DepartureView): string[] {
-  const since = rejectionWindowStart(departure);
-  // If the token expired, also search one session timeout past the deregistration: the leader ends
-  // the session at the expiry, before the client's next heartbeat is rejected.
-  const until = departure.time + (leftOnTokenExpiry(departure) ? departure.sessionTimeoutMs : 0);
-  const reasons = members
-    .flatMap(({ events }) => events)
-    .filter((event) => event.type === 'log' && REJECTION_EVENTS.has(event.event))
-    .filter(({ time }) => time >= since && time <= until)
-    .sort((a, b) => b.time - a.time)
-    .map((event) => parseRejectionLog(event as LogLineEvent))
-    .flatMap(({ host, error }) => (host === departure.address ? [error] : []));
-  return [...new Set(reasons)].slice(0, REJECTIONS_MAX);
-}
-
-/**
- * Extracts the host and the reason from a rejection log line: "… (peer HOST, reason REASON)" for a
- * failed login, or "…: REASON (peer HOST:PORT)" for a failed TLS handshake.
- */
-function parseRejectionLog({ event, text }: LogLineEvent): {
-  readonly host: string;
-  readonly error: string;
-} {
-  const [, peer = ''] = /\(peer ([^\s,)]+)/.exec(text) ?? [];
-  const [, error = ''] = /, reason (.*?)\)?$/.exec(text) ?? /: (.*) \(peer/.exec(text) ?? [];
-  const host = event === 'client.refused' ? extractHost(peer) : peer;
-  return { host: host.replace('::ffff:', ''), error };
-}
-
-function rejectionWindowStart({
-  time,
-  sessionTimeoutMs,
-}: Pick<DepartureView, 'time' | 'sessionTimeoutMs'>) {
-  return time - sessionTimeoutMs - LOG_THROTTLE_MS;
-}
-
-const REJECTED_HINT =
-  'if that client was its server, give it a valid token or certificate; it then re-registers automatically';

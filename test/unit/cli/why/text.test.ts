@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import {
   describeWhy,
   findBulkChange,
-  findLostTokens,
   type InstanceDetails,
 } from '../../../../src/cli/commands/why.js';
+import { findLostTokens } from '../../../../src/cli/explain-authentication.js';
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
 import { getDepartureHint } from '../../../../src/format/deregistration-reasons.js';
 import { asRevision } from '../../../../src/model/id-types.js';
