@@ -1,4 +1,4 @@
-/** The drains of the ground truth: those that operators were told are in force. */
+/** The drains of the ground truth: those that a command has acknowledged. */
 import type { Host, Server } from './servers.js';
 import { PROPAGATION_MS } from './timing.js';
 

@@ -69,7 +69,7 @@ interface Traits {
   readonly hasCheck: boolean;
   /** Whether another process at the same address could pass its check. */
   readonly isProbed?: true;
-  /** Whether an exit can be told from a timeout. */
+  /** Whether an exit can be distinguished from a timeout. */
   readonly seesExit: boolean;
 }
 

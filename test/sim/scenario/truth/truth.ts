@@ -1,6 +1,6 @@
 /**
  * The ground truth of a scenario: which hosts, members and servers run, which routes are open, and
- * what operators were told. It imports nothing from `src`, and never reads the cluster's state.
+ * the results of commands. It imports nothing from `src`, and never reads the cluster's state.
  */
 import { MEMBERS, type Settings } from '../scenario.js';
 import { Drains } from './drains.js';
