@@ -140,11 +140,11 @@ export class IdClaim {
   /** Sends the register request, and records whether a failure needs a rollback. */
   async #sendRegister(
     connection: Connection,
-    { spec, ...extension }: InstanceWrite,
+    { spec, checks, maintenance, protocolData }: InstanceWrite,
     options: CallOptions,
   ): Promise<WatchedRegisterResult> {
     const { takeover, static: isStatic } = this.options;
-    const plan = planRegister(spec, { ...extension, takeover, static: isStatic });
+    const plan = planRegister(spec, { checks, maintenance, protocolData, takeover, static: isStatic });
     const previous = { mayBeRegistered: this.mayBeRegistered, spec: this.#sentSpec };
     this.mayBeRegistered = true;
     this.#sentSpec = spec;

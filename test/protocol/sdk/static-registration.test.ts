@@ -9,4 +9,6 @@ test('a static registration remains after its client closes', async () => {
   await client.close();
   const { instances } = await cluster.connect().instances('s');
   expect(instances.map(({ id }) => id)).toEqual(['fixed']);
+  // A rollback recognizes its own registration by this time.
+  expect(instances[0]!.registeredAt).toBeGreaterThan(0);
 });
