@@ -13,6 +13,7 @@ import { services } from '../../rpc/service-definitions.js';
 import type { MemberCallOptions } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { onAbort, withDeadline } from './deadline.js';
+import type { FailoverReason } from './member-connections.js';
 import { abortedError, clientClosedError, unreachableError, withOutcome } from './operation.js';
 import type { SessionStreamDeps } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
@@ -92,6 +93,8 @@ export class UnaryCalls {
         throw signal?.aborted === true
           ? abortedError(signal, retryingCall.outcome)
           : retryingCall.selectError(error);
+      } finally {
+        retryingCall.hasEnded = true;
       }
     });
   }
@@ -136,12 +139,19 @@ class RetryingUnaryCall<Request, Response> {
   readonly #deadline: CallDeadline;
   /** The outcome to report if the call fails now: `unknown` if it may have been applied. */
   outcome: 'not-applied' | 'unknown' = 'not-applied';
+  hasEnded = false;
   /** The most recent error that a member returned, such as invalid credentials or no quorum. */
   #lastRejection: RollcallError | undefined;
   /** True if the caller's deadline expired while a request was in flight. */
   #isDeadlineExceeded = false;
   /** Each timeout doubles the time for the next attempt, because all members may be slow. */
   #timeoutCount = 0;
+  /** The member may be partitioned from the others. The client moves only to one with a quorum. */
+  readonly #noQuorum: FailoverReason = {
+    kind: 'unhealthy',
+    text: 'has no quorum',
+    applies: () => !this.hasEnded,
+  };
 
   constructor(options: UnaryOptions, call: UnaryCall<Request, Response>, deadline: CallDeadline) {
     this.#options = options;
@@ -198,6 +208,8 @@ class RetryingUnaryCall<Request, Response> {
           // fail as soon as all have rejected it.
           if (error.code === 'UNAUTHENTICATED' && clientState.haveAllEndpointsFailed) throw error;
         } else {
+          if (error.code === 'NO_QUORUM' && this.#call.kind === 'read')
+            clientState.requestFailover(channel, this.#noQuorum);
           const backoffMs = backoffDelayMs(REQUEST_BACKOFF, failures, random);
           await sleep(time, Math.max(error.retryAfterMs ?? 0, backoffMs), this.#deadline.limit);
           if (this.#deadline.limit.aborted) throw error;

@@ -89,14 +89,22 @@ describe('a unary read', () => {
     });
   });
 
+  test('a unary read moves from a member without a quorum to one that has a quorum', async () => {
+    const { callAndSettle, setHandler } = await setUpCalls();
+    setHandler(A, failWith('NO_QUORUM', 'not-applied'));
+    setHandler(B, () => ({ revision: 7 }));
+    expect(await callAndSettle('read')).toEqual({ response: { revision: 7 }, endpoint: B });
+  });
+
   test('a unary read is retried on the same member until there is a quorum', async () => {
-    const { callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+    const { cluster, callAndSettle, setHandler } = await setUpCalls();
+    cluster.member(B).hasNoLeader = true;
     let attemptCount = 0;
     setHandler(A, () =>
       attemptCount++ < 2 ? failWith('NO_QUORUM', 'not-applied')() : { revision: 7 },
     );
     expect(await callAndSettle('read')).toMatchObject({ endpoint: A });
-    expect(getRequestCounts()).toEqual([3, 0]);
+    expect(attemptCount).toBe(3);
   });
 });
 
@@ -150,7 +158,8 @@ test('a unary call fails with TIMEOUT at its deadline when all members hang', as
 });
 
 test('when the deadline interrupts a retry, the call reports the earlier NO_QUORUM error and the client does not switch members', async () => {
-  const { cluster, callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+  const { cluster, callAndSettle, setHandler } = await setUpCalls();
+  cluster.member(B).hasNoLeader = true;
   setHandler(A, () => {
     cluster.member(A).isHung = true;
     return failWith('NO_QUORUM', 'not-applied')();
@@ -161,7 +170,6 @@ test('when the deadline interrupts a retry, the call reports the earlier NO_QUOR
   cluster.member(A).isHung = false;
   setHandler(A, () => ({ revision: 7 }));
   expect(await callAndSettle('read')).toMatchObject({ endpoint: A });
-  expect(getRequestCounts()[1]).toBe(0);
 });
 
 test('a client fails over from a hung member even when every call has a very short deadline', async () => {
