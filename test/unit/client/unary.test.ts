@@ -27,7 +27,7 @@ const METHOD = services.Tree.SetQuota;
 type Kind = UnaryCall<unknown, unknown>['kind'];
 
 async function setUpCalls() {
-  const { cluster, links } = setUp();
+  const { cluster, links, time: linksTime } = setUp();
   onTestFinished(() => links.close());
   links.getActiveChannel();
   await settle();
@@ -45,7 +45,7 @@ async function setUpCalls() {
   };
   const getRequestCounts = () =>
     [A, B].map((memberEndpoint) => cluster.member(memberEndpoint).unaryCalls.length);
-  return { cluster, startCall, callAndSettle, setHandler, getRequestCounts };
+  return { cluster, linksTime, startCall, callAndSettle, setHandler, getRequestCounts };
 }
 
 function failWith(
@@ -90,20 +90,26 @@ describe('a unary read', () => {
   });
 
   test('a unary read moves from a member without a quorum to one that has a quorum', async () => {
-    const { callAndSettle, setHandler } = await setUpCalls();
+    const { linksTime, startCall, setHandler } = await setUpCalls();
     setHandler(A, failWith('NO_QUORUM', 'not-applied'));
     setHandler(B, () => ({ revision: 7 }));
-    expect(await callAndSettle('read')).toEqual({ response: { revision: 7 }, endpoint: B });
+    const call = startCall('read');
+    await settle();
+    await linksTime.advance(10);
+    expect(await advanceUntilSettled(call)).toEqual({ response: { revision: 7 }, endpoint: B });
   });
 
   test('a unary read is retried on the same member until there is a quorum', async () => {
-    const { cluster, callAndSettle, setHandler } = await setUpCalls();
+    const { cluster, linksTime, startCall, setHandler } = await setUpCalls();
     cluster.member(B).hasNoLeader = true;
     let attemptCount = 0;
     setHandler(A, () =>
       attemptCount++ < 2 ? failWith('NO_QUORUM', 'not-applied')() : { revision: 7 },
     );
-    expect(await callAndSettle('read')).toMatchObject({ endpoint: A });
+    const call = startCall('read');
+    await settle();
+    await linksTime.advance(10);
+    expect(await advanceUntilSettled(call)).toMatchObject({ endpoint: A });
     expect(attemptCount).toBe(3);
   });
 });
@@ -158,8 +164,7 @@ test('a unary call fails with TIMEOUT at its deadline when all members hang', as
 });
 
 test('when the deadline interrupts a retry, the call reports the earlier NO_QUORUM error and the client does not switch members', async () => {
-  const { cluster, callAndSettle, setHandler } = await setUpCalls();
-  cluster.member(B).hasNoLeader = true;
+  const { cluster, callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
   setHandler(A, () => {
     cluster.member(A).isHung = true;
     return failWith('NO_QUORUM', 'not-applied')();
@@ -170,6 +175,7 @@ test('when the deadline interrupts a retry, the call reports the earlier NO_QUOR
   cluster.member(A).isHung = false;
   setHandler(A, () => ({ revision: 7 }));
   expect(await callAndSettle('read')).toMatchObject({ endpoint: A });
+  expect(getRequestCounts()[1]).toBe(0);
 });
 
 test('a client fails over from a hung member even when every call has a very short deadline', async () => {
