@@ -1,5 +1,4 @@
 /** All known differences between Consul and Rollcall in `/v1/agent`, `/v1/catalog` and `/v1/health`. */
-import { isIP } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import {
   AGENT_NODE,
@@ -76,40 +75,15 @@ function findRegistrations(mismatch: Mismatch): readonly Registration[] {
 
 const findService = (mismatch: Mismatch) => findRegistrations(mismatch).at(-1);
 
-/** Returns the name that Rollcall gives to the node of a service. */
-function toRollcallNode({ node, address }: Registration): string {
-  return node === AGENT_NODE && isIP(address) !== 0 ? address : node;
-}
-
-function listRollcallNodes({ history }: Mismatch): string[] {
-  return listServices(history).map(toRollcallNode);
-}
-
 /** Returns whether a whole check or service is in one response only. */
 function isEntryOnlyIn(server: 'consul' | 'rollcall', { expected, found }: Mismatch): boolean {
   const [present, absent] = server === 'consul' ? [expected, found] : [found, expected];
   return absent === undefined && isEntry(present) && toServiceId(present) !== undefined;
 }
 
-function isOfOwnNode(mismatch: Mismatch): boolean {
-  const { field, expected, found, segments } = mismatch;
-  if (findCheck(mismatch)?.CheckID === '_node_maintenance' && segments[1] !== 'Checks') {
-    const isKnownNode = (node: unknown) => listRollcallNodes(mismatch).includes(String(node));
-    if (field.endsWith('.Node') && isKnownNode(found)) return true;
-    if (field.endsWith('(duplicate)')) return isKnownNode((found as Entry).Node);
-  }
-  if (getPath(mismatch) === '/v1/catalog/nodes' && expected === undefined)
-    return segments.length === 2 && listRollcallNodes(mismatch).includes(segments[1]!);
-  const service = findService(mismatch);
-  const node = service && toRollcallNode(service);
-  if (node === service?.node) return false;
-  if (getPath(mismatch).endsWith(`/node/${AGENT_NODE}`)) return isEntryOnlyIn('consul', mismatch);
-  return /\.(Node|Address|lan|wan)$/.test(field) && expected === AGENT_NODE && found === node;
-}
-
 function isOfEmptyNode(mismatch: Mismatch): boolean {
   const { field, expected, found } = mismatch;
-  const nodes = listRollcallNodes(mismatch);
+  const nodes = listServices(mismatch.history).map(({ node }) => node);
   if (found !== undefined && found !== null) return false;
   const isEmpty = !nodes.includes(findNode(mismatch));
   const path = getPath(mismatch);
@@ -238,14 +212,6 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
       'Outside `/v1/agent`, it has the check `service:ID`, which [reports routing](#health-status).',
     example: [register(), GET_HEALTH],
     covers: isSyntheticCheck,
-  },
-  {
-    topic: "A service's node",
-    consul: 'It is the machine of the agent.',
-    rollcall:
-      "It is [named after the service's IP address](#nodes-and-weights), if there is one. Each such node lists `_node_maintenance`.",
-    example: [register({ Address: '10.0.0.1' }), GET_HEALTH],
-    covers: isOfOwnNode,
   },
   {
     topic: 'A node without services',
