@@ -9,7 +9,12 @@ import { frame } from '../data/view-feed.js';
 import { formatCount } from '../format/number-format.js';
 import { formatMomentToMinute, memberClock } from '../format/time-format.js';
 import { formatCommand } from './cli-command.js';
-import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
+import {
+  type ConfirmDialogSpec,
+  type DialogInputs,
+  replaceConfirmDialog,
+  showConfirmDialog,
+} from './confirm-dialog.js';
 import type { Toast } from './toasts.js';
 import { showToast } from './toasts.js';
 
@@ -39,14 +44,24 @@ export function formatUntil(choice: string): string {
   return ` until ${formatMomentToMinute(now + durationMs, now)}`;
 }
 
-/** Asks the cluster for the impact of a drain, and passes it to `show`. */
-export async function withDrainPreview(
+/** Opens the dialog of a drain at once, and completes it when the cluster has reported the impact. */
+export async function showDrainDialog(
+  subject: string,
   target: Partial<DrainTarget>,
-  show: (preview: DrainPreview) => void,
+  build: (preview: DrainPreview) => Omit<ConfirmDialogSpec, 'title'>,
 ): Promise<void> {
+  const common = {
+    title: `Drain ${subject} in ${clusterName()}?`,
+    choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
+    needsReason: () => true,
+  };
+  const pending = { ...common, body: null, command: () => '', button: 'Checking the impact …' };
+  showConfirmDialog(pending);
   try {
-    show(await (await sendJson('PUT', apiPath(['drain-preview']), target)).json());
+    const preview = await (await sendJson('PUT', apiPath(['drain-preview']), target)).json();
+    replaceConfirmDialog(pending, { ...common, ...build(preview) });
   } catch (error) {
+    replaceConfirmDialog(pending, undefined);
     showToast({ text: `Cannot drain: ${(error as Error).message}`, isError: true });
   }
 }
@@ -64,17 +79,21 @@ export function toDrainBody({ reason, choice }: DialogInputs, force: boolean): o
 /** Opens the confirmation dialog for a drain. It warns beforehand if the drain needs force. */
 export function confirmDrain({ name }: ServiceRow, instances: readonly InstanceRow[]): void {
   const ids = instances.map(({ id }) => id);
-  void withDrainPreview({ service: name, ids }, ({ impacts }) => showDrainDialog(impacts[0]!, ids));
+  const subject = ids.length === 1 ? `${name}/${ids[0]}` : `${ids.length} instances of ${name}`;
+  void showDrainDialog(subject, { service: name, ids }, ({ impacts }) =>
+    buildDrainDialog(impacts[0]!, ids),
+  );
 }
 
-function showDrainDialog(impact: DrainImpact, ids: readonly string[]): void {
+function buildDrainDialog(
+  impact: DrainImpact,
+  ids: readonly string[],
+): Omit<ConfirmDialogSpec, 'title'> {
   const { service, remaining: remainingUp } = impact;
   const [firstId = ''] = ids;
   const names = ids.map((id) => `${service}/${id}`);
-  const subject = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service}`;
   const force = impact.warning !== '';
-  showConfirmDialog({
-    title: `Drain ${subject} in ${clusterName()}?`,
+  return {
     body: force ? (
       <p>
         <DrainWarnings impacts={[impact]} />
@@ -92,8 +111,6 @@ function showDrainDialog(impact: DrainImpact, ids: readonly string[]): void {
         {ids.length > 1 && <p class="names">{ids.join(', ')}</p>}
       </>
     ),
-    choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
-    needsReason: () => true,
     ...(force && { confirmText: service, isDestructive: true }),
     command: ({ reason, choice }) =>
       formatCommand(['drain', ...names, ...(force ? ['--force'] : [])], {
@@ -102,7 +119,7 @@ function showDrainDialog(impact: DrainImpact, ids: readonly string[]): void {
       }),
     button: force ? 'Drain anyway' : `Drain ${ids.length === 1 ? firstId : ids.length}`,
     execute: (inputs) => drain(service, ids, inputs, force),
-  });
+  };
 }
 
 const toastKey = (service: string, ids: readonly string[]) => `${service}/${ids.join(' ')}`;

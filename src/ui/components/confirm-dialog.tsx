@@ -48,14 +48,22 @@ export interface ConfirmDialogSpec {
   readonly isDestructive?: boolean;
   /** Whether the dialog needs extra width, for example to show a diff. */
   readonly isWide?: boolean;
-  /** Performs the action. Throws an `ApiError` if it fails. */
-  readonly execute: (inputs: DialogInputs) => Promise<Toast>;
+  /** Performs the action. Throws an `ApiError` if it fails. Without it, the button is disabled. */
+  readonly execute?: (inputs: DialogInputs) => Promise<Toast>;
 }
 
 const activeDialog = signal<ConfirmDialogSpec | undefined>(undefined);
 
 export function showConfirmDialog(dialog: ConfirmDialogSpec): void {
   activeDialog.value = dialog;
+}
+
+/** Replaces or closes a dialog if it is still open. What the user has entered stays. */
+export function replaceConfirmDialog(
+  dialog: ConfirmDialogSpec,
+  replacement: ConfirmDialogSpec | undefined,
+): void {
+  if (activeDialog.value === dialog) activeDialog.value = replacement;
 }
 
 function close(): void {
@@ -92,7 +100,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
     isSubmitting.value = true;
     apiError.value = undefined;
     try {
-      showToast(await dialog.execute(inputs));
+      showToast(await dialog.execute!(inputs));
       close();
     } catch (error) {
       apiError.value = error instanceof ApiError ? error : new ApiError('FAILED', `${error}`, true);
@@ -128,7 +136,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
           <button
             type="submit"
             class={dialog.isDestructive ? 'main danger' : 'main'}
-            disabled={isSubmitting.value || !isConfirmed || !canAct.value}
+            disabled={isSubmitting.value || !isConfirmed || !canAct.value || !dialog.execute}
           >
             {isSubmitting.value ? 'Applying …' : buttonLabel}
           </button>

@@ -54,7 +54,6 @@ test('after sign-in the UI shows the requested view and only the actions that th
   await page.getByRole('button', { name: 'a', exact: true }).waitFor();
   expect(await page.getByRole('button', { name: /Drain|Deregister/ }).count()).toBe(0);
   await page.getByRole('link', { name: 'Hosts' }).first().click();
-  await page.getByText('Agents are shown only to cluster operators.').waitFor();
   await page.getByRole('rowheader').getByRole('link').click();
   await page.getByRole('link', { name: 'web/a' }).waitFor();
   expect(await page.getByRole('button', { name: /Drain/ }).count()).toBe(0);

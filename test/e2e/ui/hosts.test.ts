@@ -90,6 +90,7 @@ test('a drain is rejected if the host became the last one of a service while its
   const { page } = await uiFixture().open('hosts/node4');
   await page.getByRole('button', { name: 'Drain host' }).click();
   await page.getByLabel('Reason').fill('reboot');
+  await page.getByRole('button', { name: 'Drain node4' }).waitFor();
   await other.close();
   await page.getByRole('button', { name: 'Drain node4' }).click();
   await page.getByRole('alert').getByText('no instance of cart').waitFor();

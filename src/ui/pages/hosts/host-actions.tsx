@@ -6,25 +6,23 @@ import {
   clusterName,
   DrainWarnings,
   formatUntil,
-  OVERRIDE_DURATIONS,
+  showDrainDialog,
   toDrainBody,
-  withDrainPreview,
 } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
-import { showConfirmDialog } from '../../components/confirm-dialog.js';
+import { type ConfirmDialogSpec, showConfirmDialog } from '../../components/confirm-dialog.js';
 import { OverrideNote } from '../../components/instance-state.js';
 import { apiPath, sendJson } from '../../data/api-client.js';
 import { formatInteger } from '../../format/number-format.js';
 import { buildHref } from '../../router.js';
 
 export function confirmHostDrain({ name }: HostRow): void {
-  void withDrainPreview({ host: name }, showDrainDialog);
+  void showDrainDialog(name, { host: name }, buildDrainDialog);
 }
 
-function showDrainDialog({ host, impacts }: DrainPreview): void {
+function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSpec, 'title'> {
   const force = impacts.some(({ warning }) => warning !== '');
-  showConfirmDialog({
-    title: `Drain ${host} in ${clusterName()}?`,
+  return {
     body: (
       <>
         <p>
@@ -35,8 +33,6 @@ function showDrainDialog({ host, impacts }: DrainPreview): void {
         <p class="faint">A drain does not move {DRAIN_LIMITS.join('; ')}.</p>
       </>
     ),
-    choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
-    needsReason: () => true,
     ...(force && { confirmText: host, isDestructive: true }),
     command: ({ reason, choice }) =>
       formatCommand(['drain', '--host', host, ...(force ? ['--force'] : [])], {
@@ -48,7 +44,7 @@ function showDrainDialog({ host, impacts }: DrainPreview): void {
       await sendJson('PUT', apiPath(['hosts', host, 'drain']), toDrainBody(inputs, force));
       return { text: `${host} is drained${formatUntil(inputs.choice)}.`, dedupeKey: host };
     },
-  });
+  };
 }
 
 export function confirmHostUndrain({ name, drain }: HostRow): void {
