@@ -128,7 +128,8 @@ export function createStreamRegistrant(system: System, server: Server): Registra
       close = () => {
         isOpen = false;
         stopPings();
-        link.closeByClient();
+        // Until the close has arrived, the member's keepalive must treat the connection as open.
+        link.toMember(0, () => link.closeByClient());
       };
     };
     open();
