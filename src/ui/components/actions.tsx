@@ -61,8 +61,12 @@ export async function showDrainDialog(
     const preview = await (await sendJson('PUT', apiPath(['drain-preview']), target)).json();
     replaceConfirmDialog(pending, { ...common, ...build(preview) });
   } catch (error) {
-    replaceConfirmDialog(pending, undefined);
-    showToast({ text: `Cannot drain: ${(error as Error).message}`, isError: true });
+    const body = (
+      <p class="error" role="alert">
+        Cannot drain: {(error as Error).message}
+      </p>
+    );
+    replaceConfirmDialog(pending, { ...pending, body, button: 'Drain' });
   }
 }
 

@@ -58,10 +58,10 @@ export function showConfirmDialog(dialog: ConfirmDialogSpec): void {
   activeDialog.value = dialog;
 }
 
-/** Replaces or closes a dialog if it is still open. What the user has entered stays. */
+/** Replaces a dialog if it is still open. What the user has entered stays. */
 export function replaceConfirmDialog(
   dialog: ConfirmDialogSpec,
-  replacement: ConfirmDialogSpec | undefined,
+  replacement: ConfirmDialogSpec,
 ): void {
   if (activeDialog.value === dialog) activeDialog.value = replacement;
 }
