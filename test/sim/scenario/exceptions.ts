@@ -37,6 +37,13 @@ export function isServedAsRestored({ isRestored, service }: Server, eligible: nu
   return isRestored && service.servers.filter(isUnconfirmed).length > eligible;
 }
 
+/** Exception: an instance of the backup has not reported yet, and may bring a competing claim. */
+export function awaitsRestoredInstance(truth: Truth, service: Service): boolean {
+  const isAbsent = (server: Server) =>
+    server.kind === 'consul-long-ttl' && (server.isRestored || isFaultHidden(server));
+  return truth.getPrimary(service).isRestored && service.servers.some(isAbsent);
+}
+
 /** Exception: the server has timed out, and is not among the suspects that are the last resort. */
 export function isUnservedSuspect(truth: Truth, server: Server): boolean {
   const { servers, settings } = server.service;

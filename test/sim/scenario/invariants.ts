@@ -3,6 +3,7 @@
  * compares one observation of a caller with the ground truth. To add one, append it to `CALL_RULES`.
  */
 import {
+  awaitsRestoredInstance,
   hasExpiredAsCritical,
   hasNamesake,
   isBelowMinimumHealthy,
@@ -201,8 +202,11 @@ function findOtherService({ truth, service, endpoints, targets }: Call): string 
   return undefined;
 }
 
-function findLostService({ endpoints, eligible: [server] }: Call): string | undefined {
+function findLostService(call: Call): string | undefined {
+  const { truth, service, caller, endpoints } = call;
+  const [server] = call.eligible;
   if (endpoints.length > 0 || server === undefined) return undefined;
+  if (caller.role === 'primary' && awaitsRestoredInstance(truth, service)) return undefined;
   return `finds no instance, although ${describeServer(server)} responds`;
 }
 
