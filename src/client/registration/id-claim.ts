@@ -144,7 +144,13 @@ export class IdClaim {
     options: CallOptions,
   ): Promise<WatchedRegisterResult> {
     const { takeover, static: isStatic } = this.options;
-    const plan = planRegister(spec, { checks, maintenance, protocolData, takeover, static: isStatic });
+    const plan = planRegister(spec, {
+      checks,
+      maintenance,
+      protocolData,
+      takeover,
+      static: isStatic,
+    });
     const previous = { mayBeRegistered: this.mayBeRegistered, spec: this.#sentSpec };
     this.mayBeRegistered = true;
     this.#sentSpec = spec;

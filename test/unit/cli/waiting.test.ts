@@ -53,12 +53,9 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
   [BLUE_UP, makeView('LIVE', { blue: 'STARTING' }), 'blue is STARTING'],
   [BLUE_UP, makeView('LIVE'), 'blue is not registered'],
   [ALL_GONE, makeView('LIVE', { a: 'DOWN', b: 'UP' }), '2 still registered'],
-])(
-  'describes the progress of the wait condition %j in the view %j as: %s',
-  (goal, serviceView, _summary) => {
-    expect(describeProgress(goal, serviceView)).toMatchSnapshot();
-  },
-);
+])('describes the progress of the wait condition %j (case %#)', (goal, serviceView, summary) => {
+  expect(describeProgress(goal, serviceView)).toBe(summary);
+});
 
 it('`rollcall wait` does not count a timed-out (suspect) instance as UP', () => {
   const serviceView = {
