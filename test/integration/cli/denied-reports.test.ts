@@ -19,7 +19,9 @@ test('`rollout status` and `calls` name the missing permission when reports from
     await admin.register('web', { port: 80, address: '10.0.0.1' }, { id, tags: { version: id } });
   await startRollout(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
 
-  const web = await reader.discover('web').ready({ min: 2 });
+  // The reader's member may lag. Once it has this later instance, it has the split too.
+  await admin.register('web', { port: 81, address: '10.0.0.1' }, { tags: { version: '7' } });
+  const web = await reader.discover('web').ready({ min: 3 });
   web.acquire().report('error');
   await reader.close();
   await expect
