@@ -467,10 +467,9 @@ export interface Event {
   readonly override: Override | undefined;
   /** Instances only: the health after the change, or the last health if the node was deleted. */
   readonly health: InstanceHealth | undefined;
-  /** See `WatchRequest.with_protocol_data`. */
   readonly protocolData: ProtocolData | undefined;
   /** Name of the oneof field that is set. */
-  readonly _protocolData?: 'protocolData';
+  readonly protocolDataSet?: 'protocolData';
 }
 
 /** An operator override, which drains or blocks an instance regardless of what the instance reports. */
@@ -584,10 +583,9 @@ export interface SnapshotNode {
   readonly node: Node | undefined;
   readonly override: Override | undefined;
   readonly health: InstanceHealth | undefined;
-  /** See `WatchRequest.with_protocol_data`. */
   readonly protocolData: ProtocolData | undefined;
   /** Name of the oneof field that is set. */
-  readonly _protocolData?: 'protocolData';
+  readonly protocolDataSet?: 'protocolData';
 }
 
 export interface Events {

@@ -1,3 +1,4 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
@@ -28,6 +29,12 @@ it('each message that is loaded alone has the fields of its .proto file', () => 
     const loaded = new ProtoPackage('rollcall.v1').loadType(type.fullName.slice(1));
     expect(describeFields(loaded)).toEqual(describeFields(type));
   }
+});
+
+it("no field is `optional`, which the protoc of Debian's Python tools rejects: use a oneof", () => {
+  const dir = `${PROTO_DIR}rollcall/v1/`;
+  for (const name of readdirSync(dir))
+    expect(readFileSync(dir + name, 'utf8').match(/^\s*optional .*/gm), name).toBeNull();
 });
 
 it('loading a message loads only the declarations that it refers to', () => {
