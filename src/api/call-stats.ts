@@ -84,7 +84,7 @@ function fromCallsRow({ name, time, callers, times }: wire.CallsRow): CallStatsR
 export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsResponse {
   const mergeBusiestRows = (rows: readonly CallStatsRow[]) =>
     mergeRows(rows)
-      .sort((a, b) => b.times.allCalls - a.times.allCalls)
+      .sort((a, b) => b.times.volume - a.times.volume)
       .slice(0, CALLS_ROWS_MAX);
   return {
     services: mergeBusiestRows(pages.flatMap(({ services }) => services)),

@@ -22,6 +22,13 @@ export interface CallTimes {
   readonly untimedCalls: number;
   /** Number of untimed calls that ended with any status other than OK, client errors included. */
   readonly untimedFailures: number;
+  /**
+   * Number of attempts to open a connection whose requests the caller cannot see, as for a TCP
+   * port of an agent. They are not calls, and no field above includes them.
+   */
+  readonly connects: number;
+  /** Number of the connects that failed. */
+  readonly failedConnects: number;
 }
 
 export interface InstanceCalls {

@@ -44,7 +44,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     ServiceLoss: '{"fields":{"service":{"type":"string","id":1},"instances":{"type":"uint32","id":2},"leaving":{"type":"uint32","id":3}}}',
     ExplainRequest: '{"fields":{"identities":{"rule":"repeated","type":"string","id":1},"verb":{"type":"string","id":2},"path":{"type":"string","id":3}}}',
     ExplainResponse: '{"fields":{"allowed":{"type":"bool","id":1},"reason":{"type":"string","id":2},"mode":{"type":"string","id":3},"identities":{"rule":"repeated","type":"string","id":4}}}',
-    CallTimes: '{"fields":{"failures":{"type":"uint64","id":1},"sumUs":{"type":"uint64","id":2},"maxUs":{"type":"uint64","id":3},"steps":{"rule":"repeated","type":"uint32","id":4},"clientErrors":{"type":"uint64","id":5},"untimedCalls":{"type":"uint64","id":6},"untimedFailures":{"type":"uint64","id":7}}}',
+    CallTimes: '{"fields":{"failures":{"type":"uint64","id":1},"sumUs":{"type":"uint64","id":2},"maxUs":{"type":"uint64","id":3},"steps":{"rule":"repeated","type":"uint32","id":4},"clientErrors":{"type":"uint64","id":5},"untimedCalls":{"type":"uint64","id":6},"untimedFailures":{"type":"uint64","id":7},"connects":{"type":"uint64","id":8},"failedConnects":{"type":"uint64","id":9}}}',
     InstanceCalls: '{"fields":{"id":{"type":"string","id":1},"times":{"type":"CallTimes","id":2},"isNew":{"type":"bool","id":3}}}',
     ServiceCalls: '{"fields":{"service":{"type":"string","id":1},"instances":{"rule":"repeated","type":"InstanceCalls","id":2},"split":{"type":"string","id":3}}}',
     CallReport: '{"fields":{"services":{"rule":"repeated","type":"ServiceCalls","id":1}}}',

@@ -5,7 +5,8 @@
  * quantile is accurate to within one bucket.
  *
  * Untimed calls, which come from xDS load reports, are counted apart from all other fields: they
- * have no latency, and their failures include client errors.
+ * have no latency, and their failures include client errors. So are connects, which say nothing
+ * about the responses of a server.
  */
 
 const STEPS_PER_OCTAVE = 4;
@@ -35,6 +36,10 @@ export interface CallTimesRow {
   readonly untimedCalls?: number;
   /** The untimed calls that ended with any status other than OK. Default: 0. */
   readonly untimedFailures?: number;
+  /** Attempts to open a connection whose requests are not seen. They are not calls. Default: 0. */
+  readonly connects?: number;
+  /** The connects that failed. They are not among the failures. Default: 0. */
+  readonly failedConnects?: number;
 }
 
 export const NO_CALLS: CallTimesRow = {
@@ -53,6 +58,8 @@ export class CallTimes {
   maxUs = 0;
   untimedCalls = 0;
   untimedFailures = 0;
+  connects = 0;
+  failedConnects = 0;
   /**
    * The non-empty histogram buckets as flat (bucket index, count) pairs. There are usually only a
    * few.
@@ -70,10 +77,17 @@ export class CallTimes {
     this.#incrementStep(findStep(us), 1);
   }
 
+  addConnect(hasFailed: boolean): void {
+    this.connects++;
+    if (hasFailed) this.failedConnects++;
+  }
+
   merge(row: CallTimesRow): void {
     const { failures, clientErrors, sumUs, maxUs, steps } = row;
     this.untimedCalls += row.untimedCalls ?? 0;
     this.untimedFailures += row.untimedFailures ?? 0;
+    this.connects += row.connects ?? 0;
+    this.failedConnects += row.failedConnects ?? 0;
     this.failures += failures;
     this.clientErrors += clientErrors;
     this.sumUs += sumUs;
@@ -95,14 +109,27 @@ export class CallTimes {
     return this.failures + this.untimedFailures;
   }
 
+  /** The number of calls and connects. */
+  get volume(): number {
+    return this.allCalls + this.connects;
+  }
+
   get steps(): readonly number[] {
     return this.#steps;
   }
 
   get row(): CallTimesRow {
     const { failures, clientErrors, sumUs, maxUs, untimedCalls, untimedFailures } = this;
-    const row = { failures, clientErrors, sumUs, maxUs, steps: [...this.#steps] };
-    return untimedCalls === 0 ? row : { ...row, untimedCalls, untimedFailures };
+    const { connects, failedConnects } = this;
+    return {
+      failures,
+      clientErrors,
+      sumUs,
+      maxUs,
+      steps: [...this.#steps],
+      ...(untimedCalls > 0 && { untimedCalls, untimedFailures }),
+      ...(connects > 0 && { connects, failedConnects }),
+    };
   }
 
   clear(): void {
@@ -113,6 +140,8 @@ export class CallTimes {
     this.maxUs = 0;
     this.untimedCalls = 0;
     this.untimedFailures = 0;
+    this.connects = 0;
+    this.failedConnects = 0;
     this.#steps = [];
   }
 
@@ -205,6 +234,8 @@ export function validateCallTimes(row: CallTimesRow, callsMax: number): string |
     steps,
     untimedCalls = 0,
     untimedFailures = 0,
+    connects = 0,
+    failedConnects = 0,
   } = row;
   if (steps.length % 2 !== 0) return 'a histogram step has no count';
   let count = 0;
@@ -216,8 +247,9 @@ export function validateCallTimes(row: CallTimesRow, callsMax: number): string |
     count += steps[i + 1]!;
     previousStep = step;
   }
-  const allCalls = count + untimedCalls;
-  if (allCalls < 1 || allCalls > callsMax) return `implausible call count ${allCalls}`;
+  const volume = count + untimedCalls + connects;
+  if (volume < 1 || volume > callsMax) return `implausible call count ${volume}`;
+  if (failedConnects > connects) return 'more failed connects than connects';
   if (failures > count || untimedFailures > untimedCalls) return 'more failures than calls';
   if (failures + clientErrors > count) return 'more failures and client errors than calls';
   const isSumPlausible = sumUs >= maxUs && sumUs <= count * maxUs;

@@ -14,6 +14,8 @@ export interface CallOptions {
   readonly service: string;
   readonly key?: string | undefined;
   readonly selection?: Selection | undefined;
+  /** True for a tunnel, whose requests and responses the proxy does not see. */
+  readonly connectOnly?: boolean | undefined;
   /** The call does not start before this resolves. */
   readonly confirmed?: Promise<void> | undefined;
 }
@@ -90,11 +92,18 @@ export class Call {
 
   #startAttempt(repeated: boolean, previousError?: ProxyError): void {
     if (this.#hasEnded) return;
-    const { service, key, selection } = this.#options;
+    const { service, key, selection, connectOnly } = this.#options;
     const tried = this.#triedIds;
     const attempt = tried.length + 1;
     try {
-      const options = { key, role: selection?.role, exclude: tried, attempt, repeated };
+      const options = {
+        key,
+        role: selection?.role,
+        exclude: tried,
+        attempt,
+        repeated,
+        connectOnly,
+      };
       this.#pick = this.service.discovery.acquire(options);
     } catch (error) {
       // The previous attempt's error is more useful than "no instance left".

@@ -50,7 +50,7 @@ export class Tunnel implements CallHandler {
 
   connectToService(options: CallOptions): void {
     try {
-      this.#call = new Call(this.#runtime, options, this);
+      this.#call = new Call(this.#runtime, { ...options, connectOnly: true }, this);
     } catch (error) {
       return this.fail(toProxyError(error));
     }

@@ -25,13 +25,23 @@ const STATS_COLUMNS: readonly Column<CallStats>[] = [
   { title: 'REQUESTS', value: ({ requests }) => String(requests), align: 'right' },
   {
     title: 'FAILED',
-    value: describeFailures,
+    value: ({ requests, failures }) => describeFailures(failures, requests),
     align: 'right',
     paint: (text, { failures }) => (failures > 0 ? paint('red', text) : text),
   },
   { title: 'MEDIAN', value: ({ medianMs }) => describeLatency(medianMs), align: 'right' },
   { title: 'P99', value: ({ p99Ms }) => describeLatency(p99Ms), align: 'right' },
   { title: 'SLOWEST', value: ({ maxMs }) => describeLatency(maxMs), align: 'right' },
+];
+
+const CONNECT_COLUMNS: readonly Column<CallStats>[] = [
+  { title: 'CONNECTS', value: ({ connects }) => String(connects), align: 'right' },
+  {
+    title: 'FAILED CONNECTS',
+    value: ({ connects, failedConnects }) => describeFailures(failedConnects, connects),
+    align: 'right',
+    paint: (text, { failedConnects }) => (failedConnects > 0 ? paint('red', text) : text),
+  },
 ];
 
 const SERVICE_COLUMNS: readonly Column<ServiceCalls>[] = [
@@ -60,13 +70,25 @@ export function addCalls(program: Command): void {
       const calls = await client.calls(service, { minutes });
       warnIfIncomplete(calls);
       const toJsonRow = (stats: object): object => stats;
+      const connectColumns = calls.services.some(({ connects }) => connects > 0)
+        ? CONNECT_COLUMNS
+        : [];
       if (service === undefined)
-        return printRows(calls.services, output, { row: toJsonRow, columns: SERVICE_COLUMNS });
+        return printRows(calls.services, output, {
+          row: toJsonRow,
+          columns: [...SERVICE_COLUMNS, ...connectColumns],
+        });
       warnAboutDeniedReports(service, calls);
       if (calls.services.length === 0) await warnIfUnknownService(client, service);
-      await printRows(calls.instances, output, { row: toJsonRow, columns: INSTANCE_COLUMNS });
+      await printRows(calls.instances, output, {
+        row: toJsonRow,
+        columns: [...INSTANCE_COLUMNS, ...connectColumns],
+      });
       if (isDataFormat(output)) return;
-      for (const serviceTotals of calls.services) note(describeServiceTotals(serviceTotals));
+      for (const serviceTotals of calls.services) {
+        if (serviceTotals.requests > 0) note(describeServiceTotals(serviceTotals));
+        if (serviceTotals.connects > 0) note(describeConnects(serviceTotals));
+      }
       if (calls.split !== '') note(describeSplit(calls.reports));
     })
     .examples([
@@ -109,9 +131,13 @@ function describeServiceTotals(serviceTotals: ServiceCalls): string {
   return untimed === 0 ? totals : `${totals}; ${untimedNote}`;
 }
 
-function describeFailures({ requests, failures }: CallStats): string {
+function describeConnects({ service, connects, failedConnects }: ServiceCalls): string {
+  return `${service}: ${count(connects, 'connect')}, ${failedConnects} failed; the requests on these connections are not reported`;
+}
+
+function describeFailures(failures: number, total: number): string {
   if (failures === 0) return '0';
   // `toPrecision` alone prints 100 as 1.0e+2.
-  const percent = Number(((100 * failures) / requests).toPrecision(2));
+  const percent = Number(((100 * failures) / total).toPrecision(2));
   return `${failures} (${percent}%)`;
 }

@@ -368,12 +368,19 @@ export async function fetchCallStats(
 }
 
 function toCallStats({ requests, failures, medianMs, p99Ms, maxMs, times }: wire.CallsRow) {
-  const { clientErrors = 0, untimedCalls: untimed = 0 } = times ?? {};
+  const {
+    clientErrors = 0,
+    untimedCalls: untimed = 0,
+    connects = 0,
+    failedConnects = 0,
+  } = times ?? {};
   return {
     requests,
     failures,
     untimed,
     clientErrors,
+    connects,
+    failedConnects,
     medianMs,
     p99Ms,
     maxMs,

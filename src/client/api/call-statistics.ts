@@ -27,6 +27,13 @@ export interface CallStats {
    */
   readonly clientErrors: number;
   /**
+   * Number of attempts to open a connection whose requests the caller cannot see, as for a TCP port
+   * of an agent. They are in neither the requests nor the latencies.
+   */
+  readonly connects: number;
+  /** Number of the connects that failed. */
+  readonly failedConnects: number;
+  /**
    * Median latency in milliseconds. It comes from histogram buckets and may be up to 20% too high.
    */
   readonly medianMs: number | undefined;

@@ -391,6 +391,11 @@ export interface AcquireOptions extends PickOptions {
    * the retry budget.
    */
   readonly repeated?: boolean | undefined;
+  /**
+   * Set this if the result only says whether a connection was opened. It counts for ejection and for
+   * the service's health, but not as a request, so a rollout does not advance on it.
+   */
+  readonly connectOnly?: boolean | undefined;
 }
 
 export type { CallResult };

@@ -320,6 +320,7 @@ const OPTIONS_BY_CALL = {
     ...PICK_OPTIONS,
     attempt: true,
     repeated: true,
+    connectOnly: true,
   } satisfies OptionSchemaFor<api.AcquireOptions>,
   run: {
     ...PICK_OPTIONS,

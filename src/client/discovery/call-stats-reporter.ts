@@ -178,7 +178,7 @@ function assembleReport(entries: readonly CallStatsEntry[]): {
 }
 
 function sortByCallCount(entries: readonly CallStatsEntry[]): CallStatsEntry[] {
-  return [...entries].sort((a, b) => b.times.allCalls - a.times.allCalls);
+  return [...entries].sort((a, b) => b.times.volume - a.times.volume);
 }
 
 /**
@@ -246,13 +246,12 @@ function estimateStringBytes(text: string): number {
 }
 
 /** Returns an upper bound on the encoded size of an entry. */
-function estimateEntryBytes({
-  id,
-  times: { failures, clientErrors, sumUs, maxUs, steps, untimedCalls, untimedFailures },
-}: CallStatsEntry): number {
+function estimateEntryBytes({ id, times }: CallStatsEntry): number {
+  const { failures, clientErrors, sumUs, maxUs, steps, untimedCalls, untimedFailures } = times;
   const numbers = [failures, clientErrors, sumUs, maxUs, ...steps];
-  // Each of the two fields also has a one-byte tag.
+  // Each of these fields also has a one-byte tag.
   if (untimedCalls > 0) numbers.push(0, untimedCalls, 0, untimedFailures);
+  if (times.connects > 0) numbers.push(0, times.connects, 0, times.failedConnects);
   return numbers.reduce(
     (sum, value) => sum + getVarintBytes(value),
     estimateStringBytes(id) + 4 * FIELD_HEADER_BYTES,

@@ -234,7 +234,7 @@ export class LoadBalancer {
         return undefined;
       }
       if (pick === undefined) break;
-      if (this.#tryAdmit(pick, isPanic)) return new CountedPick(pick, this, attempt);
+      if (this.#tryAdmit(pick, isPanic)) return new CountedPick(pick, this, options);
       exclude.push(pick.instance.id);
     }
     const reason =
@@ -262,24 +262,22 @@ export class LoadBalancer {
       load.latency.add(latencyMs, nowMs);
     this.#health.end(instance.id, healthResult, elapsedMs, nowMs);
     this.#armTimer();
-    if (result !== 'cancelled') this.#recordCallStats(pick, latencyMs, result);
+    if (result !== 'cancelled') this.#recordCallStats(outcome);
     this.calls.onCallEnded(outcome);
   }
 
-  #recordCallStats(
-    { load, instance }: WeightedEndpoint,
-    latencyMs: number,
-    result: api.CallResult,
-  ): void {
+  #recordCallStats({ pick, latencyMs, result, isConnect }: CallOutcome): void {
+    const { load, instance } = pick;
     load.times ??= new CallTimes();
     const { times } = load;
     const { split } = this.#config;
     const isNew = split !== undefined && isNewVersion(instance, split);
-    if (times.count === 0) {
+    if (times.volume === 0) {
       const splitKey = split === undefined ? '' : getStageKey(split);
       this.#deps.trackCalls({ id: instance.id, split: splitKey, isNew, times });
     }
     const hasFailed = result === 'error';
+    if (isConnect) return times.addConnect(hasFailed);
     times.add(latencyMs, hasFailed, result === 'client_error');
     if (hasFailed && isNew) this.#deps.onNewVersionFailure();
   }
@@ -471,6 +469,8 @@ function filterCandidates(
 export interface CallOutcome {
   readonly pick: WeightedEndpoint;
   readonly attempt: number;
+  /** True if the attempt only opened a connection. */
+  readonly isConnect: boolean;
   readonly result: api.CallResult;
   /** The reported latency or, if none was reported, the time from acquire to report. */
   readonly latencyMs: number;
@@ -488,14 +488,20 @@ export class CountedPick implements api.PickHandle {
   readonly instance: Instance;
   readonly #pick: WeightedEndpoint;
   readonly #attempt: number;
+  readonly #isConnect: boolean;
   readonly #deps: PickOwner;
   readonly #startedAtMs: number;
   #isReported = false;
 
-  constructor(pick: WeightedEndpoint, deps: PickOwner, attempt = 1) {
+  constructor(
+    pick: WeightedEndpoint,
+    deps: PickOwner,
+    options: api.AcquireOptions = NO_PICK_OPTIONS,
+  ) {
     this.instance = pick.instance;
     this.#pick = pick;
-    this.#attempt = attempt;
+    this.#attempt = options.attempt ?? 1;
+    this.#isConnect = options.connectOnly === true;
     this.#deps = deps;
     this.#startedAtMs = deps.nowMs();
     pick.load.active++;
@@ -512,6 +518,7 @@ export class CountedPick implements api.PickHandle {
     this.#deps.onCallEnded({
       pick,
       attempt,
+      isConnect: this.#isConnect,
       result,
       latencyMs: latencyMs ?? elapsedMs,
       elapsedMs,

@@ -232,15 +232,16 @@ export class CallStatsStore {
 
   /**
    * The calls to a service, by its full name, in this minute and the previous one. They determine
-   * its health, so untimed calls are left out.
+   * its health, so untimed calls are left out, and connects are included.
    */
   recent(service: string): CallWindow {
     const nowMs = this.#deps.clock.nowMs();
     let [requests, failures] = [0, 0];
     for (const { services } of this.#recentMinutes()) {
       const times = services.get(service)?.times;
-      requests += times?.count ?? 0;
-      failures += times?.failures ?? 0;
+      if (times === undefined) continue;
+      requests += times.count + times.connects;
+      failures += times.failures + times.failedConnects;
     }
     const windowMs = nowMs + this.#offsetMs - (this.#minuteNumberAt(nowMs) - 1) * MINUTE_MS;
     return { requests, failures, windowMs };
@@ -501,7 +502,7 @@ function listBusiest(
 ): readonly CallStatsRow[] {
   return [...sums]
     .filter(([name]) => isVisible(name))
-    .sort(([, a], [, b]) => b.times.allCalls - a.times.allCalls)
+    .sort(([, a], [, b]) => b.times.volume - a.times.volume)
     .slice(0, CALLS_ROWS_MAX)
     .map(([name, sum]) => toStatsRow(toClientName(name), sum));
 }

@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import { beforeEach, expect, test } from 'vitest';
 import type { FixedPort } from '../../../src/agent/context.js';
 import { CONFIRM_TIMEOUT_MS } from '../../../src/agent/proxy/limits.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import {
   connectRaw,
   getResponse,
@@ -198,4 +199,29 @@ test('a change that is rejected or rolled back releases its ports and changes no
   await connectTo('a');
   await apply(define({ listen: otherPort }));
   await connectTo('a', otherPort);
+});
+
+test('TCP ports and CONNECT tunnels report connects instead of requests, and failed ones eject', async () => {
+  const { client } = fixture;
+  await addInstance('a', { version: '1' });
+  await fixture.register('db', otherPort, { id: 'dead', tags: { version: '1' } });
+  const fields = toSplitFields({ tag: 'version', value: '1', weight: 100, seed: 'x' });
+  await client.admin.setService('db', { policy: 'round-robin', fields });
+  await apply(define());
+  for (let i = 0; i < 19; i++) await connectTo('a');
+  const tunnel = connectRaw(fixture.port);
+  tunnel.socket.write('CONNECT db.localhost:5432 HTTP/1.1\r\n\r\n');
+  await tunnel.waitFor('<a>');
+  await fixture.context.client.close();
+  const connects = { connects: 25, failedConnects: 5 };
+  await expect
+    .poll(() => client.calls('db'), { timeout: 20_000 })
+    .toMatchObject({
+      services: [{ requests: 0, failures: 0, maxMs: undefined, ...connects }],
+      instances: [
+        { id: 'a', requests: 0, connects: 20 },
+        { id: 'dead', requests: 0, failedConnects: 5 },
+      ],
+      reports: [{ new: { requests: 0, failures: 0, times: connects } }],
+    });
 });

@@ -3,12 +3,14 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('`calls` shows 100% for an instance whose calls all failed', async () => {
+test('`calls` shows 100% for an instance whose calls all failed, and failed connects separately', async () => {
   await using cluster = await startTestCluster();
   const [server, caller] = [cluster.connect(), cluster.connect()];
   await server.register('web', { port: 80, address: '10.0.0.1' });
   const web = await caller.discover('web').ready();
   web.acquire().report('error');
+  for (let i = 0; i < 1_000; i++)
+    web.acquire({ connectOnly: true }).report(i < 400 ? 'ok' : 'error');
   await caller.close();
   await expect
     .poll(() => server.calls('web'), { timeout: 10_000 })
@@ -19,5 +21,6 @@ test('`calls` shows 100% for an instance whose calls all failed', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
   const args = ['calls', 'web', '--endpoints', cluster.members[0]!.endpoint];
   await (await createProgram(args)).parseAsync(args, { from: 'user' });
-  expect(output.mock.calls.join('')).toContain('1 (100%)');
+  expect(output.mock.calls.join('')).toMatch(/ 1 \(100%\).* 1000 +600 \(60%\)/);
+  expect(await server.services()).toMatchObject([{ reason: 'calls_failing' }]);
 });

@@ -100,8 +100,15 @@ export async function getFailingSince(
   source: ViewDataSource,
   services: readonly string[],
 ): Promise<ReadonlyMap<string, number>> {
-  const isFailing = (minute: CallsRow) =>
-    areCallsFailing({ ...countTimedCalls(minute), windowMs: MINUTE_MS });
+  const isFailing = (minute: CallsRow) => {
+    const { requests, failures } = countTimedCalls(minute);
+    const { connects = 0, failedConnects = 0 } = minute.times ?? {};
+    return areCallsFailing({
+      requests: requests + connects,
+      failures: failures + failedConnects,
+      windowMs: MINUTE_MS,
+    });
+  };
   const entries = services.map(async (service, i) => {
     const minutes = i < HISTORY_LOOKUPS_MAX ? (await getLastHour(source, service)).minutes : [];
     return [
