@@ -3,6 +3,7 @@
  * reports to one member, so the queried member fans out to all other members and sums the results.
  * Each member authorizes the request itself.
  */
+
 import type * as wire from '../gen/index.js';
 import { CallTimes, NO_CALLS } from '../lib/latency-histogram.js';
 import {
@@ -10,8 +11,7 @@ import {
   type CallStatsRow,
   type CallTrend,
   listBusiestTrends,
-  type SplitReport,
-  sumCallResults,
+  mergeSplitReports,
   summarizeCallTimes,
 } from '../model/call-stats.js';
 import { invalidArgument, type RollcallError } from '../model/errors.js';
@@ -91,7 +91,7 @@ export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsRe
     instances: mergeBusiestRows(pages.flatMap(({ instances }) => instances)),
     minutes: mergeRows(pages.flatMap(({ minutes }) => minutes)).sort((a, b) => a.time - b.time),
     trends: mergeTrends(pages.flatMap(({ trends }) => trends)),
-    ...mergeSplitReports(pages),
+    ...mergeSplitStats(pages),
   };
 }
 
@@ -112,24 +112,14 @@ function mergeTrends(trends: readonly CallTrend[]): CallTrend[] {
  * Merges the members' call statistics for a traffic split (canary). Responses from members that see
  * a different split than the first response are ignored.
  */
-function mergeSplitReports(
+function mergeSplitStats(
   pages: readonly CallStatsResponse[],
 ): Pick<CallStatsResponse, 'split' | 'reports' | 'deniedReports'> {
   const split = pages[0]?.split ?? '';
-  const sums = new Map<number, SplitReport>();
   const pagesWithSameSplit = pages.filter((page) => page.split === split);
-  for (const report of pagesWithSameSplit.flatMap(({ reports }) => reports)) {
-    const existingReport = sums.get(report.identityHash);
-    const sumSide = (side: 'old' | 'new') =>
-      sumCallResults(report[side].times, existingReport?.[side].times ?? NO_CALLS);
-    sums.set(report.identityHash, {
-      identityHash: report.identityHash,
-      old: sumSide('old'),
-      new: sumSide('new'),
-    });
-  }
   const deniedReports = pagesWithSameSplit.reduce((sum, page) => sum + page.deniedReports, 0);
-  return { split, reports: [...sums.values()], deniedReports };
+  const reports = mergeSplitReports(pagesWithSameSplit.flatMap((page) => page.reports));
+  return { split, reports, deniedReports };
 }
 
 interface MergedRow extends CallStatsRow {

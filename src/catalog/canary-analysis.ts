@@ -29,6 +29,7 @@ export const DEFAULT_LIMITS: RolloutLimits = {
   latencyRatio: 2,
   latencyIncreaseMs: 100,
   clientErrorPoints: 20,
+  loadRatio: 2,
 };
 
 /**
@@ -37,7 +38,7 @@ export const DEFAULT_LIMITS: RolloutLimits = {
  * forever.
  */
 const SUSPICIOUS_COUNT_MIN = 3;
-const PROVEN_FAILURES_MIN = 5;
+export const PROVEN_FAILURES_MIN = 5;
 /**
  * Minimum failure rate at which a small number of failures (fewer than `PROVEN_FAILURES_MIN`)
  * blocks a rollout's next step. Without it, a few early failures would block the rollout forever.
@@ -58,7 +59,7 @@ const WARM_UP_MS_MAX = 120_000;
  * The time within which all callers are expected to send their first report after a rollout step
  * begins. Until then, the number of caller identities from the previous step is assumed.
  */
-const ALL_REPORTED_MS = 2 * CALL_REPORT_MS;
+export const ALL_REPORTED_MS = 2 * CALL_REPORT_MS;
 /**
  * Number of reporting caller identities from which a rollback needs evidence from more than one of
  * them.
@@ -141,11 +142,11 @@ export function evaluateStep(
 }
 
 /**
- * Counts the new version's responses towards the minimum sample size. With three or more caller
+ * Counts the new version's successes towards the minimum sample size. With three or more caller
  * identities, the busiest one counts for no more than all others together.
  */
 function countResponses(samples: readonly Sample[], hasManyIdentities: boolean): number {
-  const counts = samples.map(({ requests }) => requests);
+  const counts = samples.map(({ requests, failures }) => requests - failures);
   const total = sum(counts);
   return hasManyIdentities ? Math.min(total, 2 * (total - Math.max(0, ...counts))) : total;
 }

@@ -3,7 +3,7 @@
  * drain and to its dry run. Pure.
  */
 import { type Instance, isHealthy } from '../model/instance.js';
-import type { Split } from '../model/split.js';
+import type { VersionPolicy } from '../model/split.js';
 import { isCurrentPrimary } from './roles.js';
 import { alwaysReceivesTraffic, isRoutable, route } from './routing.js';
 
@@ -11,7 +11,7 @@ const PRIMARY_LOSS = 'would have no primary until another instance is promoted';
 
 export interface ServiceDrain {
   readonly service: string;
-  readonly split: Split | undefined;
+  readonly versions: VersionPolicy | undefined;
   /** The instances to drain, as they are before the drain. */
   readonly drained: readonly Instance[];
   /** The service's other instances. They are read only as far as necessary. */
@@ -25,25 +25,25 @@ export interface ServiceDrain {
  * primary have no fallback at all.
  */
 export function findCapacityLoss(drain: ServiceDrain): string | undefined {
-  const { service, split, drained } = drain;
+  const { service, versions, drained } = drain;
   if (!drained.some(isRoutable)) return undefined;
   if (drained.some((instance) => isRoutable(instance) && isCurrentPrimary(instance)))
     return `${service} ${PRIMARY_LOSS}`;
   const others: Instance[] = [];
   for (const instance of drain.others) {
-    if (alwaysReceivesTraffic(instance, split)) return undefined;
+    if (alwaysReceivesTraffic(instance, versions)) return undefined;
     others.push(instance);
   }
-  const before = new Set(route([...drained, ...others], split).endpoints);
+  const before = new Set(route([...drained, ...others], versions).endpoints);
   const lost = drained.filter((instance) => before.has(instance));
   if (lost.length === 0) return undefined;
-  const after = route(others, split).endpoints;
+  const after = route(others, versions).endpoints;
   if (after.length === 0) return `no instance of ${service} would remain UP`;
   const healthy = after.filter(isHealthy);
   if (!lost.some(isHealthy) || healthy.some((instance) => before.has(instance))) return undefined;
   return healthy.length === 0
     ? `only suspects of ${service} would receive traffic`
-    : `all traffic of ${service} would move to instances that have weight 0 or the idle version of its split`;
+    : `all traffic of ${service} would move to instances that have weight 0 or an idle version`;
 }
 
 /** Returns what avoids the losses that `findCapacityLoss` has described. */

@@ -4,7 +4,7 @@
  * by saved instance lists.
  */
 import type { Instance } from '../model/instance.js';
-import type { Split } from '../model/split.js';
+import type { VersionPolicy } from '../model/split.js';
 import type { InstanceChange } from './instance-changes.js';
 import type { SettingsView } from './service-view.js';
 
@@ -56,7 +56,7 @@ export interface CatalogState {
    * The traffic splits, by service name. Whenever a split changes, the `services` map is also
    * replaced, so callers can detect any change by comparing that map's identity.
    */
-  readonly splits: ReadonlyMap<string, Split>;
+  readonly versionPolicies: ReadonlyMap<string, VersionPolicy>;
   readonly revision: number;
   /** The revision of the last change to any instance or service settings, at least 1. */
   readonly lastChangeRevision: number;

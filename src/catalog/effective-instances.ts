@@ -8,6 +8,7 @@
  * it has the same instances as `getEffectiveInstances`, the same ones have weight 0, and each
  * group's traffic share is within SHARE_TOLERANCE of the exact share.
  */
+
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
 import { compareByCreation } from '../model/node.js';
@@ -23,6 +24,7 @@ import {
   WEIGHT_MAX,
 } from './routing.js';
 import { getSide, parseSplit, type Side } from './traffic-split.js';
+import { isShared, parseVersionPolicy } from './version-policy.js';
 
 /**
  * Maximum relative error in the traffic share of either group (old or new) of a traffic split.
@@ -75,13 +77,13 @@ const needsNoRouting = memoizeWeak(
 );
 
 /**
- * Returns whether routing would leave the service's instances unchanged: it has no traffic split,
+ * Returns whether routing would leave the service's instances unchanged: it has no version policy,
  * and no instance has weight 0 or was restored from a backup. Memoized, because every subscriber
  * asks at every change.
  */
 export const isUnrouted = memoizeWeak(
   ({ instances, settings }: Service) =>
-    parseSplit(settings) === undefined && needsNoRouting(instances),
+    parseVersionPolicy(settings) === undefined && needsNoRouting(instances),
 );
 
 const instancesById = memoizeWeak(
@@ -137,7 +139,7 @@ export function effectiveView(
       return { registered: byId.get(sent.id)!, sent };
     });
     const split = parseSplit(service.settings);
-    const scale = split && computeScale(exactEntries, split);
+    const scale = isShared(split) ? computeScale(exactEntries, split!) : undefined;
     const continuedScale =
       scale && previousView && continueScale(exactEntries, scale, previousView);
     return continuedScale

@@ -5,7 +5,7 @@
  */
 import { formatHostPort, isPort, parseIp } from '../lib/net/address.js';
 import { type Instance, isHealthy } from '../model/instance.js';
-import type { Split } from '../model/split.js';
+import type { VersionPolicy } from '../model/split.js';
 import { effectiveEndpoints, isRoutable, route } from './routing.js';
 
 export type Exclusion =
@@ -71,10 +71,10 @@ interface IpRoute {
 
 export function routeByIpAddress(
   instances: readonly Instance[],
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
   portName?: string,
 ): IpRoute {
   const { usable } = partitionByIpAddress(instances, portName);
-  const isSplit = route(usable, split).sides !== undefined;
-  return { endpoints: effectiveEndpoints(usable, split), isSplit };
+  const isSplit = route(usable, versions).sides !== undefined;
+  return { endpoints: effectiveEndpoints(usable, versions), isSplit };
 }

@@ -1,9 +1,10 @@
 /** Converts the counts of xDS load reports into call reports with untimed calls. Pure. */
+
 import { CallTimes, NO_CALLS } from '../lib/latency-histogram.js';
 import type { ServiceReport } from '../model/call-stats.js';
 import { CALL_REPORT_ROWS_MAX } from '../model/limits.js';
 import type { ServiceState } from './catalog-reader.js';
-import { getStageKey, isNewVersion, parseSplit } from './traffic-split.js';
+import { getNamedSide, getStageKey, isNewVersion, parseSplit } from './traffic-split.js';
 
 /** A client's calls to one instance since its previous report. */
 export interface InstanceLoad {
@@ -16,7 +17,7 @@ export interface InstanceLoad {
 /**
  * Assigns the calls to the versions of the service's current traffic split, because the client
  * knows nothing of it. The version of an instance that has left is unknown, so its calls go into a
- * second report, without a split.
+ * second report, without a split, like those of a third version.
  */
 export function toServiceReports(
   service: string,
@@ -29,7 +30,9 @@ export function toServiceReports(
   const split = parseSplit(settings);
   if (split === undefined) return [{ service, instances: rows }];
   const isNewById = new Map(
-    instances.map((instance) => [instance.id, isNewVersion(instance, split)]),
+    instances
+      .filter((instance) => getNamedSide(instance, split) !== undefined)
+      .map((instance) => [instance.id, isNewVersion(instance, split)]),
   );
   const registeredRows = rows
     .filter(({ id }) => isNewById.has(id))

@@ -29,10 +29,10 @@ const BASELINE_IDENTITIES_MAX = 64;
  */
 const IDENTITY_REQUESTS_MIN = 5;
 /**
- * The new version's failure rate may be up to this multiple of the old version's without counting
- * as worse, even if the difference is statistically significant.
+ * The new version's odds of failure may be up to this multiple of the old version's without
+ * counting as worse. Unlike rates, odds still distinguish the versions when most calls fail.
  */
-const FAILURE_RATIO_MAX = 1.5;
+export const FAILURE_RATIO_MAX = 1.5;
 /**
  * The G-test statistic (deviance) at which a difference between two versions is suspicious, which
  * blocks a rollout's next step. It corresponds to two standard deviations.
@@ -46,6 +46,8 @@ export const SUSPICIOUS_DEVIANCE = 2 ** 2;
 export const SIGNIFICANT_DEVIANCE = 4.5 ** 2;
 
 const NO_RESULTS: CallSummary = { requests: 0, failures: 0, clientErrors: 0, medianMs: 0 };
+
+export const NO_BASELINE: Baseline = { shared: NO_RESULTS, byIdentity: [], identities: 0 };
 
 interface OldReport {
   readonly identityHash: number;
@@ -160,7 +162,11 @@ function accumulate(currentResults: CallSummary, earlierResults: CallSummary): C
 }
 
 function preferCurrent(currentResults: CallSummary, earlierResults: CallSummary): CallSummary {
-  return currentResults.requests >= Math.min(RESPONSES_MIN, earlierResults.requests)
+  // An outage that has ended must not excuse the failures of the new version.
+  const hasRecovered =
+    failsMore(earlierResults, currentResults) &&
+    deviance(earlierResults, currentResults) >= SIGNIFICANT_DEVIANCE;
+  return hasRecovered || currentResults.requests >= Math.min(RESPONSES_MIN, earlierResults.requests)
     ? currentResults
     : earlierResults;
 }
@@ -273,7 +279,7 @@ function clientErrorDeviance(a: CallSummary, b: CallSummary): number {
   return deviance(counts(a), counts(b));
 }
 
-function failsMore(a: CallCounts, b: CallCounts): boolean {
+export function failsMore(a: CallCounts, b: CallCounts): boolean {
   return failureDeviance(a, b) >= SUSPICIOUS_DEVIANCE;
 }
 
@@ -286,7 +292,9 @@ export function failureDeviance(newCounts: CallCounts, oldCounts: CallCounts): n
   const { failures } = oldCounts;
   const requests =
     failures === 0 ? Math.max(oldCounts.requests, RESPONSES_MIN) : oldCounts.requests;
-  const isMore = newCounts.failures * requests > FAILURE_RATIO_MAX * failures * newCounts.requests;
+  const isMore =
+    newCounts.failures * (requests - failures) >
+    FAILURE_RATIO_MAX * failures * (newCounts.requests - newCounts.failures);
   return isMore ? deviance(newCounts, { requests, failures }) : 0;
 }
 
@@ -311,47 +319,4 @@ export function sum(values: readonly number[]): number {
 
 export function secondLargest(values: readonly number[]): number {
   return [...values].sort((a, b) => b - a)[1] ?? 0;
-}
-
-/** Encodes a baseline as the value of the field `rollout.baseline`. */
-export function encodeBaseline({ identities, shared, byIdentity }: Baseline): string {
-  const encode = ({
-    requests,
-    failures,
-    clientErrors,
-    medianMs = 0,
-    untimed,
-  }: CallSummary): string =>
-    [requests, failures, clientErrors, Math.round(medianMs * 1_000), ...(untimed ? [untimed] : [])]
-      .map((value) => Math.min(value, FIELD_NUMBER_MAX))
-      .join('/');
-  const entries = byIdentity.map(
-    (identityResults) => `${identityResults.identityHash}:${encode(identityResults)}`,
-  );
-  return [identities, encode(shared), ...entries].join(' ');
-}
-
-/**
- * The largest number that the `rollout.baseline` setting accepts. Values are clamped to it, because
- * a caller can report any latency, and a failed settings write would abort the `rollout` command.
- */
-const FIELD_NUMBER_MAX = 10 ** 15 - 1;
-
-/** Decodes a `rollout.baseline` value that has passed settings validation. */
-export function decodeBaseline(text: string): Baseline {
-  const decode = (summary: string): CallSummary => {
-    const [requests = 0, failures = 0, clientErrors = 0, medianMicros = 0, untimed] = summary
-      .split('/')
-      .map(Number);
-    return withUntimed(
-      { requests, failures, clientErrors, medianMs: medianMicros / 1_000 },
-      untimed,
-    );
-  };
-  const [identities, shared, ...entries] = text.split(' ');
-  const byIdentity = entries.map((entry) => {
-    const [identityHash, summary] = entry.split(':');
-    return { identityHash: Number(identityHash), ...decode(summary!) };
-  });
-  return { shared: decode(shared!), byIdentity, identities: Number(identities) };
 }

@@ -1,222 +1,127 @@
 /**
- * The state machine of a canary rollout: it decides when to advance to the next traffic share,
- * finish or roll back. The state is stored in the service's settings together with the traffic
- * split, so any process can resume the rollout; setting a split manually ends it. Invariant: the
- * new version's share grows only after enough good responses at the previous share or, if no caller
- * reports results, after the `--verify` command succeeds. Pure.
+ * The record of a rollout in a service's settings, and the ways in which it ends. The leader, the CLI
+ * and the web UI all change it with these functions, by compare-and-set. Invariant: a rollout in
+ * progress describes the split that is in force. Pure.
  */
-import { OFF, ON, ROLLOUT_FIELD_NAMES, validateSettingsField } from '../codec/balancing-fields.js';
-import type { SplitReport } from '../model/call-stats.js';
-import type { CallSummary, Rollout, RolloutState } from '../model/rollout.js';
-import type { ServiceSettings } from '../model/settings.js';
-import { type Evaluation, evaluateStep, type Metric } from './canary-analysis.js';
+import { decodeRollout, ROLLOUT_FIELD } from '../codec/version-fields.js';
+import type { Rollout, RolloutPhase } from '../model/rollout.js';
+import { type ServiceSettings, withFields } from '../model/settings.js';
+import type { Retirement, Split, Version } from '../model/split.js';
+import { NO_BASELINE } from './rollout-baseline.js';
 import {
-  clientErrorShare,
-  decodeBaseline,
-  encodeBaseline,
-  RESPONSES_MIN,
-  sumReports,
-  updateBaseline,
-} from './rollout-baseline.js';
-import { getStageKey, parseSplit, toSplitFields } from './traffic-split.js';
-
-export function parseRollout(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
-  const split = parseSplit(settings);
-  const areFieldsValid = ROLLOUT_FIELD_NAMES.every(
-    (name) => validateSettingsField(name, settings.fields[name] ?? '') === undefined,
-  );
-  const field = (name: string): string => settings.fields[`rollout.${name}`] ?? '';
-  const limit = (name: string) => (field(name) === OFF ? OFF : Number(field(name)));
-  if (split === undefined || !areFieldsValid || field('split') !== getStageKey(split))
-    return undefined;
-  return {
-    split,
-    state: field('state') as RolloutState,
-    steps: field('steps').split(',').map(Number),
-    everyMs: Number(field('everyMs')),
-    since: Number(field('since')),
-    baseline: decodeBaseline(field('baseline')),
-    limits: {
-      latencyRatio: limit('latencyRatio'),
-      latencyIncreaseMs: Number(field('latencyIncreaseMs')),
-      clientErrorPoints: limit('clientErrorPoints'),
-    },
-    requiresVerify: field('verify') === ON,
-    reason: field('reason'),
-  };
-}
-
-/** Returns the fields that store a rollout, including those of its split. */
-export function toRolloutFields(rollout: Rollout): Record<string, string> {
-  const { split, limits } = rollout;
-  return {
-    ...toSplitFields(split),
-    'rollout.split': getStageKey(split),
-    'rollout.state': rollout.state,
-    'rollout.steps': rollout.steps.join(','),
-    'rollout.everyMs': String(rollout.everyMs),
-    'rollout.since': String(rollout.since),
-    'rollout.baseline': encodeBaseline(rollout.baseline),
-    'rollout.latencyRatio': String(limits.latencyRatio),
-    'rollout.latencyIncreaseMs': String(limits.latencyIncreaseMs),
-    'rollout.clientErrorPoints': String(limits.clientErrorPoints),
-    'rollout.verify': rollout.requiresVerify ? ON : OFF,
-    'rollout.reason': rollout.reason,
-  };
-}
-
-/** Returns the settings with another state of their rollout. */
-export function withRollout(settings: ServiceSettings, rollout: Rollout): ServiceSettings {
-  const { policy, minimumHealthy, fields } = settings;
-  return { policy, minimumHealthy, fields: { ...fields, ...toRolloutFields(rollout) } };
-}
-
-/** Returns the path of the lock that the process driving a service's rollout holds. */
-export const rolloutLockPath = (service: string): string => `/locks/rollout-${service}`;
+  getNamedSide,
+  getStageKey,
+  hasVersion,
+  parseSplit,
+  withoutSplit,
+} from './traffic-split.js';
+import {
+  approve,
+  getTier,
+  hashId,
+  parseVersionPolicy,
+  reinstate,
+  retire,
+  type VersionedInstance,
+  withSplit,
+} from './version-policy.js';
 
 /** The reason of a rollback for which the operator gave none. */
 export const MANUAL_ROLLBACK_REASON = 'it was undone manually';
+/** A promotion that replaces more instances than this retires their whole version. */
+export const RETIRED_INSTANCES_MAX = 2_000;
 
-export function isRolloutFinished({ state }: Rollout): boolean {
-  return state === 'done' || state === 'returned';
+/** Returns the rollout that is in progress, or else the last one. */
+export function parseRollout(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
+  const rollout = decodeRollout(settings.fields[ROLLOUT_FIELD]);
+  if (rollout === undefined) return undefined;
+  const split = parseSplit(settings);
+  if (split === undefined) return isRolloutFinished(rollout) ? rollout : undefined;
+  return getStageKey(split) === getStageKey(rollout.split) ? rollout : undefined;
 }
 
-export function rollBack(rollout: Rollout, reason: string, now: number): Rollout {
-  return {
-    ...rollout,
-    split: { ...rollout.split, weight: 0 },
-    state: 'returned',
-    since: now,
-    reason,
-  };
+/** Returns the settings with this rollout and its split. */
+export function withRollout(settings: ServiceSettings, rollout: Rollout): ServiceSettings {
+  const record = { [ROLLOUT_FIELD]: JSON.stringify(rollout) };
+  return withFields(withSplit(settings, rollout.split), record);
 }
 
-/** The result of the `--verify` command for one step. */
-export type Verification = 'passed' | { readonly failure: string };
-
-interface Step {
-  /** The callers' reports for the current traffic share. */
-  readonly reports: readonly SplitReport[];
-  /** How long the current traffic share has been in force. */
-  readonly elapsedMs: number;
+export function isRolloutFinished({ state }: Pick<Rollout, 'state'>): boolean {
+  return state === 'done' || state === 'rolled_back';
 }
 
-interface StepObservation extends Step {
-  readonly now: number;
-  /** The result of the `--verify` command. Undefined until it has finished for this step. */
-  readonly verification?: Verification | undefined;
+export function getRolloutPhase({ state, wait }: Pick<Rollout, 'state' | 'wait'>): RolloutPhase {
+  if (wait?.isHeld) return 'held';
+  return state === 'running' && wait !== undefined ? 'waiting' : state;
 }
 
-/** Returns the next rollout state to write, or undefined if nothing changes. */
-export function computeNextState(
-  rollout: Rollout,
-  observation: StepObservation,
-): Rollout | undefined {
-  const { split, state, steps, everyMs, requiresVerify } = rollout;
-  const { reports, elapsedMs, now, verification } = observation;
-  const evaluation = evaluateStep(reports, rollout, elapsedMs);
-  if (evaluation.verdict === 'failing')
-    return rollBack(rollout, describeRollback(rollout, evaluation, reports), now);
-  if (typeof verification === 'object') return rollBack(rollout, verification.failure, now);
-  if (state !== 'running' || elapsedMs < everyMs || !doReportsAllowPromotion(rollout, evaluation))
-    return undefined;
-  if (requiresVerify && verification !== 'passed') return undefined;
-  const weight = steps.find((step) => step > split.weight);
-  if (weight === undefined) return { ...rollout, state: 'done', since: now };
-  const baseline = updateBaseline(rollout.baseline, reports, evaluation.identities);
-  return { ...rollout, split: { ...split, weight }, since: now, baseline };
+/** Pauses or resumes a rollout in progress. This restarts its progress deadline. */
+export function withState(rollout: Rollout, state: 'running' | 'paused'): Rollout {
+  if (rollout.state === state) return rollout;
+  const wait = rollout.wait?.cause === 'no_fallback' ? rollout.wait : undefined;
+  return { ...rollout, state, wait };
 }
 
-function doReportsAllowPromotion(
-  { requiresVerify }: Rollout,
-  { verdict, identities }: Evaluation,
-): boolean {
-  return verdict === 'healthy' || (requiresVerify && identities === 0);
+export function listOldVersions({ tag, oldValues }: Split): Version[] {
+  return oldValues.map((value) => ({ tag, value }));
 }
 
-export interface StepStatus extends Evaluation {
-  readonly old: CallSummary;
-  readonly new: CallSummary;
-  /** The conditions that block the promotion, as sentences. */
-  readonly blockers: readonly string[];
+function toFinished(rollout: Rollout, fields: Partial<Rollout>): Rollout {
+  return { ...rollout, baseline: NO_BASELINE, wait: undefined, ...fields };
 }
 
 /**
- * Evaluates the current rollout step for display. A required `--verify` command is always shown as
- * pending, because only the process that runs the rollout knows its result.
+ * Ends a rollout after its last step. At 100 %, this ends the split and retires those of `instances`
+ * that have the old version. A lower last step leaves the split in force.
  */
-export function getStepStatus(
+export function promote(
+  settings: ServiceSettings,
   rollout: Rollout,
-  { reports, elapsedMs, hasInstances }: Step & { readonly hasInstances: boolean },
-): StepStatus {
-  const evaluation = evaluateStep(reports, rollout, elapsedMs);
-  const blockers = doReportsAllowPromotion(rollout, evaluation)
-    ? []
-    : [describeReports(evaluation)];
-  if (!hasInstances) blockers.push('no instance of the new version is UP');
-  if (rollout.state === 'paused') blockers.push('the rollout is paused');
-  if (elapsedMs < rollout.everyMs)
-    blockers.push(`the step lasts another ${Math.ceil((rollout.everyMs - elapsedMs) / 1_000)} s`);
-  if (rollout.requiresVerify) blockers.push("the rollout's --verify command must succeed");
-  return {
-    ...evaluation,
-    ...sumReports(reports),
-    blockers: isRolloutFinished(rollout) ? [] : blockers,
-  };
+  { instances, now }: { readonly instances: readonly VersionedInstance[]; readonly now: number },
+): ServiceSettings {
+  const { split } = rollout;
+  const finished = withRollout(settings, toFinished(rollout, { state: 'done', since: now }));
+  if (split.weight < 100) return finished;
+  const replaced = instances.filter((instance) => getNamedSide(instance, split) === 'old');
+  const retirements = listOldVersions(split).flatMap((version): Retirement[] => {
+    const ids = replaced.filter((instance) => hasVersion(instance, version)).map(({ id }) => id);
+    if (ids.length === 0) return [];
+    const idHashes = [...new Set(ids.map(hashId))].sort();
+    const isListed = replaced.length <= RETIRED_INSTANCES_MAX;
+    return [{ ...version, cause: 'replaced', ...(isListed && { idHashes }) }];
+  });
+  return retire(approve(withoutSplit(finished), split), retirements);
 }
 
-/** Formats a step's status as the lines that `rollout status` and the web UI display. */
-export function describeStep(status: StepStatus): readonly string[] {
-  return [
-    `new version: ${describeResults(status.new)}`,
-    `old version: ${describeResults(status.old)}`,
-    ...status.blockers.map((blocker) => `promotion blocked: ${blocker}`),
-  ];
+/** Ends a rollout, or reverts its promotion, and retires the new version. */
+export function rollBack(
+  settings: ServiceSettings,
+  rollout: Rollout,
+  { reason, now }: { readonly reason: string; readonly now: number },
+): ServiceSettings {
+  const { split } = rollout;
+  const oldVersions = listOldVersions(split);
+  const reverted =
+    rollout.state === 'done'
+      ? approve(reinstate(settings, oldVersions), oldVersions[0]!)
+      : settings;
+  const outcome = { state: 'rolled_back', since: now, reason } as const;
+  const finished = toFinished(rollout, { ...outcome, split: { ...split, weight: 0 } });
+  return retire(withoutSplit(withRollout(reverted, finished)), [
+    { tag: split.tag, value: split.value, cause: 'rolled_back' },
+  ]);
 }
 
-function describeReports({ verdict, worse, identities, objecting, responses }: Evaluation): string {
-  const finding = `the new version ${describeRegressions(worse)}`;
-  if (verdict === 'failing') return `${finding}, and must be rolled back`;
-  if (worse.length > 0) {
-    const source =
-      objecting === 0 ? 'all reports together' : `${objecting} of ${identities} identities`;
-    return `${finding} according to ${source}, which is not enough for a rollback yet`;
-  }
-  if (identities === 0)
-    return 'no caller has reported; callers need the SDK or xDS, and the report permission';
-  return `${responses} of the required ${RESPONSES_MIN} responses of the new version have been counted`;
-}
-
-const REGRESSION_TEXTS: Readonly<Record<Metric, string>> = {
-  failures: 'fails more often',
-  clientErrors: 'returns more 4xx',
-  latency: 'is slower',
-};
-
-function describeRegressions(worse: readonly Metric[]): string {
-  return worse.map((metric) => REGRESSION_TEXTS[metric]).join(' and ');
-}
-
-function describeRollback(
-  { baseline }: Rollout,
-  { worse }: Evaluation,
-  reports: readonly SplitReport[],
-): string {
-  const totals = sumReports(reports);
-  const oldVersionText =
-    totals.old.requests >= Math.min(RESPONSES_MIN, baseline.shared.requests)
-      ? `old version: ${describeResults(totals.old)}`
-      : `old version before this step: ${describeResults(baseline.shared)}`;
-  return `it ${describeRegressions(worse)}: ${describeResults(totals.new)}; ${oldVersionText}`;
-}
-
-/** Formats call results, such as "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
-function describeResults(summary: CallSummary): string {
-  const { requests, failures, medianMs } = summary;
-  if (requests === 0) return 'no calls';
-  const round = (value: number) => (value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
-  const percent = (share: number) => `${round(100 * share)} %`;
-  const failureText = `${failures} of ${requests} calls failed (${percent(failures / requests)})`;
-  if (medianMs === undefined) return failureText;
-  return `${failureText}, ${percent(clientErrorShare(summary))} 4xx, median ${round(medianMs)} ms`;
+/**
+ * Returns whether a rollback could move traffic to this instance: it has the old version, or has
+ * joined it by an ordinary deploy during the rollout. A rollback needs one that is healthy.
+ */
+export function isRollbackTarget(
+  instance: VersionedInstance,
+  settings: ServiceSettings,
+  { split, state }: Rollout,
+): boolean {
+  const side = getNamedSide(instance, split);
+  if (side !== undefined || state === 'done') return side === 'old';
+  return getTier(instance, parseVersionPolicy(settings)) === 'active';
 }

@@ -6,12 +6,14 @@
  * The input is the instance list at one revision, with operator drains applied. It includes a
  * timed-out instance only while the leader has decided to keep serving it (`suspect-selection.ts`).
  */
-import { memoizeWeak } from '../lib/collections/group-by.js';
+
+import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
 import { type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
-import type { Split } from '../model/split.js';
+import { type Split, VERSION_TIERS, type VersionPolicy, type VersionTier } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
-import { getSide, isAssignedToNewVersion, parseSplit, type Side } from './traffic-split.js';
+import { getSide, isAssignedToNewVersion, type Side } from './traffic-split.js';
+import { getTier, isShared, parseVersionPolicy } from './version-policy.js';
 
 const PERCENT = 100;
 /** The largest weight of an SRV record. */
@@ -26,7 +28,7 @@ export const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
 export interface Routable
-  extends Pick<Instance, 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
+  extends Pick<Instance, 'id' | 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
   /**
    * The number of equivalent instances that this entry represents; default 1. Only valid with
    * `maxWeight: 'none'`.
@@ -45,38 +47,34 @@ export interface Route<T> {
    * traffic.
    */
   readonly sides?: Readonly<Record<Side, readonly T[]>>;
-  /**
-   * The version (old or new) that receives no traffic because the traffic split is at 0% or 100%.
-   */
-  readonly idle?: Side;
+  /** The tiers that have instances UP, but receive no traffic. */
+  readonly idle?: readonly VersionTier[];
 }
 
 /**
  * Selects the instances of a service that receive traffic.
  *
  * 1. Only instances in state UP qualify.
- * 2. A traffic split at 0 % or 100 % selects one version, or the other if that version has no UP
- *    instance.
+ * 2. The version policy selects the first tier that has such an instance (`VERSION_TIERS`).
  * 3. Instances with weight 0 are left out, unless all have weight 0.
  *
  * Apply the caller's filter before this function, so that a caller that filters by a version's tag
- * gets that version regardless of the split.
+ * gets that version regardless of the policy.
  */
-export function route<T extends Routable>(instances: readonly T[], split?: Split): Route<T> {
+export function route<T extends Routable>(
+  instances: readonly T[],
+  versions?: VersionPolicy,
+): Route<T> {
   const usableInstances = availableInstances(instances);
-  if (split === undefined) return { endpoints: withoutZeroWeights(usableInstances) };
-  const isShared = split.weight > 0 && split.weight < PERCENT;
-  const candidates = isShared ? withoutZeroWeights(usableInstances) : usableInstances;
-  const sides = {
-    old: candidates.filter((instance) => getSide(instance, split) === 'old'),
-    new: candidates.filter((instance) => getSide(instance, split) === 'new'),
-  };
-  if (sides.old.length === 0 || sides.new.length === 0)
-    return { endpoints: withoutZeroWeights(candidates) };
-  if (isShared) return { endpoints: candidates, sides };
-  return split.weight === 0
-    ? { endpoints: withoutZeroWeights(sides.old), idle: 'new' }
-    : { endpoints: withoutZeroWeights(sides.new), idle: 'old' };
+  if (versions === undefined) return { endpoints: withoutZeroWeights(usableInstances) };
+  const byTier = groupBy(usableInstances, (instance) => getTier(instance, versions));
+  const [tier = 'active', ...idle] = VERSION_TIERS.filter((other) => byTier.has(other));
+  const endpoints = withoutZeroWeights(idle.length === 0 ? usableInstances : byTier.get(tier)!);
+  const selection = { endpoints, ...(idle.length > 0 && { idle }) };
+  if (!isShared(versions.split)) return selection;
+  const sides = groupBy(endpoints, (instance) => getSide(instance, versions.split!));
+  if (sides.size < 2) return selection;
+  return { ...selection, sides: { old: sides.get('old')!, new: sides.get('new')! } };
 }
 
 /**
@@ -88,9 +86,8 @@ export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
 }
 
 /** Returns true only if `route` selects the instance whatever the other instances are. */
-export function alwaysReceivesTraffic(instance: Routable, split: Split | undefined): boolean {
-  const isIdle = split?.weight === (split && getSide(instance, split) === 'new' ? 0 : PERCENT);
-  return isHealthy(instance) && hasWeight(instance) && !isIdle;
+export function alwaysReceivesTraffic(instance: Routable, versions?: VersionPolicy): boolean {
+  return isHealthy(instance) && hasWeight(instance) && getTier(instance, versions) === 'active';
 }
 
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
@@ -122,13 +119,13 @@ function hasWeight({ weight }: Routable): boolean {
  */
 export function endpointsForKey<T extends Routable>(
   instances: readonly T[],
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
   key: string,
 ): readonly T[] {
-  const { endpoints, sides } = route(instances, split);
+  const { endpoints, sides } = route(instances, versions);
   return sides === undefined
     ? endpoints
-    : sides[isAssignedToNewVersion(split!, key) ? 'new' : 'old'];
+    : sides[isAssignedToNewVersion(versions!.split!, key) ? 'new' : 'old'];
 }
 
 export interface WeightFormat {
@@ -139,7 +136,7 @@ export interface WeightFormat {
    */
   readonly maxWeight?: number | 'none';
   /**
-   * If true, the instances of a version that the traffic split gives no traffic are also listed,
+   * If true, the instances of a version that the policy gives no traffic are also listed,
    * with weight 0.
    */
   readonly includeIdle?: boolean;
@@ -148,26 +145,26 @@ export interface WeightFormat {
 /**
  * Returns the instance list with routing applied to its weights, for clients that only do weighted
  * load balancing. Each UP instance should get traffic in proportion to its returned weight. A
- * version that the traffic split gives no traffic is left out. Unchanged instances are returned as
+ * version that the policy gives no traffic is left out. Unchanged instances are returned as
  * the same objects, so that their encodings can be cached.
  */
 export function effectiveInstances<T extends Routable>(
   instances: readonly T[],
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
   { maxWeight = WEIGHT_MAX, includeIdle = false }: WeightFormat = {},
 ): readonly T[] {
-  const routeResult = route(instances, split);
-  const { endpoints, sides } = routeResult;
+  const { endpoints, sides, idle } = route(instances, versions);
+  const split = versions?.split;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
-  const idleSide =
-    maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : routeResult.idle;
+  const idleSide = maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : undefined;
   const getWeight =
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
       : splitWeights(sides, split!, maxWeight);
   const isActive = (instance: T) =>
-    idleSide === undefined || getSide(instance, split!) !== idleSide;
+    !idle?.includes(getTier(instance, versions)) &&
+    (idleSide === undefined || getSide(instance, split!) !== idleSide);
   const selectedEndpoints = new Set(endpoints.filter(isActive));
   return instances
     .filter((instance) => includeIdle || isActive(instance))
@@ -198,10 +195,10 @@ export function receivesTraffic({ state, weight }: Pick<Instance, 'state' | 'wei
 /** Like `effectiveInstances`, but only the instances that receive traffic. */
 export function effectiveEndpoints<T extends Routable>(
   instances: readonly T[],
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
   format?: WeightFormat,
 ): readonly T[] {
-  return effectiveInstances(instances, split, format).filter(receivesTraffic);
+  return effectiveInstances(instances, versions, format).filter(receivesTraffic);
 }
 
 type Sides<T> = NonNullable<Route<T>['sides']>;
@@ -253,7 +250,7 @@ export function getEffectiveInstances(
   if (cachedInstances !== undefined) return cachedInstances;
   const matchingInstances =
     key === '' ? instances : instances.filter((instance) => matchesFilter(instance, filter));
-  const routedInstances = effectiveInstances(matchingInstances, parseSplit(settings));
+  const routedInstances = effectiveInstances(matchingInstances, parseVersionPolicy(settings));
   if (cache.size >= CACHED_FILTERS_MAX) cache.clear();
   cache.set(key, routedInstances);
   return routedInstances;

@@ -10,7 +10,7 @@ import { HEALTH_REASONS, type HealthReason, type ServiceHealth } from '../model/
  */
 export const DEPARTURE_WINDOW_MS = 15 * 60_000;
 /** A service's calls count as failing when more than this fraction of them fail. */
-const FAILING_SHARE = 0.05;
+export const FAILING_SHARE = 0.05;
 /**
  * Minimum call rate for evaluating failures. Below it, a handful of failures would exceed the
  * threshold.
@@ -51,6 +51,8 @@ export interface HealthInput {
   readonly lacksPrimary: boolean;
   /** The number of superseded and refused instances that have the primary tag, except suspects. */
   readonly conflictingClaims: number;
+  /** True if the leader has recorded that most active instances are gone beside idle ones. */
+  readonly hasVersionShortage: boolean;
   /** The calls that callers reported to all members. */
   readonly calls: CallWindow;
 }
@@ -89,6 +91,7 @@ function reasonWithSomeUp(input: HealthInput): HealthReason {
   const isMostMissing =
     expected > 0 ? 2 * up < expected : failedCount >= MOST_MISSING_MIN && up < failedCount;
   if (isMostMissing) return 'most_missing';
+  if (input.hasVersionShortage) return 'version_shortage';
   if (areCallsFailing(calls)) return 'calls_failing';
   if (conflictingClaims > 0) return 'primary_conflict';
   if (suspect > 0) return 'suspects';

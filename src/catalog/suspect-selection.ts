@@ -3,23 +3,25 @@
  * may be dead, or only cut off from the cluster. The leader applies this rule and records the
  * result in the log (`server/leader/suspect-monitor.ts`); readers see only served suspects. Pure.
  */
+
 import { type Instance, isHealthy, type SuspectSource } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
-import type { Split } from '../model/split.js';
-import { getSide, type Side } from './traffic-split.js';
+import type { VersionPolicy } from '../model/split.js';
+import { VERSION_TIERS } from '../model/split.js';
+import { getPool, type Pool } from './version-policy.js';
 
 const PERCENT = 100;
 
-type InstanceSummary = Pick<Instance, 'state' | 'tags' | 'suspect'>;
+type InstanceSummary = Pick<Instance, 'id' | 'state' | 'tags' | 'suspect'>;
 
-export interface Suspect extends Pick<Instance, 'state' | 'tags'> {
+export interface Suspect extends Pick<Instance, 'id' | 'state' | 'tags'> {
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
   readonly source?: SuspectSource;
 }
 
 export interface SuspectPolicy {
-  readonly split: Split | undefined;
+  readonly versions: VersionPolicy | undefined;
   /**
    * If fewer than this percentage of instances are healthy, all timed-out instances are served as
    * well (like Envoy's panic threshold). 0 disables it.
@@ -38,7 +40,7 @@ export function selectSuspects<S extends Suspect>(
   suspects: readonly S[],
   policy: SuspectPolicy,
 ): readonly S[] {
-  const { split, minimumHealthy } = policy;
+  const { versions, minimumHealthy } = policy;
   const healthyCounts = countHealthy(instances, policy);
   const upSuspects = suspects.filter(({ state }) => state === 'UP');
   const select = (candidates: readonly S[], healthyCount: number): readonly S[] => {
@@ -48,45 +50,39 @@ export function selectSuspects<S extends Suspect>(
     const burst = findBurstSuspects(suspects);
     return candidates.filter((suspect) => burst.has(suspect));
   };
-  if (split === undefined) return select(upSuspects, healthyCounts.old);
-  const selectSide = (side: Side): readonly S[] =>
+  const getHealthy = (pool: Pool): number => healthyCounts.get(pool) ?? 0;
+  const selectIn = (...pools: Pool[]): readonly S[] =>
     select(
-      upSuspects.filter((suspect) => getSide(suspect, split) === side),
-      healthyCounts[side],
+      upSuspects.filter((suspect) => pools.includes(getPool(suspect, versions))),
+      pools.reduce((sum, pool) => sum + getHealthy(pool), 0),
     );
-  // A new version without a healthy instance falls back to the old one.
-  if (healthyCounts.new === 0 && healthyCounts.old > 0) return selectSide('old');
-  if (split.weight > 0 && split.weight < PERCENT)
-    return select(upSuspects, healthyCounts.old + healthyCounts.new);
-  const [activeSide, idleSide] =
-    split.weight === 0 ? (['old', 'new'] as const) : (['new', 'old'] as const);
-  const servedSuspects = selectSide(activeSide);
-  return servedSuspects.length > 0 || healthyCounts[activeSide] > 0
-    ? servedSuspects
-    : selectSide(idleSide);
+  if (getHealthy('canary') > 0) return selectIn('active', 'canary');
+  // A healthy instance outranks the suspects of a better tier, unless it has never had traffic.
+  const healthyTier = VERSION_TIERS.find((tier) => getHealthy(tier) > 0);
+  if (healthyTier !== undefined && healthyTier !== 'pending') return selectIn(healthyTier);
+  for (const tier of VERSION_TIERS) {
+    const served = tier === 'active' ? selectIn(tier, 'canary') : selectIn(tier);
+    if (served.length > 0 || tier === healthyTier) return served;
+  }
+  return [];
 }
 
 /**
- * Counts the healthy instances of each version (old and new) of a traffic split. Without a split,
- * all count as `old`. If `minimumHealthy` is 0, exact counts are not needed, so it stops once each
- * version has one.
+ * Counts the healthy instances of each pool. If `minimumHealthy` is 0, one active instance rules out
+ * all suspects, so the count stops there.
  */
 function countHealthy(
   instances: Iterable<InstanceSummary>,
-  { split, minimumHealthy }: SuspectPolicy,
-) {
-  const healthyCounts: Record<Side, number> = { old: 0, new: 0 };
+  { versions, minimumHealthy }: SuspectPolicy,
+): ReadonlyMap<Pool, number> {
+  const counts = new Map<Pool, number>();
   for (const instance of instances) {
     if (!isHealthy(instance)) continue;
-    healthyCounts[split === undefined ? 'old' : getSide(instance, split)]++;
-    if (
-      minimumHealthy === 0 &&
-      healthyCounts.old > 0 &&
-      (split === undefined || healthyCounts.new > 0)
-    )
-      break;
+    const pool = getPool(instance, versions);
+    counts.set(pool, (counts.get(pool) ?? 0) + 1);
+    if (minimumHealthy === 0 && pool === 'active') break;
   }
-  return healthyCounts;
+  return counts;
 }
 
 /**

@@ -5,15 +5,17 @@
  * left unchanged. A caller that selects a version by tag therefore gets it, and a forgotten split
  * cannot take a service down. Pure.
  */
+
 import {
-  ROLLOUT_FIELD_NAMES,
   SPLIT_FIELD_NAMES,
+  SPLIT_ROUND_FIELD,
   validateSettingsField,
 } from '../codec/balancing-fields.js';
+import { decodeOldValues } from '../codec/version-fields.js';
 import { hash32 } from '../lib/murmur3.js';
 import type { Instance } from '../model/instance.js';
-import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
-import type { Split } from '../model/split.js';
+import { NO_SETTINGS, type ServiceSettings, withFields } from '../model/settings.js';
+import type { Split, Version } from '../model/split.js';
 
 const HASH_RANGE = 2 ** 32;
 const PERCENT = 100;
@@ -21,33 +23,45 @@ const PERCENT = 100;
 /** Parses the traffic split from a service's settings. A malformed split is treated as unset. */
 export function parseSplit(settings?: Pick<ServiceSettings, 'fields'>): Split | undefined {
   const { fields } = settings ?? NO_SETTINGS;
-  const [tag = '', weight = '', seed = ''] = SPLIT_FIELD_NAMES.map((name) => fields[name]);
-  if (
-    SPLIT_FIELD_NAMES.some((name) => validateSettingsField(name, fields[name] ?? '') !== undefined)
-  )
-    return undefined;
-  const separatorIndex = tag.indexOf('=');
+  const isValid = (name: string) => validateSettingsField(name, fields[name] ?? '') === undefined;
+  if (!SPLIT_FIELD_NAMES.every(isValid)) return undefined;
+  const [tag = '', weight, seed = '', old] = SPLIT_FIELD_NAMES.map((name) => fields[name]);
   return {
-    tag: tag.slice(0, separatorIndex),
-    value: tag.slice(separatorIndex + 1),
+    ...parseVersionTag(tag),
+    oldValues: decodeOldValues(old)!,
     weight: Number(weight),
     seed,
+    ...(isValid(SPLIT_ROUND_FIELD) && { round: Number(fields[SPLIT_ROUND_FIELD]) }),
   };
 }
 
-export function toSplitFields({ tag, value, weight, seed }: Split): Record<string, string> {
-  const [tagField, weightField, seedField] = SPLIT_FIELD_NAMES;
-  return { [tagField]: `${tag}=${value}`, [weightField]: String(weight), [seedField]: seed };
+export function toSplitFields(split: Split): Record<string, string> {
+  const [tagField, weightField, seedField, oldField] = SPLIT_FIELD_NAMES;
+  return {
+    [tagField]: formatVersionTag(split),
+    [weightField]: String(split.weight),
+    [seedField]: split.seed,
+    [oldField]: JSON.stringify(split.oldValues),
+    ...(split.round ? { [SPLIT_ROUND_FIELD]: String(split.round) } : {}),
+  };
 }
 
-/** Returns the settings with another split, or with none. This ends a rollout. */
-export function withSplit(settings: ServiceSettings, split: Split | undefined): ServiceSettings {
-  const fields: Record<string, string> = { ...settings.fields };
-  // Drop the rollout fields too, because the progress of a rollout does not apply to a different
-  // split.
-  for (const name of [...SPLIT_FIELD_NAMES, ...ROLLOUT_FIELD_NAMES]) delete fields[name];
-  const { policy, minimumHealthy } = settings;
-  return { policy, minimumHealthy, fields: { ...fields, ...(split && toSplitFields(split)) } };
+export function withoutSplit(settings: ServiceSettings): ServiceSettings {
+  const names = [...SPLIT_FIELD_NAMES, SPLIT_ROUND_FIELD];
+  return withFields(settings, Object.fromEntries(names.map((name) => [name, undefined])));
+}
+
+/** Returns an instance's value of the tag, which is empty if it does not have the tag. */
+export function getTagValue({ tags }: Pick<Instance, 'tags'>, tag: string): string {
+  return Object.hasOwn(tags, tag) ? tags[tag]! : '';
+}
+
+export function hasVersion(instance: Pick<Instance, 'tags'>, { tag, value }: Version): boolean {
+  return getTagValue(instance, tag) === value;
+}
+
+export function isSameVersion(a: Version, b: Version): boolean {
+  return a.tag === b.tag && a.value === b.value;
 }
 
 export function isNewVersion({ tags }: Pick<Instance, 'tags'>, { tag, value }: Split): boolean {
@@ -67,14 +81,27 @@ export function isAssignedToNewVersion({ seed, weight }: Split, key: string): bo
  * Returns a key that identifies a traffic split at its current percentage. Call results are
  * reported under this key, so that results from different rollout steps are not mixed.
  */
-export function getStageKey({ seed, weight }: Split): string {
-  return `${seed}/${weight}`;
+export function getStageKey({ seed, weight, round }: Split): string {
+  return `${seed}/${weight}${round ? `/${round}` : ''}`;
 }
 
 export type Side = 'old' | 'new';
 
+/** Returns the side whose users an instance serves. A third version shares those of the old one. */
 export function getSide(instance: Pick<Instance, 'tags'>, split: Split): Side {
   return isNewVersion(instance, split) ? 'new' : 'old';
 }
 
-export const formatVersionTag = ({ tag, value }: Split): string => `${tag}=${value}`;
+/** Like `getSide`, but undefined for a third version, whose results say nothing about the two. */
+export function getNamedSide(instance: Pick<Instance, 'tags'>, split: Split): Side | undefined {
+  if (isNewVersion(instance, split)) return 'new';
+  return split.oldValues.includes(getTagValue(instance, split.tag)) ? 'old' : undefined;
+}
+
+export const formatVersionTag = ({ tag, value }: Version): string => `${tag}=${value}`;
+
+/** Parses TAG=VALUE. */
+export function parseVersionTag(text: string): Version {
+  const separatorIndex = text.indexOf('=');
+  return { tag: text.slice(0, separatorIndex), value: text.slice(separatorIndex + 1) };
+}

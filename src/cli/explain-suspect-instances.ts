@@ -4,7 +4,7 @@
  */
 
 import { type SuspectPolicy, selectSuspects } from '../catalog/suspect-selection.js';
-import { parseSplit } from '../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
 import { isHealthy } from '../model/instance.js';
@@ -69,10 +69,10 @@ function isSelected(
 function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
   const { service, settings, instances } = snapshot;
   const { minimumHealthy } = settings;
-  const split = parseSplit(settings);
-  if (isSelected(suspect, snapshot, { split, minimumHealthy: 0 }))
+  const versions = parseVersionPolicy(settings);
+  if (isSelected(suspect, snapshot, { versions, minimumHealthy: 0 }))
     return `${instances.some(isHealthy) ? 'its side of the split' : service} has no healthy instance`;
-  if (isSelected(suspect, snapshot, { split, minimumHealthy }))
+  if (isSelected(suspect, snapshot, { versions, minimumHealthy }))
     return `fewer than ${minimumHealthy}% of the instances are healthy (--minimum-healthy)`;
   const holdDuration = `for ${describeDuration(suspect.timeoutMs)} at most`;
   return `other instances of ${service} may be timing out or recovering at the same time; this hold lasts ${holdDuration}`;
@@ -83,7 +83,7 @@ function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot)
   if (state !== 'UP') return `it is ${state}`;
   const healthyCount = snapshot.instances.filter(isHealthy).length;
   if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
-  if (isSelected(suspect, snapshot, { split: undefined, minimumHealthy: 0 }))
+  if (isSelected(suspect, snapshot, { versions: undefined, minimumHealthy: 0 }))
     return 'the split gives its side no traffic';
   const window = describeDuration(SUSPECT_BURST_WINDOW_MS);
   return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other (see --minimum-healthy)`;

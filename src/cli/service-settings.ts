@@ -2,17 +2,25 @@
  * Reads and updates the settings of a service, including its traffic split. Updates use
  * compare-and-set, because other clients may change the settings concurrently.
  */
+
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { route } from '../catalog/routing.js';
 import { readSettingsView } from '../catalog/service-view.js';
 import {
   formatVersionTag,
-  getSide,
+  getTagValue,
   isNewVersion,
+  isSameVersion,
   parseSplit,
-  withSplit,
+  parseVersionTag,
 } from '../catalog/traffic-split.js';
+import {
+  findRetirement,
+  getTier,
+  parseVersionPolicy,
+  withSplit,
+} from '../catalog/version-policy.js';
 import type {
   Client,
   Instance,
@@ -23,10 +31,11 @@ import type {
 import { servicePath } from '../codec/instance.js';
 import { countSuspectsIfNoneHealthy } from '../format/traffic-split.js';
 import { count } from '../format/units.js';
+import { groupBy } from '../lib/collections/group-by.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
-import type { Split } from '../model/split.js';
+import type { Split, Version } from '../model/split.js';
 import { Failure } from './errors.js';
 import { serviceNotFoundError } from './hints/not-found.js';
 
@@ -134,7 +143,8 @@ export function applySplitUpdate(
   settings: Settings,
   splitUpdate: SplitUpdate,
 ): Settings {
-  return withSplit(settings, splitUpdate(snapshot, parseSplit(settings)));
+  const latest = { ...snapshot, settings: { ...snapshot.settings, ...settings } };
+  return withSplit(settings, splitUpdate(latest, parseSplit(settings)));
 }
 
 export async function changeSplit(
@@ -156,15 +166,15 @@ export async function changeSplit(
  * version gets a new seed, so different users receive it first.
  */
 export function setVersionWeight(versionTag: string, weight: number): SplitUpdate {
-  const separatorIndex = versionTag.indexOf('=');
-  const version = {
-    tag: versionTag.slice(0, separatorIndex),
-    value: versionTag.slice(separatorIndex + 1),
-  };
+  const version = parseVersionTag(versionTag);
   return (snapshot, currentSplit) => {
-    if (currentSplit?.tag === version.tag && currentSplit.value === version.value)
-      return { ...currentSplit, weight };
-    const split = { ...version, weight, seed: generateSeed() };
+    const inUse = listValuesInUse(snapshot, version.tag).filter((it) => it !== version.value);
+    if (currentSplit !== undefined && isSameVersion(currentSplit, version)) {
+      // Until the new version has users, whatever serves them is the old version.
+      const isStarting = currentSplit.weight === 0 && inUse.length > 0;
+      return { ...currentSplit, weight, ...(isStarting && { oldValues: inUse }) };
+    }
+    const split = { ...version, oldValues: inUse, weight, seed: generateSeed() };
     // A new version must have an instance that is UP, with two exceptions: weight 0, which
     // operators set before the first instance registers, and a version whose instances have all
     // timed out, which needs a confirmation instead (`describeSuspectRisk`).
@@ -173,6 +183,33 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
     if (currentSplit !== undefined) checkSplitCanEnd(snapshot, currentSplit, split);
     return split;
   };
+}
+
+/** Returns the tag's values on the instances that are meant to have traffic, most frequent first. */
+function listValuesInUse(
+  { instances, suspects, settings }: ServiceSnapshot,
+  tag: string,
+): string[] {
+  const policy = parseVersionPolicy(settings);
+  const routed = new Set(route(instances, policy).endpoints);
+  const inUse = [...instances, ...suspects.map(({ instance }) => instance)].filter(
+    (it) => getTier(it, policy) === 'active' || (routed.has(it) && !findRetirement(it, policy)),
+  );
+  const groups = [...groupBy(inUse, (instance) => getTagValue(instance, tag))];
+  return groups.sort(([, a], [, b]) => b.length - a.length).map(([value]) => value);
+}
+
+/** Returns the one version that receives a service's traffic, and throws if there is not just one. */
+export async function readCurrentVersion(client: Client, service: string): Promise<Version> {
+  const policy = parseVersionPolicy(await readSettings(client, service));
+  const { tag } = policy?.approved ?? policy?.split ?? { tag: 'version' };
+  const { endpoints } = route((await client.instances(service)).instances, policy);
+  const values = [...new Set(endpoints.map((instance) => getTagValue(instance, tag)))];
+  if (values.length === 1) return { tag, value: values[0]! };
+  throw new Failure(
+    `cannot tell the current version of ${service}: ${count(values.length, 'version')} receive traffic`,
+    `name it, as in --require-rollout ${tag}=${values[0] || 1}`,
+  );
 }
 
 export const generateSeed = (): string => randomUUID().slice(0, 8);
@@ -215,21 +252,23 @@ export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
  * `nextSplit` is the split that replaces it, if any; the instances of its new version are exempt.
  */
 function checkSplitCanEnd(
-  { service, instances }: ServiceSnapshot,
+  { service, instances, settings }: ServiceSnapshot,
   split: Split,
   nextSplit?: Split,
 ): void {
-  const { sides, idle } = route(instances, split);
+  const { sides, endpoints } = route(instances, parseVersionPolicy(settings));
   const [name, { weight }] = [formatVersionTag(split), split];
   if (sides !== undefined) {
     const message = `${service} is still split: ${weight} % of its users are on ${name}`;
     const hint = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
     throw new Failure(message, hint);
   }
-  const idleInstances = route(instances).endpoints.filter(
+  const served = new Set(endpoints);
+  const unsplit = parseVersionPolicy(withSplit(settings, undefined));
+  const idleInstances = route(instances, unsplit).endpoints.filter(
     (instance) =>
       isHealthy(instance) &&
-      getSide(instance, split) === idle &&
+      !served.has(instance) &&
       (nextSplit === undefined || !isNewVersion(instance, nextSplit)),
   );
   if (idleInstances.length === 0) return;

@@ -8,6 +8,16 @@
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
 import { SERVICE_POLICIES } from '../model/settings.js';
+import {
+  decodeOldValues,
+  decodeRetired,
+  decodeRollout,
+  isPercentage,
+  REQUIRE_ROLLOUT_FIELD,
+  RETIRED_FIELD,
+  ROLLOUT_FIELD,
+  SHORTAGE_FIELD,
+} from './version-fields.js';
 
 /** The default, minimum and maximum of a numeric setting. */
 export type SettingRange = readonly [fallback: number, min: number, max: number];
@@ -49,37 +59,11 @@ export const FAIL_OPEN_FIELD = 'failOpen';
 export const SINGLE_PRIMARY_FIELD = 'singlePrimary';
 const SUSPECT_TIMEOUT_RANGE: SettingRange = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /**
- * The fields of a traffic split: the new version's tag, its percentage of users, and the hash seed
- * (`catalog/traffic-split.ts`). Either all three are set or none.
+ * The fields of a traffic split: the new version's tag, its percentage of users, the hash seed, and
+ * the tag's old values (`catalog/traffic-split.ts`). Either all are set or none.
  */
-export const SPLIT_FIELD_NAMES = ['split.tag', 'split.weight', 'split.seed'] as const;
-
-/**
- * Pattern of a call summary: requests, failures, client errors and the median latency in
- * microseconds, separated by slashes.
- */
-const CALL_SUMMARY_PATTERN = '\\d{1,15}(/\\d{1,15}){3,4}';
-const THRESHOLD_PATTERN = /^(off|\d{1,3}(\.\d\d?)?)$/;
-
-/**
- * The fields in which a rollout stores its own state (`catalog/rollout.ts`), with their formats.
- */
-const ROLLOUT_FIELDS = {
-  'rollout.split': /./s,
-  'rollout.state': /^(running|paused|done|returned)$/,
-  'rollout.steps': /^\d{1,3}(\.\d\d?)?(,\d{1,3}(\.\d\d?)?)*$/,
-  'rollout.everyMs': /^\d{1,15}$/,
-  'rollout.since': /^\d{1,15}$/,
-  'rollout.baseline': new RegExp(
-    `^\\d{1,15} ${CALL_SUMMARY_PATTERN}( \\d{1,10}:${CALL_SUMMARY_PATTERN})*$`,
-  ),
-  'rollout.latencyRatio': THRESHOLD_PATTERN,
-  'rollout.latencyIncreaseMs': /^\d{1,15}$/,
-  'rollout.clientErrorPoints': THRESHOLD_PATTERN,
-  'rollout.verify': /^(on|off)$/,
-  'rollout.reason': /^/,
-};
-export const ROLLOUT_FIELD_NAMES: readonly string[] = Object.keys(ROLLOUT_FIELDS);
+export const SPLIT_FIELD_NAMES = ['split.tag', 'split.weight', 'split.seed', 'split.old'] as const;
+export const SPLIT_ROUND_FIELD = 'split.round';
 
 export const BOUNDED_LOAD_RANGE: SettingRange = [125, 100, 10_000];
 
@@ -167,11 +151,29 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
         ? undefined
         : `a string of 1 to ${SEED_LENGTH_MAX} characters`,
   ],
-  ...Object.entries(ROLLOUT_FIELDS).map(([name, pattern]): [string, FieldValidator] => [
+  [
+    SPLIT_FIELD_NAMES[3],
+    (value) => (decodeOldValues(value) ? undefined : 'a JSON list of tag values, such as ["7"]'),
+  ],
+  [
+    REQUIRE_ROLLOUT_FIELD,
+    (value) => (value.indexOf('=') > 0 ? undefined : 'the current version, such as version=7'),
+  ],
+  ...Object.entries({
+    [SPLIT_ROUND_FIELD]: (value: string) => /^[1-9]\d{0,14}$/.test(value),
+    [SHORTAGE_FIELD]: isCount,
+    [RETIRED_FIELD]: decodeRetired,
+    [ROLLOUT_FIELD]: decodeRollout,
+  }).map(([name, isValid]): [string, FieldValidator] => [
     name,
-    (value) => (pattern.test(value) ? undefined : 'in the format that `rollcall rollout` writes'),
+    (value) => (isValid(value) ? undefined : 'in the format that a rollout writes'),
   ]),
 ]);
+
+/** Returns whether splits and rollouts maintain the field, so that operators do not set it. */
+export function isManagedField(name: string): boolean {
+  return /^(split\.|versions\.|rollout$)/.test(name);
+}
 
 export const FIELD_NAMES: readonly string[] = [...FIELD_VALIDATORS.keys()];
 
@@ -181,6 +183,7 @@ const GENERAL_FIELDS = [
   SUSPECT_TIMEOUT_FIELD,
   FAIL_OPEN_FIELD,
   SINGLE_PRIMARY_FIELD,
+  REQUIRE_ROLLOUT_FIELD,
 ];
 
 interface EditableField {
@@ -203,7 +206,7 @@ export function listEditableFields(): EditableField[] {
     '': { [SUSPECT_TIMEOUT_FIELD]: SUSPECT_TIMEOUT_RANGE },
   };
   return [...FIELD_VALIDATORS]
-    .filter(([name]) => !/^(split|rollout)\./.test(name))
+    .filter(([name]) => !isManagedField(name))
     .map(([name, validate]) => {
       const [prefix = '', key = name] = name.split('.');
       const isGeneral = GENERAL_FIELDS.includes(name);
@@ -270,10 +273,6 @@ export function isSinglePrimary(fields: Readonly<Record<string, string>>): boole
 
 function isCount(value: string): boolean {
   return /^[1-9]\d*$/.test(value) && Number(value) <= COUNT_MAX;
-}
-
-function isPercentage(value: string): boolean {
-  return /^\d{1,3}(\.\d{1,2})?$/.test(value) && Number(value) <= PERCENT_MAX;
 }
 
 export function parseNumberInRange(text: string, [, min, max]: SettingRange): number | undefined {

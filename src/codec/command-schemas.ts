@@ -202,6 +202,11 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   undrainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
   removeHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
   expireHost: { root: FULL_PATH, host: HOST_NAME },
+  updateVersions: {
+    service: FULL_SERVICE,
+    revision: COUNT,
+    data: field.data(SETTINGS_BYTES_MAX, 'settings'),
+  },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

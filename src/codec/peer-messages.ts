@@ -4,6 +4,7 @@
  * payload yields `undefined`. The log entries in a decoded message share memory with the input.
  */
 
+import type { CallTimesRow } from '../lib/latency-histogram.js';
 import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
 import { CHECK_STATUSES } from '../model/health-check.js';
 import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/id-types.js';
@@ -17,6 +18,7 @@ import {
   type PollerDelay,
   type RememberedProgress,
   type SessionEpoch,
+  type SplitReportRow,
 } from '../model/peer-messages.js';
 import type { EntryBatch, LogBatch } from '../model/raft-log.js';
 import type { Append, AppendResponse, Commit, RaftMessage } from '../model/raft-messages.js';
@@ -252,6 +254,34 @@ const CHECK_HEARTBEAT = structCodec<CheckHeartbeat>({
   timedOut: FLAG,
 });
 
+/** A sum of reported values. Clients choose these, so it can exceed the range of a varint. */
+const SUM: Field<number> = {
+  write: (writer, sum) => writer.varint(Math.min(Math.round(sum), Number.MAX_SAFE_INTEGER)),
+  read: (reader) => reader.varint(),
+};
+const OPTIONAL_SUM: Field<number | undefined> = {
+  read: SUM.read,
+  write: (writer, sum = 0) => SUM.write(writer, sum),
+};
+
+const CALL_TIMES = structCodec<CallTimesRow>({
+  failures: SUM,
+  clientErrors: SUM,
+  sumUs: SUM,
+  maxUs: SUM,
+  steps: listOf(SUM),
+  untimedCalls: OPTIONAL_SUM,
+  untimedFailures: OPTIONAL_SUM,
+  connects: OPTIONAL_SUM,
+  failedConnects: OPTIONAL_SUM,
+});
+
+const SPLIT_REPORTS_REQUEST = {
+  service: text(2 * PATH_BYTES_MAX),
+  term: COUNT,
+  requestedAtMs: COUNT,
+};
+
 const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
   raft: {
     write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
@@ -322,6 +352,15 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
   },
   checkHeartbeats: { number: COUNT, heartbeats: listOf(CHECK_HEARTBEAT, 4) },
   checkHeartbeatsReply: { number: COUNT, refused: listOf(COUNT) },
+  splitReports: SPLIT_REPORTS_REQUEST,
+  splitReportsReply: {
+    ...SPLIT_REPORTS_REQUEST,
+    boot: COUNT,
+    split: text(PEER_TEXT_BYTES_MAX),
+    reports: listOf(
+      structCodec<SplitReportRow>({ identityHash: COUNT, old: CALL_TIMES, new: CALL_TIMES }),
+    ),
+  },
 });
 
 export function encodePeerMessage(message: PeerMessage, writer: ByteWriter): void {
@@ -337,6 +376,8 @@ export function estimateBytes(message: PeerMessage): number {
       return 32 + 12 * (message.touched.length + message.closed.length);
     case 'checkHeartbeats':
       return 32 + 96 * message.heartbeats.length;
+    case 'splitReportsReply':
+      return 256 + 512 * message.reports.length;
     case 'raft': {
       if (message.message.type !== 'append') return 128;
       let bytes = 128;

@@ -3,16 +3,24 @@
  * unknown and mistyped properties and never throws: data that is not a JSON object yields
  * `undefined`. Empty settings are encoded as zero bytes.
  */
+
 import { NAME_BYTES_MAX, SETTINGS_FIELDS_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
-import { KEYED_POLICIES, NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
+import {
+  KEYED_POLICIES,
+  NO_SETTINGS,
+  type ServiceSettings,
+  withFields,
+} from '../model/settings.js';
 import {
   SPLIT_FIELD_NAMES,
+  SPLIT_ROUND_FIELD,
   validatePolicyName,
   validateSettingsField,
 } from './balancing-fields.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
 import { asString, parseObject, parseRecord } from './untrusted-json.js';
 import { formatTooLarge } from './validation-error.js';
+import { decodeRollout, ROLLOUT_FIELD, SHORTAGE_FIELD } from './version-fields.js';
 
 const PERCENT_MAX = 100;
 const UTF8_ENCODER = new TextEncoder();
@@ -65,7 +73,26 @@ export function validateSettings(settings: ServiceSettings): string | undefined 
   const isTooLarge = encodeSettings(settings).length > SETTINGS_BYTES_MAX;
   return isTooLarge
     ? formatTooLarge(`settings exceed ${SETTINGS_BYTES_MAX} bytes as JSON`)
-    : undefined;
+    : validateRolloutReserve(settings);
+}
+
+/** The leader adds a baseline, reasons and retired instances to a rollout, and must find space. */
+function validateRolloutReserve(settings: ServiceSettings): string | undefined {
+  const rollout = decodeRollout(settings.fields[ROLLOUT_FIELD]);
+  if (rollout?.state !== 'running' && rollout?.state !== 'paused') return undefined;
+  const clientPart = withFields(settings, {
+    [ROLLOUT_FIELD]: JSON.stringify([rollout.split.oldValues, rollout.steps]),
+    [SPLIT_ROUND_FIELD]: undefined,
+    [SHORTAGE_FIELD]: undefined,
+  });
+  const [bytesMax, fieldsMax] = [SETTINGS_BYTES_MAX / 2, SETTINGS_FIELDS_MAX - 2];
+  const fits =
+    encodeSettings(clientPart).length <= bytesMax &&
+    Object.keys(clientPart.fields).length <= fieldsMax;
+  if (fits) return undefined;
+  return formatTooLarge(
+    `settings exceed ${bytesMax} bytes or ${fieldsMax} fields, the limit during a rollout: remove custom fields, or stop retired instances`,
+  );
 }
 
 function isPercent(value: unknown): value is number {

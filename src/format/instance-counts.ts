@@ -35,15 +35,19 @@ export function describeRollout({
   state,
   steps,
   reason,
-}: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason'>): string {
+  wait,
+}: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason' | 'wait'>): string {
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
-  if (state === 'returned') return `${name} was rolled back: ${reason}`;
+  if (state === 'rolled_back') return `${name} was rolled back: ${reason}`;
+  if (state === 'done' && weight === 100) return `${name} was promoted: all steps are done`;
   const statusText = `${name} receives ${weight} % of the traffic`;
   if (state === 'done') return `${statusText}, and all steps are done`;
   const remainingSteps = steps.filter((step) => step > weight).map((step) => `${step} %`);
   const nextSteps =
     remainingSteps.length === 0 ? 'this is the last step' : `then ${remainingSteps.join(', ')}`;
+  if (wait !== undefined)
+    return `${statusText}, and ${wait.isHeld ? 'is held' : 'waits'}: ${wait.text}`;
   return state === 'paused'
     ? `${statusText}, and is paused there; ${nextSteps}`
     : `${statusText}; ${nextSteps}`;

@@ -53,10 +53,12 @@ export function describeSplit(
  * have if it had some.
  */
 function endpointsBySide(instances: readonly Instance[], split: Split) {
-  const { endpoints, idle } = route(instances, split);
+  const { endpoints } = route(instances, { split });
   const endpointsFor = (side: Side): readonly Instance[] => {
     const isOnSide = (instance: Instance) => getSide(instance, split) === side;
-    return side === idle ? route(instances.filter(isOnSide)).endpoints : endpoints.filter(isOnSide);
+    return getSidePercent(split, side) === 0
+      ? route(instances.filter(isOnSide)).endpoints
+      : endpoints.filter(isOnSide);
   };
   return { old: endpointsFor('old'), new: endpointsFor('new') };
 }
@@ -104,7 +106,7 @@ export function describeSuspectRisk(
     const gainsTraffic = isSame
       ? getSidePercent(newSplit, side) > getSidePercent(oldSplit, side)
       : getSidePercent(newSplit, side) > 0 &&
-        route(snapshot.instances, oldSplit).endpoints.some(
+        route(snapshot.instances, { split: oldSplit }).endpoints.some(
           (instance) => getSide(instance, newSplit) !== side,
         );
     const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, newSplit, side) : 0;

@@ -363,6 +363,16 @@ export interface ResetPrimary extends ChangeAuthor {
   readonly service: string;
 }
 
+/** Leader-only command that replaces a service's settings, to advance its rollout or its policy. */
+export interface UpdateVersions {
+  readonly kind: 'updateVersions';
+  /** The namespace-qualified name. */
+  readonly service: string;
+  /** The revision of the settings that it replaces. It is a no-op if they have changed since. */
+  readonly revision: Revision;
+  readonly data: Uint8Array;
+}
+
 export type CommandBody =
   | TreeOperation
   | Transact
@@ -395,6 +405,7 @@ export type CommandBody =
   | CreateNamespace
   | RemoveNamespace
   | UpdateSuspect
+  | UpdateVersions
   | DropSuspects
   | Promote
   | ResetPrimary
@@ -420,6 +431,7 @@ export type LeaderCommand =
   | ExpireSession
   | ReviewSession
   | UpdateSuspect
+  | UpdateVersions
   | MarkDigest
   | RaiseVersion
   | Upgrade;

@@ -3,6 +3,7 @@
  * reports, status and digests. They are encoded by `codec/peer-messages.ts`, and one frame holds many
  * messages.
  */
+import type { CallTimesRow } from '../lib/latency-histogram.js';
 import type { ClusterEpoch } from './cluster-epoch.js';
 import type { CheckStatus } from './health-check.js';
 import type { Index, MemberId, Revision, SessionId, Term } from './id-types.js';
@@ -325,4 +326,31 @@ export type PeerMessage =
   | MembershipRequestMessage
   | MembershipReply
   | CheckHeartbeats
-  | CheckHeartbeatsReply;
+  | CheckHeartbeatsReply
+  | SplitReportsRequest
+  | SplitReportsReply;
+
+/** The leader requests the call results that a member has for the split of a service. */
+export interface SplitReportsRequest {
+  readonly type: 'splitReports';
+  /** The namespace-qualified name. */
+  readonly service: string;
+  readonly term: Term;
+  /** By the leader's monotonic clock. */
+  readonly requestedAtMs: number;
+}
+
+export interface SplitReportsReply extends Omit<SplitReportsRequest, 'type'> {
+  readonly type: 'splitReportsReply';
+  /** The sender's boot number. A member loses its call results when it restarts. */
+  readonly boot: number;
+  /** The stage of the split to which the reports belong. */
+  readonly split: string;
+  readonly reports: readonly SplitReportRow[];
+}
+
+export interface SplitReportRow {
+  readonly identityHash: number;
+  readonly old: CallTimesRow;
+  readonly new: CallTimesRow;
+}

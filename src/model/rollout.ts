@@ -1,20 +1,48 @@
-/**
- * Types for progressive rollouts, which shift users to a new version of a service step by step. The
- * state `returned` means rolled back.
- */
+/** Types for progressive rollouts, which shift users to a new version of a service step by step. */
 import type { Split } from './split.js';
 
-export type RolloutState = 'running' | 'paused' | 'done' | 'returned';
+export const ROLLOUT_STATES = ['running', 'paused', 'done', 'rolled_back'] as const;
+export type RolloutState = (typeof ROLLOUT_STATES)[number];
+
+/** The state that operators see. A `held` rollout needs their attention. */
+export type RolloutPhase = RolloutState | 'waiting' | 'held';
+
+export const WAIT_CAUSES = [
+  'unhealthy',
+  'capacity',
+  'traffic',
+  'reports',
+  'verification',
+  'inconclusive',
+  'shared_failure',
+  'no_fallback',
+] as const;
+export type WaitCause = (typeof WAIT_CAUSES)[number];
+
+/** Why a rollout cannot advance. */
+export interface RolloutWait {
+  readonly cause: WaitCause;
+  readonly text: string;
+  /** True after the progress deadline, and at once if a rollback is impossible. */
+  readonly isHeld: boolean;
+}
+
+/** The result of the `--verify` command for one step. */
+export type Verification = 'passed' | { readonly failure: string };
 
 export interface Rollout {
-  /** The traffic split that the rollout last set. */
+  /** The traffic split that the rollout last set. Its seed identifies the rollout. */
   readonly split: Split;
   readonly state: RolloutState;
   /** The percentage of users on the new version at each step, in ascending order. */
   readonly steps: readonly number[];
   /** Minimum duration of each step, in milliseconds. */
   readonly everyMs: number;
-  /** When the rollout entered its current step or state, in Unix milliseconds. */
+  /** How long a step may wait after `everyMs`, until it is held or rolled back. */
+  readonly progressDeadlineMs: number;
+  /** The number of old instances that shared the traffic at the start. */
+  readonly oldCount: number;
+  /** When the rollout entered its current step or ended, in Unix milliseconds. */
   readonly since: number;
   /**
    * Call results of the old version from before the current rollout step, against which the new
@@ -24,6 +52,11 @@ export interface Rollout {
   readonly limits: RolloutLimits;
   /** Whether each step needs a successful `--verify` command. The command is never stored. */
   readonly requiresVerify: boolean;
+  /** The result of that command at the current step, once it is known. */
+  readonly verification?: Verification | undefined;
+  /** True once calls have failed at 100 %, and the rollout has gone back to compare the versions. */
+  readonly hasSteppedBack?: boolean;
+  readonly wait?: RolloutWait | undefined;
   /** Why the rollout was rolled back. Empty otherwise. */
   readonly reason: string;
 }
@@ -38,6 +71,8 @@ export interface RolloutLimits {
   readonly latencyIncreaseMs: number;
   /** The increase in the share of 4xx responses, in percentage points. */
   readonly clientErrorPoints: number | 'off';
+  /** The most load that a step may give a new instance, relative to an old one at the start. */
+  readonly loadRatio: number | 'off';
 }
 
 /** The results of the requests to one version, without the histogram. */

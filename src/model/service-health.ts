@@ -19,6 +19,8 @@ export const HEALTH_REASONS = {
   no_primary: 'down',
   /** Fewer than half of the instances are UP. */
   most_missing: 'degraded',
+  /** The active version has less than half of the earlier instances, and others are held back. */
+  version_shortage: 'degraded',
   /** Callers report that too many calls fail. */
   calls_failing: 'degraded',
   /** A superseded or refused instance has the primary tag, and may accept writes. */

@@ -22,6 +22,16 @@ export interface ServiceSettings {
 
 export const NO_SETTINGS: ServiceSettings = { policy: '', minimumHealthy: 0, fields: {} };
 
+/** Returns a copy of the settings with these fields set, or removed if they are undefined. */
+export function withFields(
+  { policy, minimumHealthy, fields: previous }: ServiceSettings,
+  changes: Readonly<Record<string, string | undefined>>,
+): ServiceSettings {
+  const entries = Object.entries({ ...previous, ...changes });
+  const fields = entries.filter((entry): entry is [string, string] => entry[1] !== undefined);
+  return { policy, minimumHealthy, fields: Object.fromEntries(fields) };
+}
+
 /** The load balancing policies that the SDK implements. */
 export const POLICY_NAMES = [
   'p2c',

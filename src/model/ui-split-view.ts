@@ -17,10 +17,6 @@ export interface RolloutView {
   readonly stored: Rollout;
   /** The status, in the words of `rollcall rollout status`. */
   readonly text: string;
-  /** The conditions that block the next step. Empty once the rollout has finished. */
-  readonly blockers: readonly string[];
-  /** True if the rollout is known to be in progress without a process that drives it. */
-  readonly isUndriven: boolean;
 }
 
 export interface SplitView {

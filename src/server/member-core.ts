@@ -51,6 +51,8 @@ import {
 import { OverloadDetector, type OverloadDetectorDeps } from './overload-detector.js';
 import { PeerOutbox, Peers, placeholderStatus, SlowReaders } from './peers.js';
 import { type AppliedAt, Applier } from './replica/log-applier.js';
+import { RolloutController } from './rollouts/rollout-controller.js';
+import { VersionTracker } from './rollouts/version-tracker.js';
 import type { Tuning } from './tuning-parameters.js';
 import { MemberClocks } from './writes/member-clocks.js';
 import {
@@ -237,6 +239,7 @@ export class Core {
     this.#sendSessionReports(nowMs);
     this.#sendCheckHeartbeats(nowMs);
     leaderDuties.tick(overload.isOverloaded || this.peers.isAnyOverloaded(nowMs));
+    this.parts.rollouts.tick();
     clients.ticker.sessionTick(nowMs);
     clients.authzRecheck.tick();
     if (nowMs - this.#statusAtMs < this.#options.tuning.statusMs) return;
@@ -464,6 +467,10 @@ export class Core {
         return leaderDuties.recordCheckHeartbeats(from, message);
       case 'checkHeartbeatsReply':
         return clients.heartbeats.handleReply(message);
+      case 'splitReports':
+        return this.parts.rollouts.handleRequest(from, message);
+      case 'splitReportsReply':
+        return this.parts.rollouts.handleReply(from, message);
       case 'status':
         raft.setHasReaders(from, message.hasClients);
         return peers.recordStatus(from, message, this.#nowMs);
@@ -634,6 +641,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     integrity,
     leadership,
     upgrades,
+    rollouts: new RolloutController({ ...parts, ...tuning, self, boot, log }),
   };
 }
 
@@ -686,6 +694,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     forwarding,
     recentEvents,
     readers,
+    versions: new VersionTracker(state, clock),
     disks: new ClusterDisks({ self, clock, peers }, tuning),
     overload: new OverloadDetector(options),
   };

@@ -1,6 +1,7 @@
 /** Applies `catalog/capacity-guard.ts` to the state, for drains and for their dry runs. */
+
 import { describeRemedy, findCapacityLoss, type ServiceDrain } from '../catalog/capacity-guard.js';
-import { parseSplit } from '../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../catalog/version-policy.js';
 import { decodeInstance } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import { groupBy } from '../lib/collections/group-by.js';
@@ -70,7 +71,7 @@ function toServiceDrain(
   const drained = new Set(nodes);
   return {
     service: lastPathSegment(service.path),
-    split: parseSplit(decodeSettings(service.data)),
+    versions: parseVersionPolicy(decodeSettings(service.data)),
     drained: [...decodeNodes(state, drained)],
     others: decodeNodes(state, iterateChildren(service), drained),
   };

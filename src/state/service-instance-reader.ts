@@ -28,7 +28,7 @@ import { addressKey, isListed } from './suspect-instances.js';
  * The fields of a registered instance that the leader uses to decide whether to keep serving the
  * service's timed-out instances. `state` reflects any operator drain.
  */
-export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspect'> {
+export interface ServiceMember extends Pick<Instance, 'id' | 'state' | 'tags' | 'suspect'> {
   readonly path: string;
   /** The owning session, or `NO_SESSION` for a static instance. */
   readonly owner: SessionId;
@@ -36,7 +36,7 @@ export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspec
   readonly isListed?: boolean;
 }
 
-export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
+export interface SuspectInfo extends Pick<Instance, 'id' | 'state' | 'tags'> {
   readonly path: string;
   readonly row: SuspectRow;
   readonly source: SuspectRow['source'];
@@ -151,7 +151,8 @@ export class ServiceMembers {
         },
         this.#resolveUnlisted(row),
       );
-      return { state, tags, path, row, source, timedOutAt: time, isListed };
+      const id = lastPathSegment(path);
+      return { id, state, tags, path, row, source, timedOutAt: time, isListed };
     });
   }
 
@@ -272,9 +273,10 @@ function decodeMember(
   const { path, data, stat } = node;
   const instance = decodeInstance({ path, data, stat, ...(extension && { extension }) });
   if (instance === undefined) return {};
-  const { state, tags, suspect } = instance;
+  const { id, state, tags, suspect } = instance;
   return {
     member: {
+      id,
       path,
       owner: stat.owner,
       state,

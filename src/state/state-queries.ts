@@ -12,7 +12,12 @@ import type { InstanceHealth } from '../model/health-check.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import type { ManagedFilter } from '../model/instance-extension.js';
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../model/limits.js';
-import { extractNamespaceRoot, qualifyName, toNamespaceName } from '../model/namespace.js';
+import {
+  extractNamespaceRoot,
+  qualifyName,
+  qualifyPath,
+  toNamespaceName,
+} from '../model/namespace.js';
 import {
   type AclEntry,
   type InstanceOverride,
@@ -49,6 +54,7 @@ import {
   type SubtreeRequest,
   toTreeNode,
 } from './node-listing.js';
+import { iterateChildren } from './node-table.js';
 import type { RbacPolicy } from './rbac/policy.js';
 import {
   type OwnerReview,
@@ -526,6 +532,14 @@ export class TreeView {
   /** Returns an error message if the client may not use the namespace with this root. */
   checkNamespaceAccess(root: string, identities: readonly string[]): string | undefined {
     return this.state.checkNamespaceAccess(root, identities);
+  }
+
+  /** Yields the paths of the services that have settings, in all namespaces. */
+  *pathsWithSettings(): Iterable<string> {
+    const { nodes } = this.state;
+    for (const root of [nodes.root, ...nodes.roots])
+      for (const service of iterateChildren(nodes.get(qualifyPath(root.path, SERVICES_ROOT))))
+        if (service.dataLength > 0) yield service.path;
   }
 
   /** Lists all namespaces: the default one first, then the others by name. */

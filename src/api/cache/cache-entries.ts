@@ -11,14 +11,14 @@ import {
   ServiceNodes,
   ServiceView,
 } from '../../catalog/service-view.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { instancePath, SERVICES_ROOT } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { Instance } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
-import type { Split } from '../../model/split.js';
+import type { VersionPolicy } from '../../model/split.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
 import type { DecodedSnapshot, MaterializedView, WatchedChange } from './materializer.js';
 
@@ -177,7 +177,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   readonly scope = 'subtree';
   readonly #clusterEpoch: string;
   readonly #services = new Map<string, ServiceView>();
-  readonly #splits = new Map<string, Split>();
+  readonly #versionPolicies = new Map<string, VersionPolicy>();
   /** The state that all readers share until the next change. */
   #cachedState: CatalogState | undefined;
   #revision = 0;
@@ -204,10 +204,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
       this.#cachedState?.lastChangeRevision === changeRevision
         ? this.#cachedState.services
         : this.#sortedServices();
-    const splits = new Map(this.#splits);
+    const versionPolicies = new Map(this.#versionPolicies);
     this.#cachedState = {
       services,
-      splits,
+      versionPolicies,
       revision,
       lastChangeRevision: changeRevision,
       clusterEpoch: this.#clusterEpoch,
@@ -221,8 +221,8 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
 
   replace({ revision, instances, services, childrenRevision }: DecodedSnapshot): void {
     this.#services.clear();
-    this.#splits.clear();
-    for (const service of services) this.#updateSplit(service.path, service);
+    this.#versionPolicies.clear();
+    for (const service of services) this.#updateVersionPolicy(service.path, service);
     for (const [service, serviceInstances] of groupBy(instances, (instance) => instance.service))
       this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
     this.#cachedState = undefined;
@@ -243,7 +243,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     );
     const serviceNodeChanges = changes.filter(({ path }) => parentPath(path) === this.path);
     for (const { type, path, node } of serviceNodeChanges)
-      this.#updateSplit(path, type === 'deleted' ? undefined : node);
+      this.#updateVersionPolicy(path, type === 'deleted' ? undefined : node);
     let hasChanged = serviceNodeChanges.length > 0;
     for (const [service, serviceChanges] of groupBy(instanceNodeChanges, ({ path }) =>
       lastPathSegment(parentPath(path)!),
@@ -262,10 +262,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   }
 
   /** Updates the service's traffic split from the settings in its node. */
-  #updateSplit(path: string, service: TreeNode | undefined): void {
-    const split = parseSplit(readSettingsView(service));
-    if (split === undefined) this.#splits.delete(lastPathSegment(path));
-    else this.#splits.set(lastPathSegment(path), split);
+  #updateVersionPolicy(path: string, service: TreeNode | undefined): void {
+    const versions = parseVersionPolicy(readSettingsView(service));
+    if (versions === undefined) this.#versionPolicies.delete(lastPathSegment(path));
+    else this.#versionPolicies.set(lastPathSegment(path), versions);
   }
 
   #getOrCreateView(service: string): ServiceView {

@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
 import { route } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { isHealthy } from '../../model/instance.js';
@@ -138,7 +138,9 @@ function pickHealthy(view: Discovery): Instance {
   const instance = view.pick();
   if (isHealthy(instance)) return instance;
   const { service, instances, settings } = view;
-  const healthyInstances = route(instances, parseSplit(settings)).endpoints.filter(isHealthy);
+  const healthyInstances = route(instances, parseVersionPolicy(settings)).endpoints.filter(
+    isHealthy,
+  );
   if (healthyInstances.length > 0) return healthyInstances[randomInt(healthyInstances.length)]!;
   throw new RollcallError(
     'NO_INSTANCE',

@@ -53,7 +53,7 @@ const LISTING: Listing<Instance> = {
  * has endpoints, it receives all traffic.
  */
 function effectiveTrafficPercent(split: Split, instances: readonly Instance[]): number {
-  const { endpoints, sides } = route(instances, split);
+  const { endpoints, sides } = route(instances, { split });
   const [firstEndpoint] = endpoints;
   if (sides !== undefined || firstEndpoint === undefined) return split.weight;
   return isNewVersion(firstEndpoint, split) ? 100 : 0;

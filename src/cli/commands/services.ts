@@ -5,6 +5,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import { parseRollout } from '../../catalog/rollout.js';
+import { formatVersionTag } from '../../catalog/traffic-split.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED_FIELD,
@@ -15,6 +16,7 @@ import {
   ON,
   SUSPECT_TIMEOUT_FIELD,
 } from '../../codec/balancing-fields.js';
+import { REQUIRE_ROLLOUT_FIELD } from '../../codec/version-fields.js';
 import { getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeRollout, describeStates, describeUp } from '../../format/instance-counts.js';
 import { describeHealth } from '../../format/service-health.js';
@@ -57,7 +59,7 @@ import {
   printTable,
   printText,
 } from '../output.js';
-import { changeSettings, type Settings } from '../service-settings.js';
+import { changeSettings, readCurrentVersion, type Settings } from '../service-settings.js';
 
 function serviceColumns(now: number): readonly Column<api.ServiceSummary>[] {
   return [
@@ -161,6 +163,10 @@ function addSet(group: Command): void {
       parseSuspectTimeout,
     )
     .option(
+      '--require-rollout [tag=value|off]',
+      'give other versions no traffic until their rollout; the current one is that which has the traffic, unless named',
+    )
+    .option(
       '--fail-open <on|off>',
       'serve instances that fail their checks while none is healthy, or fewer than --minimum-healthy; default: off',
       parseOnOff,
@@ -184,19 +190,32 @@ function addSet(group: Command): void {
       ['web --minimum-healthy 50%', 'serve suspects while fewer than half are healthy'],
       ['web --suspect-timeout 0', 'never serve an instance that timed out'],
       ['web --fail-open on', 'keep serving when a shared database makes all checks fail'],
+      ['web --require-rollout', 'a new version gets no traffic until `rollcall rollout start`'],
       ['web --expect 10', 'with nine UP, `rollcall status` reports one as missing'],
       ['web --field breaker.openMs=1000 --field x-owner=ann', 'applies to all callers'],
       ['web --policy p2c --if-version 3', 'only if the settings are still at version 3'],
     ]);
 }
 
-async function runSet(client: api.Client, service: string, options: SetOptions): Promise<void> {
+async function runSet(client: api.Client, service: string, given: SetOptions): Promise<void> {
+  const isUnnamed = given.requireRollout === true || given.requireRollout === ON;
+  const current = isUnnamed ? await readCurrentVersion(client, service) : undefined;
+  const options = { ...given, ...(current && { requireRollout: formatVersionTag(current) }) };
   const { policy, minimumHealthy, suspectTimeout, failOpen, expect, field, unset } = options;
-  const flags = [policy, minimumHealthy, suspectTimeout, failOpen, expect, field, unset];
+  const flags = [
+    policy,
+    minimumHealthy,
+    suspectTimeout,
+    failOpen,
+    expect,
+    field,
+    unset,
+    options.requireRollout,
+  ];
   if (flags.every((flag) => flag === undefined)) {
     throw new UsageError(
       'nothing to set',
-      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --fail-open, --expect, --field or --unset',
+      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --fail-open, --require-rollout, --expect, --field or --unset',
     );
   }
   const currentService = await client.admin.service(service);
@@ -395,6 +414,8 @@ interface SettingsFlags {
    */
   readonly suspectTimeout?: number;
   readonly failOpen?: string;
+  /** The approved version, `off`, or true if the flag has no value. */
+  readonly requireRollout?: string | true;
   /** Expected number of UP instances. 0 removes the setting. */
   readonly expect?: number;
   readonly field?: Readonly<Record<string, string>>;
@@ -408,6 +429,9 @@ export function applySettingsFlags(currentSettings: Settings, flags: SettingsFla
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
   if (flags.failOpen === OFF) delete fields[FAIL_OPEN_FIELD];
   else if (flags.failOpen === ON) fields[FAIL_OPEN_FIELD] = ON;
+  if (flags.requireRollout === OFF) delete fields[REQUIRE_ROLLOUT_FIELD];
+  else if (typeof flags.requireRollout === 'string')
+    fields[REQUIRE_ROLLOUT_FIELD] = flags.requireRollout;
   if (flags.suspectTimeout !== undefined)
     fields[SUSPECT_TIMEOUT_FIELD] = String(flags.suspectTimeout);
   return {
@@ -428,6 +452,7 @@ export function formatUndoCommand(service: string, flags: SettingsFlags): string
     ...(minimumHealthy ? ['--minimum-healthy 0'] : []),
     ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT_FIELD}`]),
     ...(failOpen === ON ? [`--fail-open ${OFF}`] : []),
+    ...((flags.requireRollout ?? OFF) === OFF ? [] : [`--require-rollout ${OFF}`]),
     ...(expect ? ['--expect 0'] : []),
     ...Object.keys(field ?? {}).map((key) => `--unset ${key}`),
   ];

@@ -5,6 +5,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import { isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client } from '../../client/index.js';
 import {
   SPLIT_FIELD_NAMES,
@@ -77,7 +78,10 @@ async function runSplit(
   // (timed-out instances) receive traffic.
   const { minimumHealthy } = settings;
   const instances = splitUpdate
-    ? getInstancesUnderPolicy(serviceState, { split, minimumHealthy })
+    ? getInstancesUnderPolicy(serviceState, {
+        versions: parseVersionPolicy(settings),
+        minimumHealthy,
+      })
     : serviceState.instances;
   const updatedSnapshot = { ...serviceState, instances };
   if (isDataFormat(flags.output))

@@ -19,7 +19,8 @@ import { describeRollout } from '../../format/instance-counts.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Rollout } from '../../model/rollout.js';
-import { driveRollout, startRollout } from '../commands/rollout/rollout-controller.js';
+import { startRollout } from '../commands/rollout/actions.js';
+import { watchRollout } from '../commands/rollout/progress.js';
 import { waitForAbort } from '../exec/signals.js';
 import { fetchDirectly } from '../fetch-without-proxy.js';
 import {
@@ -186,10 +187,10 @@ class DemoScenario {
     log('starting version 8, which fails one call in five; it gets no traffic yet');
     this.#servers.startNewVersion();
     await discovery.ready({ min: 4, timeoutMs: READY_TIMEOUT_MS, signal });
-    await startRollout(client, SERVICE, ROLLOUT_PLAN);
+    const { rollout: started } = await startRollout(client, SERVICE, ROLLOUT_PLAN);
     const logRollout = (rollout: Rollout): void => log(describeRollout(rollout));
     const deps = { client, service: SERVICE, time: systemTime, onProgress: logRollout };
-    const finalRollout = await driveRollout(deps, signal);
+    const finalRollout = await watchRollout(deps, started, signal);
     if (finalRollout !== undefined) logRollout(finalRollout);
   }
 

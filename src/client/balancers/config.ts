@@ -3,7 +3,7 @@
  * filled in. `discovery/balancing-config.ts` builds it from the caller's options, the service
  * settings and the defaults.
  */
-import type { Split } from '../../model/split.js';
+import type { VersionPolicy } from '../../model/split.js';
 import type {
   BalancerName,
   BreakerOptions,
@@ -31,7 +31,7 @@ export interface BalancingConfig {
   readonly panicPercent: number;
   /** Number of instances in the client's subset, or 0 to use all instances. */
   readonly subset: number;
-  readonly split: Split | undefined;
+  readonly versions: VersionPolicy | undefined;
   /** Maximum load of an instance as a percentage of the mean load, or Infinity for no bound. */
   readonly boundedLoad: number;
   readonly ejection: EjectionConfig | undefined;

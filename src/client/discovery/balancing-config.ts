@@ -4,7 +4,7 @@
  * that names it. An invalid service setting is ignored.
  */
 
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   BOUNDED_LOAD_RANGE,
   OFF,
@@ -80,7 +80,7 @@ export function resolveBalancingConfig(
     zone: balancing.zone ?? zone,
     ...topLevelSettings,
     subset: KEYED_POLICIES.includes(policy) ? 0 : topLevelSettings.subset,
-    split: parseSplit(settings),
+    versions: parseVersionPolicy(settings),
     failover: resolveFailover(balancing, fields),
     boundedLoad: resolveBoundedLoad(balancing, fields),
     ejection: resolveGroup('ejection', EJECTION_RANGES, balancing.ejection, fields),

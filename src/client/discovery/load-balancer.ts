@@ -4,10 +4,16 @@
  * health, zones) narrows them, and the policy picks one. Pickers are rebuilt lazily after a change,
  * so most picks run only the policy.
  */
+
 import { matchesFilter } from '../../catalog/instance-filter.js';
 import { selectByRole, withoutExcludedClaimants } from '../../catalog/roles.js';
 import { isRoutable, route } from '../../catalog/routing.js';
-import { getStageKey, isAssignedToNewVersion, isNewVersion } from '../../catalog/traffic-split.js';
+import {
+  getNamedSide,
+  getStageKey,
+  isAssignedToNewVersion,
+  isNewVersion,
+} from '../../catalog/traffic-split.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Random, Time } from '../../lib/environment.js';
 import { CallTimes } from '../../lib/latency-histogram.js';
@@ -16,6 +22,7 @@ import { appendResourceLimitHint, classifyError } from '../../model/error-classi
 import { RollcallError } from '../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
 import { PRIMARY_ROLE } from '../../model/primary.js';
+import type { Split } from '../../model/split.js';
 import {
   type Candidate,
   type Selection,
@@ -160,8 +167,9 @@ export class LoadBalancer {
   }
 
   setConfig(config: BalancingConfig): void {
-    const { policy, boundedLoad, split } = this.#config;
-    if ((split && getStageKey(split)) !== (config.split && getStageKey(config.split)))
+    const { policy, boundedLoad } = this.#config;
+    const [split, nextSplit] = [this.#split, config.versions?.split];
+    if ((split && getStageKey(split)) !== (nextSplit && getStageKey(nextSplit)))
       this.#candidates.loads.resetCallStats();
     if (policy !== config.policy || boundedLoad !== config.boundedLoad) this.#policies.clear();
     this.#config = config;
@@ -194,9 +202,13 @@ export class LoadBalancer {
     return this.#getPickerSet(options, isNew, exclude).picker.pick(options);
   }
 
+  get #split(): Split | undefined {
+    return this.#config.versions?.split;
+  }
+
   /** Returns true if the traffic split routes this call to the new version. */
   #routesToNewVersion({ key }: api.PickOptions): boolean {
-    const { split } = this.#config;
+    const split = this.#split;
     if (split === undefined) return false;
     if (key !== undefined) return isAssignedToNewVersion(split, key);
     return (
@@ -209,7 +221,7 @@ export class LoadBalancer {
    * and failover tier reported for the service are those of the old version.
    */
   get #isFullyOnNewVersion(): boolean {
-    return this.#config.split?.weight === 100;
+    return this.#split?.weight === 100;
   }
 
   /**
@@ -270,10 +282,10 @@ export class LoadBalancer {
     const { load, instance } = pick;
     load.times ??= new CallTimes();
     const { times } = load;
-    const { split } = this.#config;
+    const split = this.#split;
     const isNew = split !== undefined && isNewVersion(instance, split);
     if (times.volume === 0) {
-      const splitKey = split === undefined ? '' : getStageKey(split);
+      const splitKey = split && getNamedSide(instance, split) ? getStageKey(split) : '';
       this.#deps.trackCalls({ id: instance.id, split: splitKey, isNew, times });
     }
     const hasFailed = result === 'error';
@@ -376,7 +388,7 @@ export class LoadBalancer {
    * and zone preference.
    */
   #selectCandidates({ role, filter, isNew, excludedIds }: PickCriteria): Selection {
-    const { subset, split, failover } = this.#config;
+    const { subset, versions, failover } = this.#config;
     const allCandidates = this.#candidates.withHealth(this.#health, this.nowMs(), this.#avoided);
     let instances = selectByRole(this.#candidates.instances, role);
     // If no failover group has an instance, all are used. That must not include an old primary.
@@ -384,7 +396,7 @@ export class LoadBalancer {
     const matchingInstances = filter
       ? instances.filter((instance) => matchesFilter(instance, filter))
       : instances;
-    const { endpoints, sides } = route(matchingInstances, split);
+    const { endpoints, sides } = route(matchingInstances, versions);
     const toEligibleCandidates = (routedInstances: readonly Instance[]): readonly Candidate[] => {
       const routedCandidates = filterCandidates(routedInstances, allCandidates);
       const eligibleCandidates = excludedIds?.size
@@ -408,7 +420,7 @@ export class LoadBalancer {
    * currently receives traffic.
    */
   #getSubsetInstances(): readonly Instance[] {
-    const { weight = 0 } = this.#config.split ?? {};
+    const { weight = 0 } = this.#split ?? {};
     const oldInstances = weight < 100 ? this.#getPickerSet(NO_PICK_OPTIONS, false).instances : [];
     const newInstances = weight > 0 ? this.#getPickerSet(NO_PICK_OPTIONS, true).instances : [];
     return [...new Set([...oldInstances, ...newInstances])];

@@ -3,10 +3,11 @@
  * discovery. Each scheme has one client: after a second install, new channels use the new client
  * and existing channels keep the old one.
  */
+
 import type { ChannelOptions, experimental, MethodConfig, ServiceConfig } from '@grpc/grpc-js';
 import * as ours from '@grpc/grpc-js';
 import { effectiveEndpoints } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../client/index.js';
 import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
@@ -195,7 +196,7 @@ function toResolverResult(
   if (usesRollcallPolicy) return { endpoints: instances.map(toEndpoint), config, note };
   // Built-in grpc-js policies use every address and ignore weights, so pass only those that should
   // receive traffic.
-  const activeEndpoints = effectiveEndpoints(routed, parseSplit(view!.settings), {
+  const activeEndpoints = effectiveEndpoints(routed, parseVersionPolicy(view!.settings), {
     maxWeight: 'none',
   });
   if (activeEndpoints.length > 0)

@@ -2,9 +2,10 @@
  * Shares one `Discovery` per service among all gRPC channels. It is opened for the first subscriber
  * and closed after the last. Invariant: no service is watched without a subscriber.
  */
+
 import type { ServiceConfig } from '@grpc/grpc-js';
 import { isRoutable, route } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Discovery, Instance, InstanceSet } from '../../client/index.js';
 
 export interface ServiceUpdate {
@@ -208,7 +209,7 @@ function resolveInstances(
       unavailable: `none of the ${upInstances.length} instances of ${service} reports SERVING`,
     };
   const note = `${instances.length} of ${knownCount} instances of ${service} are usable; the list is ${instanceSet.state}`;
-  const routed = route(upInstances, parseSplit(settings)).endpoints.filter(isServing);
+  const routed = route(upInstances, parseVersionPolicy(settings)).endpoints.filter(isServing);
   return { instances, routed, note };
 }
 

@@ -3,14 +3,15 @@
  * selection, and then cached. The serializers yield a piece, if only an empty one, for each instance
  * that they examine, so that the encoder lets the event loop run during a long list.
  */
+
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import { effectiveInstances, route } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import { getHostName, toHostKey } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
-import type { Split } from '../../model/split.js';
+import type { VersionPolicy } from '../../model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import { type ConsulCheck, isPassing, toConsulChecks } from './check-entries.js';
@@ -59,7 +60,7 @@ const getCheckText = memoizeWeak((check: ConsulCheck) => JSON.stringify(check));
 export type Endpoint = keyof typeof ENTRIES;
 
 type Clock = Pick<Time, 'defer'>;
-type Catalog = Pick<CatalogState, 'services' | 'splits'>;
+type Catalog = Pick<CatalogState, 'services' | 'versionPolicies'>;
 type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
 const commonBodies = new BodyCache();
@@ -97,18 +98,19 @@ const isFromConsul = (instance: Instance) => getConsulServiceData(instance) !== 
  */
 function routeInstances(
   instances: readonly Instance[],
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
 ): readonly ListedInstance[] {
-  const routed = effectiveInstances(instances, split, WEIGHTS);
-  const isScaled = split !== undefined && route(instances, split).sides !== undefined;
+  const routed = effectiveInstances(instances, versions, WEIGHTS);
+  const isScaled = versions !== undefined && route(instances, versions).sides !== undefined;
   if (!isScaled && routed.every(isFromConsul)) return routed;
   return routed.map((instance) =>
     isFromConsul(instance) ? withEffectiveWeight(instance) : instance,
   );
 }
 
-function* routeCatalog({ services, splits }: Catalog): Generator<ListedInstance> {
-  for (const [name, instances] of services) yield* routeInstances(instances, splits.get(name));
+function* routeCatalog({ services, versionPolicies }: Catalog): Generator<ListedInstance> {
+  for (const [name, instances] of services)
+    yield* routeInstances(instances, versionPolicies.get(name));
 }
 
 function hasNodeMeta(instance: Instance, { nodeMeta }: Selection): boolean {
@@ -168,7 +170,7 @@ function* serializeService({ instances, settings }: Service, query: ServiceQuery
     (!hasFilter || filter.matchesIgnoring(getEntry(instance), ROUTED_FIELDS));
   const selectsAll = !hasFilter && tags.length + nodeMeta.length === 0;
   const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected, filter);
-  const routed = routeInstances(selected, parseSplit(settings));
+  const routed = routeInstances(selected, parseVersionPolicy(settings));
   const matching = hasFilter
     ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)), filter)
     : routed;
@@ -178,7 +180,7 @@ function* serializeService({ instances, settings }: Service, query: ServiceQuery
 /** Returns the body for /v1/health/checks/NAME: the checks of a service, but not of its nodes. */
 export function serviceChecksBody({ instances, settings }: Service, query: Selection, time: Clock) {
   function* serialize() {
-    const routed = routeInstances(instances, parseSplit(settings));
+    const routed = routeInstances(instances, parseVersionPolicy(settings));
     yield* serializeChecks(routed, query, ({ ServiceID }) => ServiceID !== '');
   }
   return getBody(instances, { ...query, variant: ['checks'] }, time, serialize());

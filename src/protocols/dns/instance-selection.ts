@@ -4,7 +4,7 @@ import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js'
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
 import { PRIMARY_ROLE } from '../../model/primary.js';
-import type { Split } from '../../model/split.js';
+import type { VersionPolicy } from '../../model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 
 export interface Target {
@@ -33,9 +33,9 @@ export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
 export function selectEndpoints(
   instances: readonly Instance[],
   selector: string,
-  { split, ...format }: WeightFormat & { readonly split?: Split | undefined } = {},
+  { versions, ...format }: WeightFormat & { readonly versions?: VersionPolicy | undefined } = {},
 ): readonly Instance[] {
-  return effectiveEndpoints(filterBySelector(instances, selector, split), split, format);
+  return effectiveEndpoints(filterBySelector(instances, selector, versions), versions, format);
 }
 
 /**
@@ -46,14 +46,14 @@ export function selectEndpoints(
 function filterBySelector(
   instances: readonly Instance[],
   selector: string,
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
 ): readonly Instance[] {
   if (selector === '') return instances;
   if (selector === PRIMARY_ROLE) return selectByRole(instances, PRIMARY_ROLE);
   const tagged = instances.filter((instance) => hasTag(instance, selector));
   if (selector !== 'first') return tagged;
   if (tagged.length > 0) return tagged.filter(isHealthy);
-  return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
+  return effectiveEndpoints(instances, versions, UNWEIGHTED).filter(isHealthy).slice(0, 1);
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { IpAddress } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
 import type { DnsBackend } from './backend.js';
@@ -127,7 +127,10 @@ export class Zone {
       const key = `${name} ${type} ${bytesMax}`;
       const cachedReply = replies.get(key);
       if (cachedReply !== undefined) return cachedReply;
-      const format = { split: parseSplit(settings), ...(type !== TYPE.SRV && UNWEIGHTED) };
+      const format = {
+        versions: parseVersionPolicy(settings),
+        ...(type !== TYPE.SRV && UNWEIGHTED),
+      };
       const content = this.#instanceContent(selectEndpoints(instances, selector, format), context);
       const reply = this.#write({ ...context, bytesMax }, content);
       if (replies.size >= DNS_CACHED_REPLIES_MAX) replies.clear();

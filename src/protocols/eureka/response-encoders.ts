@@ -7,7 +7,7 @@
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import { effectiveInstances } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
@@ -71,7 +71,7 @@ const WEIGHTS = { maxWeight: 'none' } as const;
 
 type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
-type Catalog = Pick<CatalogState, 'services' | 'splits' | 'lastChangeRevision'>;
+type Catalog = Pick<CatalogState, 'services' | 'versionPolicies' | 'lastChangeRevision'>;
 
 /** The removed instances that a delta lists. */
 export interface Deletions {
@@ -85,8 +85,11 @@ const bodies = new BodyCache();
 const vipBodies = new BodyCache();
 
 /** Returns the instances of one service that appear in Eureka's lists. */
-export function listInstances({ services, splits }: Catalog, name: string): readonly Instance[] {
-  return effectiveInstances(services.get(name) ?? [], splits.get(name), WEIGHTS);
+export function listInstances(
+  { services, versionPolicies }: Catalog,
+  name: string,
+): readonly Instance[] {
+  return effectiveInstances(services.get(name) ?? [], versionPolicies.get(name), WEIGHTS);
 }
 
 function listAllInstances(catalog: Catalog): readonly Instance[] {
@@ -146,7 +149,7 @@ export function encodeApplication(
   time: Time,
 ): Promise<Buffer> {
   return bodies.get(instances, format, () => {
-    const routedInstances = effectiveInstances(instances, parseSplit(settings), WEIGHTS);
+    const routedInstances = effectiveInstances(instances, parseVersionPolicy(settings), WEIGHTS);
     return encodeInSlices(
       serializeList(routedInstances, FORMAT_WRITERS[format].applicationEnvelope, format),
       time,
@@ -163,7 +166,7 @@ export function encodeInstance(
   id: string,
   format: Format,
 ): string | undefined {
-  const routedInstances = effectiveInstances(instances, parseSplit(settings), {
+  const routedInstances = effectiveInstances(instances, parseVersionPolicy(settings), {
     ...WEIGHTS,
     includeIdle: true,
   });

@@ -56,7 +56,7 @@ class Tombstones {
       for (const name of new Set([...this.#listed.keys(), ...catalog.services.keys()])) {
         const isUnchanged =
           catalog.services.get(name) === previous?.services.get(name) &&
-          catalog.splits.get(name) === previous?.splits.get(name);
+          catalog.versionPolicies.get(name) === previous?.versionPolicies.get(name);
         if (!isUnchanged) this.#updateService(name, listInstances(catalog, name));
       }
     for (const [key, { expiresAtMs }] of this.#tombstones) {

@@ -3,9 +3,10 @@
  * named as the client requested. The first two depend only on the service's settings. Their form is
  * what the gRPC clients for Go, Java, Python and Node.js all accept. Has no side effects.
  */
+
 import { routeByIpAddress } from '../../catalog/ip-endpoints.js';
 import { WEIGHT_MAX } from '../../catalog/routing.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   ON,
   parseNumberInRange,
@@ -101,7 +102,7 @@ export function encodeAssignment(
 ): Buffer {
   const { endpoints, isSplit } = routeByIpAddress(
     state.instances,
-    parseSplit(state.settings),
+    parseVersionPolicy(state.settings),
     parseResourceName(name)?.portName,
   );
   // Clients use only the first priority, which would distort a split, and reject an empty one.

@@ -9,10 +9,11 @@
  * a traffic split, an instance of weight 0, or an instance restored from a backup. Only those
  * services are decoded and kept in memory.
  */
+
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
 import { readSettingsView } from '../../catalog/service-view.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   decodeInstance,
   deriveState,
@@ -169,11 +170,11 @@ export class CuratorEnabledFlag implements CallSink {
       return;
     }
     const settings = readSettingsView(node);
-    const split = parseSplit(settings);
-    if (split === undefined && trackedService === undefined) return;
+    const versions = parseVersionPolicy(settings);
+    if (versions === undefined && trackedService === undefined) return;
     const service = this.#track(path);
     if (trackedService === undefined) service.changed = settings.revision;
-    service.routing.setSplit(split);
+    service.routing.setVersionPolicy(versions);
     this.#apply(service, revision);
   }
 

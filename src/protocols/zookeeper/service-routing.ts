@@ -4,14 +4,15 @@
  * is computed per group, so the cost of a change does not depend on the size of the service.
  * Performs no I/O.
  */
+
 import {
   effectiveInstances,
   type Routable,
   receivesTraffic,
   route,
 } from '../../catalog/routing.js';
-import { getSide } from '../../catalog/traffic-split.js';
-import type { Split } from '../../model/split.js';
+import { getPool } from '../../catalog/version-policy.js';
+import type { VersionPolicy } from '../../model/split.js';
 
 interface Group {
   readonly key: string;
@@ -30,7 +31,7 @@ export function isConditional({ weight, restored }: Routable): boolean {
 }
 
 export class ServiceRouting {
-  #split: Split | undefined;
+  #versions: VersionPolicy | undefined;
   readonly #groups = new Map<string, Group>();
   readonly #groupByPath = new Map<string, Group>();
   /** The paths of the disabled instances, as of the last `update`. */
@@ -43,7 +44,7 @@ export class ServiceRouting {
    * or enable another.
    */
   get isNeeded(): boolean {
-    if (this.#split !== undefined) return true;
+    if (this.#versions !== undefined) return true;
     return [...this.#groups.values()].some(({ sample }) => isConditional(sample));
   }
 
@@ -51,10 +52,9 @@ export class ServiceRouting {
     return this.#disabled.has(path);
   }
 
-  setSplit(split: Split | undefined): void {
-    const isSameSides = split?.tag === this.#split?.tag && split?.value === this.#split?.value;
-    this.#split = split;
-    if (isSameSides) return;
+  setVersionPolicy(versions: VersionPolicy | undefined): void {
+    if (JSON.stringify(versions) === JSON.stringify(this.#versions)) return;
+    this.#versions = versions;
     const entries = [...this.#groups.values()].flatMap(({ instances }) => [...instances]);
     this.clear();
     for (const [path, instance] of entries) this.set(path, instance);
@@ -71,8 +71,8 @@ export class ServiceRouting {
     this.#groupByPath.delete(path);
     this.#dirtyPaths.add(path);
     if (instance === undefined || !isCandidate(instance)) return;
-    const { state, weight, tags, suspect, restored } = instance;
-    const routable = { state, weight, tags, ...(suspect && restored && { suspect, restored }) };
+    const { id, state, weight, tags, suspect, restored } = instance;
+    const routable = { id, state, weight, tags, ...(suspect && restored && { suspect, restored }) };
     const group = this.#groupFor(routable);
     group.instances.set(path, routable);
     this.#groupByPath.set(path, group);
@@ -91,7 +91,7 @@ export class ServiceRouting {
     const samples = groups.map((group) => {
       return { ...group.sample, multiplicity: group.instances.size, group };
     });
-    const routedSamples = effectiveInstances(samples, this.#split, { maxWeight: 'none' });
+    const routedSamples = effectiveInstances(samples, this.#versions, { maxWeight: 'none' });
     const enabledGroups = new Set(routedSamples.filter(receivesTraffic).map(({ group }) => group));
     for (const group of groups) {
       if (group.isDisabled !== enabledGroups.has(group)) continue;
@@ -114,8 +114,8 @@ export class ServiceRouting {
   }
 
   #groupFor(sample: Routable): Group {
-    const side = this.#split && getSide(sample, this.#split);
-    const key = `${side} ${sample.weight > 0} ${sample.restored}`;
+    const pool = getPool(sample, this.#versions);
+    const key = `${pool} ${sample.weight > 0} ${sample.restored}`;
     const group = this.#groups.get(key) ?? { key, sample, instances: new Map(), isDisabled: false };
     this.#groups.set(key, group);
     return group;

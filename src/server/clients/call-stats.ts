@@ -211,6 +211,11 @@ export class CallStatsStore {
     };
   }
 
+  /** Returns the results under the current split of a service, given its full name. */
+  getSplitStats(service: string): Pick<CallStatsResponse, 'split' | 'reports'> {
+    return this.#splitStats.getStats(service);
+  }
+
   #listTrends(start: number, length: number, isVisible: (name: string) => boolean): CallTrend[] {
     const trends = new Map<string, { requests: number[]; failures: number[] }>();
     const zeros = () => new Array<number>(length).fill(0);

@@ -9,6 +9,7 @@ import type { HealthInput } from '../../catalog/service-health.js';
 import { getExpectedCount, isSinglePrimary } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
+import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Departure } from '../../model/audit-records.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/id-types.js';
@@ -120,6 +121,7 @@ class ServiceCounts implements StateCounts {
   readonly #entries = new Map<string, InstanceEntry>();
   #expected = 0;
   #isSinglePrimary = true;
+  #hasVersionShortage = false;
   readonly #claims: Record<ClaimKind, number> = { served: 0, conflicting: 0 };
   #losses: InstanceLosses | undefined;
 
@@ -133,8 +135,8 @@ class ServiceCounts implements StateCounts {
   healthInput(departures: () => readonly Departure[], now: number) {
     const { up, starting, draining, down, suspect } = this;
     this.#losses ??= new InstanceLosses(departures(), this.#entries, now);
-    const expected = this.#expected;
-    return { up, starting, draining, down, suspect, expected, ...this.#losses.at(now) };
+    const settings = { expected: this.#expected, hasVersionShortage: this.#hasVersionShortage };
+    return { up, starting, draining, down, suspect, ...settings, ...this.#losses.at(now) };
   }
 
   /**
@@ -145,6 +147,7 @@ class ServiceCounts implements StateCounts {
     const fields = decodeSettings(data)?.fields ?? {};
     const expected = getExpectedCount(fields);
     this.#isSinglePrimary = isSinglePrimary(fields);
+    this.#hasVersionShortage = SHORTAGE_FIELD in fields;
     if (expected !== this.#expected) this.since = time;
     this.#expected = expected;
   }

@@ -7,7 +7,7 @@
 import { decodeInstances } from '../../catalog/instance-filter.js';
 import { getEffectiveInstances, needsRouting } from '../../catalog/routing.js';
 import { InstanceList, readSettingsView, type SettingsView } from '../../catalog/service-view.js';
-import { parseSplit } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   decodeInstance,
   isInstancePath,
@@ -30,7 +30,7 @@ const UNLIMITED_LISTING = {
 
 interface RoutingEntry {
   settings: SettingsView;
-  hasSplit: boolean;
+  hasVersionPolicy: boolean;
   /**
    * The ids of the instances that have weight 0 or were restored from a backup, for which routing
    * may change the weights.
@@ -85,7 +85,8 @@ export class RoutingIndex {
     const list = this.#lists.get(path);
     this.#lists.delete(path);
     const entry = this.#getOrCreateEntry(path);
-    if (entry === undefined || (!entry.hasSplit && entry.toRoute.size === 0)) return undefined;
+    if (entry === undefined || (!entry.hasVersionPolicy && entry.toRoute.size === 0))
+      return undefined;
     const instanceList = list ?? this.#decode(path);
     this.#lists.set(path, instanceList);
     const { settings } = entry;
@@ -105,7 +106,7 @@ export class RoutingIndex {
     const settings = readSettingsView(node);
     const entry = {
       settings,
-      hasSplit: parseSplit(settings) !== undefined,
+      hasVersionPolicy: parseVersionPolicy(settings) !== undefined,
       toRoute: new Set(candidates.filter(needsRouting).map(({ id }) => id)),
     };
     this.#services.set(path, entry);
@@ -157,7 +158,7 @@ export class RoutingIndex {
       return;
     }
     entry.settings = readSettingsView(event);
-    entry.hasSplit = parseSplit(entry.settings) !== undefined;
+    entry.hasVersionPolicy = parseVersionPolicy(entry.settings) !== undefined;
     // Replace the list object, because routing results are cached by list identity and the new
     // settings may change them.
     const list = this.#lists.get(path);

@@ -18,7 +18,11 @@ import {
   type SuspectPolicy,
   selectSuspects,
 } from '../../catalog/suspect-selection.js';
-import { getSide, parseSplit } from '../../catalog/traffic-split.js';
+import {
+  getPool,
+  parseVersionPolicy,
+  type VersionedInstance,
+} from '../../catalog/version-policy.js';
 import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { groupBy } from '../../lib/collections/group-by.js';
@@ -415,7 +419,7 @@ export class SuspectMonitor {
     }
     const heldTimersByReason = groupBy(heldTimers, ([, { hold }]) => hold!.reason);
     const partitionHolds = heldTimersByReason.get('cut') ?? [];
-    if (partitionHolds.length > 0 && service.split !== undefined) {
+    if (partitionHolds.length > 0 && service.versions !== undefined) {
       const { servedForService } = this.#predictServed(service, this.#isSilent);
       const servedForEmptySide = this.#predictServed(
         { ...service, minimumHealthy: 0 },
@@ -432,10 +436,10 @@ export class SuspectMonitor {
    * Returns when to recheck a hold, which temporarily keeps a timed-out instance listed. Holds that
    * depend on heartbeats are checked on every tick, because heartbeats produce no events.
    */
-  #getNextHoldCheckTime(hold: Hold | undefined, { split }: ServiceSnapshot): number {
+  #getNextHoldCheckTime(hold: Hold | undefined, { versions }: ServiceSnapshot): number {
     if (hold === undefined) return Number.POSITIVE_INFINITY;
     const followsHeartbeats =
-      hold.reason === 'probe' || (hold.reason === 'cut' && split !== undefined);
+      hold.reason === 'probe' || (hold.reason === 'cut' && versions !== undefined);
     return followsHeartbeats
       ? 0
       : this.#deps.sessions.clock.getDeadline(hold.since, hold.timeoutMs);
@@ -472,23 +476,24 @@ export class SuspectMonitor {
    * each side of a traffic split, because a side must not shrink to one instance either.
    */
   #predictServed(service: ServiceSnapshot, isSilent: (instance: ServiceMember) => boolean) {
-    const { split } = service;
+    const { versions } = service;
     const timedOutAt = this.#deps.stampMs();
     const responsive: ServiceMember[] = [];
     const suspects: SuspectWithPath[] = [...service.suspects];
     for (const instance of this.#instances(service.path)) {
       if (instance.suspect === true) continue;
-      const { path, state, tags } = instance;
-      if (isSilent(instance)) suspects.push({ path, state, tags, timedOutAt });
+      const { id, path, state, tags } = instance;
+      if (isSilent(instance)) suspects.push({ id, path, state, tags, timedOutAt });
       else responsive.push(instance);
       if (needsOnlyOneHealthy(service) && responsive.at(-1) === instance && isHealthy(instance))
         break;
     }
     const servedForService = toPathSet(selectSuspects(responsive, suspects, service));
-    if (split === undefined) return { servedForService, servedForAnySide: servedForService };
-    const bySide = (['old', 'new'] as const).flatMap((side) => {
-      const isOnSide = (candidate: Pick<Suspect, 'tags'>) => getSide(candidate, split) === side;
-      const policy = { ...service, split: undefined };
+    if (versions === undefined) return { servedForService, servedForAnySide: servedForService };
+    const pools = new Set(suspects.map((suspect) => getPool(suspect, versions)));
+    const bySide = [...pools].flatMap((pool) => {
+      const isOnSide = (candidate: VersionedInstance) => getPool(candidate, versions) === pool;
+      const policy = { ...service, versions: undefined };
       return selectSuspects(responsive.filter(isOnSide), suspects.filter(isOnSide), policy);
     });
     return {
@@ -556,7 +561,10 @@ export class SuspectMonitor {
   #readService(path: string, { hasChanged = true } = {}): ServiceSnapshot | undefined {
     const node = this.#deps.state.tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
-    const policy = { split: parseSplit(settings), minimumHealthy: settings.minimumHealthy };
+    const policy = {
+      versions: parseVersionPolicy(settings),
+      minimumHealthy: settings.minimumHealthy,
+    };
     if (hasChanged && !this.#prefetch(path, policy)) return undefined;
     const suspects = this.#deps.state.tree.members.suspects(path);
     this.#reads += READS_PER_SERVICE + suspects.length;
@@ -580,8 +588,8 @@ export class SuspectMonitor {
 }
 
 /** Returns whether one healthy instance rules out all suspects, so that the rest need not be read. */
-function needsOnlyOneHealthy({ split, minimumHealthy }: SuspectPolicy): boolean {
-  return split === undefined && minimumHealthy === 0;
+function needsOnlyOneHealthy({ versions, minimumHealthy }: SuspectPolicy): boolean {
+  return versions === undefined && minimumHealthy === 0;
 }
 
 function toPathSet(suspects: readonly SuspectWithPath[]): ReadonlySet<string> {

@@ -59,6 +59,7 @@ export interface ApplierDeps {
   readonly recentEvents: RecentEvents;
   readonly counts: Pick<InstanceCounts, 'onApplied' | 'clear'>;
   readonly routing: Pick<RoutingIndex, 'onApplied' | 'clear'>;
+  readonly versions: { onApplied(events: ApplyResult['events']): void; reload(): void };
   readonly leaderDuties: { eventsApplied(events: ApplyResult['events']): void };
   /** Called for commands that a leader proposed on its own, whichever member was the leader. */
   onLeaderCommandApplied(body: CommandBody, revision: Revision): void;
@@ -133,6 +134,7 @@ export class Applier {
     this.#deps.sessions.reconcile();
     this.#deps.counts.clear();
     this.#deps.routing.clear();
+    this.#deps.versions.reload();
     this.#deps.recentEvents.backfillDepartures();
     this.#deps.recentEvents.services.reset(appliedAt.time);
   }
@@ -200,6 +202,7 @@ export class Applier {
     this.#deps.watches.publish(result.events);
     this.#deps.counts.onApplied(result.events, context.time);
     this.#deps.routing.onApplied(result.events);
+    this.#deps.versions.onApplied(result.events);
     this.#deps.recentEvents.onApplied(result, context.time);
     this.#deps.leaderDuties.eventsApplied(result.events);
     if (result.session !== undefined) sessions.onSessionChanged(result.session);

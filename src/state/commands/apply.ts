@@ -53,7 +53,7 @@ import {
 import { applyPromote, applyResetPrimary } from './primary.js';
 import { applySetQuota } from './quota.js';
 import { applyRemoveRule, applySetRule } from './rbac-rules.js';
-import { applySettings } from './service-nodes.js';
+import { applySettings, applyUpdateVersions } from './service-nodes.js';
 import {
   applyAttach,
   applyClose,
@@ -154,6 +154,7 @@ const COMMAND_HANDLERS: {
       return DONE;
     },
   },
+  updateVersions: { authorize: requireLeader, apply: applyUpdateVersions },
   updateSuspect: { authorize: requireLeader, apply: applyUpdateSuspect },
   dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
   promote: { authorize: requireGrant('operate', serviceResource), apply: applyPromote },

@@ -3,13 +3,13 @@
  * applies settings changes.
  */
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
-import { ANY_VERSION, type SetSettings } from '../../model/command.js';
-import type { RejectedOutcome, SetDataOutcome } from '../../model/command-outcome.js';
+import { ANY_VERSION, type SetSettings, type UpdateVersions } from '../../model/command.js';
+import type { DoneOutcome, RejectedOutcome, SetDataOutcome } from '../../model/command-outcome.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { CREATE, WRITE } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
-import { type ApplyContext, NO_INCARNATION, rejected } from '../apply-context.js';
+import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import { NO_DATA } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
 
@@ -89,6 +89,13 @@ export function applySettings(
   context.audit('settings', body.service, body);
   if (node !== undefined) return { type: 'set', stat: context.setData(node, body.data) };
   return { type: 'set', stat: ensureService(body.service, context, body.data).stat };
+}
+
+/** Applies a decision of the leader. No ACL or quota applies, because neither may stop a rollback. */
+export function applyUpdateVersions(body: UpdateVersions, context: ApplyContext): DoneOutcome {
+  const node = context.state.nodes.get(servicePath(body.service));
+  if (node?.stat.modifyRevision === body.revision) context.setData(node, body.data);
+  return DONE;
 }
 
 function checkNewServiceSettings(

@@ -67,6 +67,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'server/writes': { imports: `${SUBSYSTEM} server/clients` },
   'server/membership': { imports: `${SUBSYSTEM} server/writes` },
   'server/leader': { imports: `${SUBSYSTEM} catalog server/clients server/writes` },
+  'server/rollouts': { imports: `${SUBSYSTEM} catalog server/clients server/leader` },
   'server/integrity': { imports: `${SUBSYSTEM} storage server/clients server/writes` },
   'server/replica': {
     imports: `${SUBSYSTEM} storage transport server/watches server/clients server/writes server/events`,

@@ -117,12 +117,12 @@ function renderText(
 ): string {
   const usedResolutions = template.needsIp ? resolutions : undefined;
   const serversByService = template.services.map((service) => {
-    const { instances, split } = serviceData.get(service)!;
+    const { instances, versions } = serviceData.get(service)!;
     for (const instance of instances) {
       const reason = validateServer(instance, usedResolutions);
       if (reason !== undefined) warnings.add(`${service}/${instance.id} is skipped: ${reason}`);
     }
-    const servers = toTemplateServers(instances, split, usedResolutions);
+    const servers = toTemplateServers(instances, versions, usedResolutions);
     if (instances.length === 0)
       warnings.add(`${service} has no registered instances: files are written without it`);
     else if (servers.length === 0)

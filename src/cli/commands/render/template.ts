@@ -12,7 +12,7 @@ import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js
 import { formatHostPort, parseIp } from '../../../lib/net/address.js';
 import type { Instance } from '../../../model/instance.js';
 import { validateName } from '../../../model/path.js';
-import type { Split } from '../../../model/split.js';
+import type { VersionPolicy } from '../../../model/split.js';
 import type { Resolutions } from './host-resolver.js';
 
 type ServersByService = ReadonlyMap<string, readonly TemplateServer[]>;
@@ -193,12 +193,12 @@ export function validateServer(instance: Instance, resolutions?: Resolutions): s
  */
 export function toTemplateServers(
   instances: readonly Instance[],
-  split?: Split,
+  versions?: VersionPolicy,
   resolutions?: Resolutions,
 ): TemplateServer[] {
   const getIp = ({ address }: Instance) => resolutions?.get(address)?.ip ?? address;
   const valid = instances.filter((instance) => validateServer(instance, resolutions) === undefined);
-  const endpoints = mergeByAddress(effectiveEndpoints(valid, split), getIp);
+  const endpoints = mergeByAddress(effectiveEndpoints(valid, versions), getIp);
   const maxWeight = endpoints.reduce((largest, { weight }) => Math.max(largest, weight), 0);
   const scale = maxWeight > WEIGHT_MAX ? WEIGHT_MAX / maxWeight : 1;
   return withUniqueSequences(endpoints).map((endpoint) =>

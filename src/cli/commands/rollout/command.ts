@@ -2,16 +2,13 @@
  * `rollcall rollout`: canary releases. `rollout start web version=8` shifts traffic to a new
  * version step by step, and rolls back if it performs worse than the old one.
  */
+
 import { InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_LIMITS, type RolloutVerdict } from '../../../catalog/canary-analysis.js';
-import {
-  describeStep,
-  getStepStatus,
-  isRolloutFinished,
-  MANUAL_ROLLBACK_REASON,
-  rolloutLockPath,
-} from '../../../catalog/rollout.js';
-import { getStageKey } from '../../../catalog/traffic-split.js';
+import { DEFAULT_LIMITS } from '../../../catalog/canary-analysis.js';
+import { getRolloutPhase, isRolloutFinished, withState } from '../../../catalog/rollout.js';
+import { sumReports } from '../../../catalog/rollout-baseline.js';
+import { describeResults } from '../../../catalog/rollout-step.js';
+import { formatVersionTag, getStageKey } from '../../../catalog/traffic-split.js';
 import type { Client } from '../../../client/index.js';
 import {
   OFF,
@@ -21,10 +18,9 @@ import {
 } from '../../../codec/balancing-fields.js';
 import { describeRollout } from '../../../format/instance-counts.js';
 import { describeDuration, describeTime } from '../../../format/units.js';
-import { systemTime } from '../../../lib/time/system-clock.js';
 import { HOOK_MS_DEFAULT } from '../../../model/client-limits.js';
-import { isRollcallError } from '../../../model/errors.js';
 import type { Rollout } from '../../../model/rollout.js';
+import { getCommandDeps, wallMs } from '../../command-deps.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { Failure } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';
@@ -33,35 +29,34 @@ import { isDataFormat, parseDurationOption, parseName } from '../../option-parse
 import { note, printLine, printObject, printText } from '../../output.js';
 import { requireSettings } from '../../service-settings.js';
 import { warnAboutDeniedReports } from '../calls.js';
-import { findDeniedIdentity, getLockHolder, toLockFailure } from '../lock.js';
 import { parseVersion } from '../split.js';
 import {
-  driveRollout,
-  readNewVersionInstances,
+  PROGRESS_DEADLINE_MS_DEFAULT,
   requireRollout,
-  rollBackWith,
   startRollout,
-  transitionTo,
+  type UndoOptions,
+  undoRollout,
   updateRollout,
-} from './rollout-controller.js';
-import { checkVerifyFlag, createCommandVerifier, type Verify } from './step-verification.js';
+} from './actions.js';
+import { watchRollout } from './progress.js';
+import { listStartWarnings } from './start-warnings.js';
+import { createCommandVerifier, type Verify } from './step-verification.js';
 
 const DEFAULT_STEPS = '1,5,25,100';
 const DEFAULT_STEP_MS = 600_000;
 
 const HELP = `
-A step advances after --every, once callers have reported 500 responses of the new version and no caller sees it perform
-worse than the old one. The version is rolled back, with exit code 1, if it fails more often, returns more 4xx, or has a
-median latency beyond both latency limits. The exit code is 0 after the last step.
+The cluster runs the rollout, and this command displays it. After Ctrl-C or with --detach, the rollout continues.
 
-The --verify command runs through the shell once at each step, with ROLLCALL_SERVICE, ROLLCALL_VERSION (as version=8),
-ROLLCALL_WEIGHT (percent) and ROLLCALL_URLS (the new version's instances, separated by spaces). Its failure or timeout
-rolls back. If no caller reports, its success advances the step after --every. The command is not stored, so
-\`rollcall rollout resume\` needs the flag again.
+A step advances after --every, once callers have reported 500 successful requests to the new version or the --verify
+command has succeeded, if no caller sees it perform worse than the old one, and if its instances are healthy and
+sufficient. The version is rolled back, with exit code 1, if it fails more often, returns more 4xx, has a median latency
+beyond both latency limits, or has unhealthy instances at the progress deadline. A step that waits for anything else is
+held at that deadline, which raises an alert. The exit code is 0 after the last step.
 
-The rollout's state is stored in the service's settings. If this command exits early, the traffic split stays as it is and
-a bad version is not rolled back: \`rollcall rollout resume\` continues from there, on any machine. Setting the split manually
-ends the rollout.`;
+The --verify command runs here, through the shell, once at each step, with ROLLCALL_SERVICE, ROLLCALL_VERSION (as
+version=8), ROLLCALL_WEIGHT (percent) and ROLLCALL_URLS (the new version's instances, separated by spaces). Its failure or
+timeout rolls back. It is not stored: if this process exits, no step advances until \`rollcall rollout resume --verify\`.`;
 
 export function addRollout(program: Command): void {
   const group = program
@@ -79,46 +74,35 @@ export function addRollout(program: Command): void {
     .output()
     .quickAction(printStatus)
     .examples([['web', 'add `-o json` for scripts']]);
+  addServiceSubcommand(group, 'wait', 'wait until a rollout ends; exit with 1 if it is rolled back')
+    .clientAction(async (client, service: string) => {
+      const rollout = requireRollout(service, await requireSettings(client, service));
+      await displayProgress(client, service, rollout);
+    })
+    .examples([['web', 'after `rollcall rollout start --detach`']]);
   addServiceSubcommand(
     group,
     'pause',
     'hold the current percentage; a failing version is still rolled back',
   )
     .quickAction(async (client, service: string) => {
-      printRollout(await updateRollout(client, service, transitionTo('paused'), 'rollout paused'));
+      const pause = (rollout: Rollout) => withState(rollout, 'paused');
+      printRollout(await updateRollout(client, service, pause, 'rollout paused'));
     })
     .examples([['web', 'until `rollcall rollout resume web`']]);
   addVerifyOptions(
-    addServiceSubcommand(
-      group,
-      'resume',
-      'continue a rollout, and drive it if no other process does',
-    ),
+    addServiceSubcommand(group, 'resume', 'continue a paused rollout, or verify its steps'),
   )
-    .clientAction(async (client, service: string, flags: VerifyFlags) => {
-      const verify = createVerifier(service, flags);
-      const resume = (rollout: Rollout): Rollout => {
-        const runningRollout = transitionTo('running')(rollout);
-        checkVerifyFlag(service, rollout, verify !== undefined);
-        return runningRollout;
-      };
-      await updateRollout(client, service, resume, 'rollout resumed');
-      await runRollout(client, service, { waitForLock: false, verify });
-    })
-    .examples([['web', 'also works after the machine that drove it has failed']]);
+    .clientAction(runResume)
+    .examples([
+      ['web', 'returns at once'],
+      ['web --verify ./smoke-test.sh', 'verifies each remaining step, until the rollout ends'],
+    ]);
   addServiceSubcommand(group, 'undo', 'roll back all users to the old version immediately')
+    .option('--force', 'roll back even if the old version has no healthy instance')
     .option('--reason <text>', REASON_HELP)
-    .quickAction(async (client, service: string, { reason }: { reason?: string }) => {
-      printRollout(
-        await updateRollout(
-          client,
-          service,
-          rollBackWith(reason ?? MANUAL_ROLLBACK_REASON),
-          reason,
-        ),
-      );
-    })
-    .examples([['web --reason "slow pages"', 'works even if no process drives the rollout']]);
+    .quickAction(runUndo)
+    .examples([['web --reason "slow pages"', 'also works after the last step']]);
 }
 
 function addServiceSubcommand(group: Command, name: string, description: string): Command {
@@ -133,17 +117,20 @@ interface VerifyFlags {
 interface StartFlags extends VerifyFlags {
   readonly steps: readonly number[];
   readonly every: number;
+  readonly progressDeadline: number;
+  readonly maxLoadRatio: number | 'off';
+  readonly detach?: true;
   readonly maxLatencyRatio: number | 'off';
   readonly maxLatencyIncrease: number;
   readonly max4xxIncrease: number | 'off';
 }
 
 function addStart(group: Command): void {
-  const { latencyRatio, latencyIncreaseMs, clientErrorPoints } = DEFAULT_LIMITS;
+  const { latencyRatio, latencyIncreaseMs, clientErrorPoints, loadRatio } = DEFAULT_LIMITS;
   const startCommand = addServiceSubcommand(
     group,
     'start',
-    'start a rollout and drive it to completion',
+    'start a rollout, and display it until it ends',
   )
     .argument('<tag=value>', 'a tag that only the servers of the new version have', parseVersion)
     .addOption(
@@ -152,6 +139,18 @@ function addStart(group: Command): void {
         .default(parseSteps(DEFAULT_STEPS), DEFAULT_STEPS),
     )
     .duration('--every <duration>', 'minimum duration of each step', DEFAULT_STEP_MS)
+    .duration(
+      '--progress-deadline <duration>',
+      'how long a step may wait after --every, until it is rolled back or held',
+      PROGRESS_DEADLINE_MS_DEFAULT,
+    )
+    .addOption(new Option('--detach', 'return once the rollout is recorded').conflicts('verify'))
+    .option(
+      '--max-load-ratio <factor>',
+      'wait rather than give a new instance more than this multiple of the load of an old one; off ignores capacity',
+      createLimitParser(0, 100),
+      loadRatio,
+    )
     .option(
       '--max-latency-ratio <factor>',
       'roll back at this multiple of the old median latency; off ignores latency',
@@ -209,44 +208,64 @@ async function runStart(
   flags: StartFlags,
 ): Promise<void> {
   const verify = createVerifier(service, flags);
-  await checkLockPermission(client, service);
-  await startRollout(client, service, {
+  const { rollout, isNew, calls } = await startRollout(client, service, {
     version,
     steps: flags.steps,
     everyMs: flags.every,
+    progressDeadlineMs: flags.progressDeadline,
     limits: {
       latencyRatio: flags.maxLatencyRatio,
       latencyIncreaseMs: flags.maxLatencyIncrease,
       clientErrorPoints: flags.max4xxIncrease,
+      loadRatio: flags.maxLoadRatio,
     },
     requiresVerify: verify !== undefined,
   });
-  await runRollout(client, service, { waitForLock: true, verify });
+  if (!isNew) note('this rollout is already in progress, and keeps its steps and limits');
+  for (const warning of listStartWarnings(service, rollout, calls)) note(warning);
+  if (!flags.detach) return displayProgress(client, service, rollout, verify);
+  printRollout(rollout);
+  note(describeDetached(service, rollout));
+}
+
+async function runResume(client: Client, service: string, flags: VerifyFlags): Promise<void> {
+  const verify = createVerifier(service, flags);
+  const resume = (rollout: Rollout): Rollout => ({
+    ...withState(rollout, 'running'),
+    requiresVerify: rollout.requiresVerify || verify !== undefined,
+  });
+  const rollout = await updateRollout(client, service, resume, 'rollout resumed');
+  if (verify !== undefined) return displayProgress(client, service, rollout, verify);
+  printRollout(rollout);
+  note(describeDetached(service, rollout));
+}
+
+async function runUndo(client: Client, service: string, options: UndoOptions): Promise<void> {
+  const { rollout, hasTarget } = await undoRollout(client, service, options);
+  printRollout(rollout);
+  if (!hasTarget)
+    printText(
+      `${formatVersionTag(rollout.split)} keeps the traffic until another version is healthy`,
+    );
 }
 
 async function printStatus(client: Client, service: string, { output }: Flags): Promise<void> {
-  const [settings, calls, driver] = await Promise.all([
+  const [settings, calls] = await Promise.all([
     requireSettings(client, service),
     client.calls(service),
-    getLockHolder(client, rolloutLockPath(service)),
   ]);
   warnAboutDeniedReports(service, calls);
   const rollout = requireRollout(service, settings);
-  const status = getStepStatus(rollout, {
-    reports: calls.split === getStageKey(rollout.split) ? calls.reports : [],
-    elapsedMs: Date.now() - rollout.since,
-    hasInstances: (await readNewVersionInstances(client, service, rollout)).length > 0,
-  });
+  const results = sumReports(calls.split === getStageKey(rollout.split) ? calls.reports : []);
   if (isDataFormat(output))
-    return printObject({ service, ...rollout, ...status, leader: driver ?? null }, output);
+    return printObject(
+      { service, phase: getRolloutPhase(rollout), ...rollout, ...results },
+      output,
+    );
   printRollout(rollout);
   if (isRolloutFinished(rollout)) return;
-  for (const line of describeStep(status)) printLine(line);
-  printText(
-    driver === undefined
-      ? describeUndriven(service, rollout, status.verdict)
-      : `driven by ${driver}`,
-  );
+  printLine(`new version: ${describeResults(results.new)}`);
+  printLine(`old version: ${describeResults(results.old)}`);
 }
 
 function createLimitParser(exclusiveMin: number, max: number): (text: string) => number | 'off' {
@@ -282,64 +301,38 @@ function parseSteps(text: string): readonly number[] {
 }
 
 function printRollout(rollout: Rollout): void {
-  printText(`${describeRollout(rollout)}; since ${describeTime(rollout.since, Date.now())}`);
+  printText(`${describeRollout(rollout)}; since ${describeTime(rollout.since, wallMs())}`);
 }
 
-/**
- * Checks that this client may take the rollout lock before any traffic is shifted. Otherwise the
- * rollout would start with no process able to roll it back.
- */
-async function checkLockPermission(client: Client, service: string): Promise<void> {
-  const path = rolloutLockPath(service);
-  try {
-    await (await client.lock(path).acquire({ timeoutMs: 0 })).release();
-  } catch (error) {
-    // A timeout means that another process holds the lock and already drives the rollout.
-    if (isRollcallError(error, 'TIMEOUT')) return;
-    throw toLockFailure(error, path, await findDeniedIdentity(client, error, path));
-  }
-}
-
-/**
- * Drives the rollout to completion. If another process drives it, returns at once, or with
- * `waitForLock` stands by to take over.
- */
-async function runRollout(
+/** Prints the rollout's progress until it ends, or until a signal ends this process. */
+async function displayProgress(
   client: Client,
   service: string,
-  { waitForLock, verify }: { readonly waitForLock: boolean; readonly verify: Verify | undefined },
+  rollout: Rollout,
+  verify?: Verify,
 ): Promise<void> {
-  // Ignore a failed lookup of the lock holder: the new version already receives traffic, so this
-  // process must go on to supervise the rollout.
-  const driver = await getLockHolder(client, rolloutLockPath(service)).catch(() => undefined);
-  if (driver !== undefined) {
-    if (!waitForLock) return note(`the rollout continues, driven by ${driver}`);
-    note(`${driver} drives this rollout; this command takes over if that process exits`);
-  } else if (!waitForLock) {
-    note('no other process drives the rollout; this command will drive it to completion');
-  }
+  const deps = { client, service, time: getCommandDeps().time, onProgress: printRollout, verify };
   await runUntilSignal(async (signal) => {
     try {
-      reportOutcome(
-        service,
-        await driveRollout(
-          { client, service, time: systemTime, onProgress: printRollout, verify },
-          signal,
-        ),
-      );
+      reportOutcome(service, await watchRollout(deps, rollout, signal));
     } catch (error) {
       if (!signal.aborted) throw error;
-      note(
-        `no process drives the rollout now: continue with ${formatResumeCommand(service, verify !== undefined)}`,
-      );
+      note(describeDetached(service, rollout));
     }
   });
+}
+
+function describeDetached(service: string, { requiresVerify }: Rollout): string {
+  const undo = `\`rollcall rollout undo ${service}\` rolls it back`;
+  return requiresVerify
+    ? `the rollout continues in the cluster, but advances only while a process verifies it: \`rollcall rollout resume ${service} --verify COMMAND\` does that, and ${undo}`
+    : `the rollout continues in the cluster: \`rollcall rollout wait ${service}\` waits for it, and ${undo}`;
 }
 
 function reportOutcome(service: string, rollout: Rollout | undefined): void {
   if (rollout === undefined)
     throw new Failure(
-      `the split of ${service} was set manually, which ended the rollout`,
+      `a manual split, another rollout or a restore has replaced this rollout of ${service}`,
       `see \`rollcall split ${service}\``,
     );
   if (rollout.state === 'done') return printRollout(rollout);
@@ -348,21 +341,4 @@ function reportOutcome(service: string, rollout: Rollout | undefined): void {
     `${service}: ${describeRollout(rollout)}`,
     rollout.requiresVerify ? `see the output of the --verify command; ${resultsHint}` : resultsHint,
   );
-}
-
-/**
- * Returns a warning that no process is supervising the rollout, with the command that resumes it.
- * Until then, a failing version is not rolled back automatically.
- */
-export function describeUndriven(
-  service: string,
-  { requiresVerify }: Pick<Rollout, 'requiresVerify'>,
-  verdict: RolloutVerdict,
-): string {
-  const undoHint = `roll back with \`rollcall rollout undo ${service}\`, or `;
-  return `no process drives the rollout: ${verdict === 'failing' ? undoHint : ''}continue with ${formatResumeCommand(service, requiresVerify)}`;
-}
-
-function formatResumeCommand(service: string, requiresVerify: boolean): string {
-  return `\`rollcall rollout resume ${service}${requiresVerify ? ' --verify COMMAND' : ''}\``;
 }

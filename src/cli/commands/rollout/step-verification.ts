@@ -2,13 +2,13 @@
  * Runs the `--verify` command of a rollout. The command comes only from this process's command
  * line. It is never written to the cluster, not even in the reason for a rollback.
  */
-import type { Verification } from '../../../catalog/rollout.js';
-import { formatVersionTag, getStageKey } from '../../../catalog/traffic-split.js';
+
+import { formatVersionTag } from '../../../catalog/traffic-split.js';
 import { describeDuration } from '../../../format/units.js';
 import type { Instance } from '../../../model/instance.js';
-import type { Rollout } from '../../../model/rollout.js';
+import type { Rollout, Verification } from '../../../model/rollout.js';
 import type { Split } from '../../../model/split.js';
-import { EXIT, Failure } from '../../errors.js';
+import { EXIT } from '../../errors.js';
 
 /** Verifies one rollout step, given the instances of the new version. Never rejects. */
 export type Verify = (
@@ -36,20 +36,8 @@ export function createCommandVerifier(service: string, command: string, timeoutM
   };
 }
 
-/** Throws unless the presence of `--verify` matches how the rollout was started. */
-export function checkVerifyFlag(service: string, rollout: Rollout, hasVerifyFlag: boolean): void {
-  if (rollout.requiresVerify === hasVerifyFlag) return;
-  const subject = `the rollout of ${formatVersionTag(rollout.split)} for ${service}`;
-  if (hasVerifyFlag)
-    throw new Failure(
-      `${subject} was started without --verify`,
-      `leave out --verify, or run \`rollcall rollout undo ${service}\` and start again`,
-    );
-  throw new Failure(
-    `${subject} was started with --verify, and the command is not stored`,
-    'pass --verify COMMAND again',
-  );
-}
+/** Identifies a step, even if the rollout returns to its weight. */
+const getStepKey = ({ split, since }: Rollout): string => `${split.weight} ${since}`;
 
 interface VerificationRun {
   readonly stage: string;
@@ -59,41 +47,40 @@ interface VerificationRun {
 }
 
 /**
- * Runs the verification of each rollout step once, in the background, while this process holds the
- * rollout lock. An interrupted run has no result, so a signal or a lost lock never causes a
- * rollback.
+ * Runs the verification of each rollout step once, in the background. An interrupted run has no
+ * result, so a signal never causes a rollback.
  */
 export class StepVerifier {
   readonly #verify: Verify;
-  readonly #leaderSignal: AbortSignal;
+  readonly #stopSignal: AbortSignal;
   #run: VerificationRun | undefined;
 
-  constructor(verify: Verify, leaderSignal: AbortSignal) {
+  constructor(verify: Verify, stopSignal: AbortSignal) {
     this.#verify = verify;
-    this.#leaderSignal = leaderSignal;
+    this.#stopSignal = stopSignal;
   }
 
   /**
    * Starts verifying this step, unless its verification has already started or the new version has
    * no instances.
    */
-  async start(split: Split, readInstances: () => Promise<readonly Instance[]>): Promise<void> {
-    const stage = getStageKey(split);
+  async start(rollout: Rollout, readInstances: () => Promise<readonly Instance[]>): Promise<void> {
+    const stage = getStepKey(rollout);
     if (this.#run?.stage === stage) return;
     await this.stop();
     const instances = await readInstances();
-    if (instances.length === 0 || this.#leaderSignal.aborted) return;
+    if (instances.length === 0 || this.#stopSignal.aborted) return;
     const abortController = new AbortController();
-    const signal = AbortSignal.any([this.#leaderSignal, abortController.signal]);
-    const completion = this.#verify(split, instances, signal).then((result) => {
+    const signal = AbortSignal.any([this.#stopSignal, abortController.signal]);
+    const completion = this.#verify(rollout.split, instances, signal).then((result) => {
       if (!signal.aborted) run.result = result;
     });
     const run: VerificationRun = { stage, abort: abortController, ended: completion };
     this.#run = run;
   }
 
-  resultFor(split: Split): Verification | undefined {
-    return this.#run?.stage === getStageKey(split) ? this.#run.result : undefined;
+  resultFor(rollout: Rollout): Verification | undefined {
+    return this.#run?.stage === getStepKey(rollout) ? this.#run.result : undefined;
   }
 
   /** Terminates a running command, and resolves when it has exited. */

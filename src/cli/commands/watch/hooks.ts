@@ -14,7 +14,7 @@ import { describeDuration } from '../../../format/units.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
 import { withTimeout } from '../../../lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../../model/client-limits.js';
-import type { Split } from '../../../model/split.js';
+import type { VersionPolicy } from '../../../model/split.js';
 import { EXIT } from '../../errors.js';
 import { type GuardedCommand, startGuarded } from '../../exec/run-program.js';
 import { waitForAbort } from '../../exec/signals.js';
@@ -59,16 +59,16 @@ type Updates = AsyncIterable<ServiceUpdate>;
 
 /** Omits the changes to a traffic split that do not change which URLs receive traffic. */
 async function* skipUnchangedUrls(updates: Updates): Updates {
-  let previousSplit: Split | undefined;
+  let previousVersionPolicy: VersionPolicy | undefined;
   for await (const update of updates) {
-    const { events, instances, split } = update;
+    const { events, instances, versions } = update;
     const isUnchanged =
       events[0]!.type === 'split' &&
       isDeepStrictEqual(
-        getEndpointUrls(instances, previousSplit),
-        getEndpointUrls(instances, split),
+        getEndpointUrls(instances, previousVersionPolicy),
+        getEndpointUrls(instances, versions),
       );
-    previousSplit = split;
+    previousVersionPolicy = versions;
     if (!isUnchanged) yield update;
   }
 }
@@ -226,7 +226,7 @@ export interface Notification {
 
 export function toNotification(
   service: string,
-  { time, revision, clusterEpoch, instances, split }: Omit<ServiceUpdate, 'events'>,
+  { time, revision, clusterEpoch, instances, versions }: Omit<ServiceUpdate, 'events'>,
   event: ServiceEvent | { readonly type: 'changes' },
 ): Notification {
   return {
@@ -239,7 +239,7 @@ export function toNotification(
     ...('instance' in event ? { instance: toInstanceJson(event.instance) } : {}),
     ...(event.type === 'leave' ? { reason: event.reason } : {}),
     instances: instances.map(toInstanceJson),
-    urls: getEndpointUrls(instances, split),
+    urls: getEndpointUrls(instances, versions),
   };
 }
 
@@ -274,9 +274,12 @@ function omitIfTooLong(text: string): string | undefined {
  * appear once. A URL with whitespace or control characters is omitted, because a shell would split
  * it and no client could use it.
  */
-export function getEndpointUrls(instances: readonly Instance[], split?: Split): string[] {
+export function getEndpointUrls(
+  instances: readonly Instance[],
+  versions?: VersionPolicy,
+): string[] {
   const usableInstances = instances.filter(({ url }) => !/[\s\p{Cc}]/u.test(url));
-  const endpoints = effectiveEndpoints(usableInstances, split, { maxWeight: 'none' });
+  const endpoints = effectiveEndpoints(usableInstances, versions, { maxWeight: 'none' });
   return [...new Set(endpoints.map(({ url }) => url))];
 }
 

@@ -5,12 +5,13 @@
  * Invariant: a list is empty only if the log recorded the departure of its last instance, or a
  * linearizable read confirmed it. A lost connection or a lagging member never empties it.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { InstanceChange } from '../../../catalog/instance-changes.js';
-import { parseSplit } from '../../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, InstanceList, InstanceSet } from '../../../client/index.js';
-import type { Split } from '../../../model/split.js';
+import type { VersionPolicy } from '../../../model/split.js';
 import { QUEUED_INSTANCES_MAX, QUEUED_UPDATES_MAX } from '../../limits.js';
 import { note } from '../../output.js';
 
@@ -25,7 +26,7 @@ export interface ServiceUpdate extends InstanceList {
   /** The events that led to this list. There is at least one. */
   readonly events: readonly ServiceEvent[];
   /** The service's traffic split, or undefined if it has none. */
-  readonly split: Split | undefined;
+  readonly versions: VersionPolicy | undefined;
   /** When the update was received, in Unix milliseconds. */
   readonly time: number;
 }
@@ -62,14 +63,14 @@ export async function* watchService(
       hasStartedEmpty ||= instanceSet.instances.length === 0;
       if (hasStartedEmpty && instanceSet.state === 'STALE') return;
     }
-    const split = parseSplit(discovery.settings);
-    const events = getEvents(latest, instanceSet, split);
+    const versions = parseVersionPolicy(discovery.settings);
+    const events = getEvents(latest, instanceSet, versions);
     const { instances, revision, clusterEpoch } = instanceSet;
     if (events.length === 0) {
       latest &&= { ...latest, instances };
       return;
     }
-    latest = { instances, revision, clusterEpoch, events, split, time: Date.now() };
+    latest = { instances, revision, clusterEpoch, events, versions, time: Date.now() };
     const isFull =
       queue.length >= QUEUED_UPDATES_MAX || queue.length * instances.length > QUEUED_INSTANCES_MAX;
     if (isFull) queue = [{ ...latest, events: [RESYNC] }];
@@ -92,7 +93,7 @@ export async function* watchService(
 function getEvents(
   previous: ServiceUpdate | undefined,
   { instances, state, changes = [] }: InstanceSet,
-  split: Split | undefined,
+  versions: VersionPolicy | undefined,
 ): readonly ServiceEvent[] {
   const isConfirmedEmpty = state === 'CONFIRMED_EMPTY';
   // A member that has just started has no instances either.
@@ -102,5 +103,5 @@ function getEvents(
   // The read that confirms an empty list replaces it with another empty one.
   const isStillEmpty = isConfirmedEmpty && previous.instances.length === 0;
   if (instances !== previous.instances && !isStillEmpty) return [RESYNC];
-  return isDeepStrictEqual(split, previous.split) ? [] : [{ type: 'split' }];
+  return isDeepStrictEqual(versions, previous.versions) ? [] : [{ type: 'split' }];
 }

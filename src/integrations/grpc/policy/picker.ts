@@ -6,7 +6,7 @@
 
 import type { experimental, Metadata } from '@grpc/grpc-js';
 import { route } from '../../../catalog/routing.js';
-import { parseSplit } from '../../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type * as api from '../../../client/index.js';
 import { classifyGrpcStatus } from '../../../model/error-classification.js';
 import { isRollcallError } from '../../../model/errors.js';
@@ -149,9 +149,9 @@ export class RollcallPicker implements experimental.Picker {
    * connect.
    */
   #chooseFallbackLeaf(options: api.PickOptions): Leaf {
-    const hasNoSplit = parseSplit(this.config.view.settings) === undefined;
+    const hasNoVersionPolicy = parseVersionPolicy(this.config.view.settings) === undefined;
     const acceptsAnyInstance =
-      hasNoSplit && Object.values(options).every((option) => option === undefined);
+      hasNoVersionPolicy && Object.values(options).every((option) => option === undefined);
     const connectedLeaf = acceptsAnyInstance ? this.#findConnectedLeaf() : undefined;
     const leaf = connectedLeaf ?? this.#leaves.get(this.config.view.pick(options).id);
     if (leaf !== undefined) return leaf;

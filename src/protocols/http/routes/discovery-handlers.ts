@@ -1,9 +1,10 @@
 /** REST handlers that discover the instances of a service: list, long poll and pick. */
+
 import { createHash } from 'node:crypto';
 import type { ServiceState } from '../../../catalog/catalog-reader.js';
 import { matchesFilter, toFilterKey } from '../../../catalog/instance-filter.js';
 import { endpointsForKey, getEffectiveInstances } from '../../../catalog/routing.js';
-import { parseSplit } from '../../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import { invalidArgument, RollcallError } from '../../../model/errors.js';
 import {
   INSTANCE_STATES,
@@ -183,7 +184,7 @@ export async function pickInstance(
   const matchingInstances = instances.filter((instance) => matchesFilter(instance, selector));
   // Requests without a routing key are split at random.
   const key = (query.key as string | undefined) ?? String(Math.random());
-  const endpoints = endpointsForKey(matchingInstances, parseSplit(settings), key);
+  const endpoints = endpointsForKey(matchingInstances, parseVersionPolicy(settings), key);
   const candidates = endpoints.filter((instance) => matchesFilter(instance, filter));
   const pickedInstance = pickWeighted(candidates, Math.random());
   if (pickedInstance === undefined) {

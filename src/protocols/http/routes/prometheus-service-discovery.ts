@@ -3,12 +3,13 @@
  * keeps its targets on any error and drops them on an empty list. It rejects the whole response if
  * one label value is not a string or one field is unknown.
  */
+
 import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
-import { parseSplit } from '../../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type { Time } from '../../../lib/environment.js';
 import { formatHostPort } from '../../../lib/net/address.js';
 import type { Instance } from '../../../model/instance.js';
-import type { Split } from '../../../model/split.js';
+import type { VersionPolicy } from '../../../model/split.js';
 import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
 import { getAgeHeader, send } from '../response-writer.js';
@@ -64,7 +65,7 @@ export async function listTargets(
 
 interface Service {
   readonly instances: readonly Instance[];
-  readonly split: Split | undefined;
+  readonly versions: VersionPolicy | undefined;
 }
 
 async function readServices(
@@ -78,22 +79,25 @@ async function readServices(
       getPrincipal(c),
       NO_WAIT,
     );
-    return { services: [{ instances, split: parseSplit(settings) }], staleMs };
+    return { services: [{ instances, versions: parseVersionPolicy(settings) }], staleMs };
   }
-  const { services, splits, staleMs } = await catalogCache.waitForAnyChange(
+  const { services, versionPolicies, staleMs } = await catalogCache.waitForAnyChange(
     getPrincipal(c),
     NO_WAIT,
   );
   const toService = ([service, instances]: [string, readonly Instance[]]) => ({
     instances,
-    split: splits.get(service),
+    versions: versionPolicies.get(service),
   });
   return { services: [...services].map(toService), staleMs };
 }
 
-function encodeTargets({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
-  return bodies.get(instances, JSON.stringify(split ?? null), () => {
-    const routedInstances = effectiveInstances(instances, split, { includeIdle: true });
+function encodeTargets(
+  { instances, versions }: Service,
+  time: Pick<Time, 'defer'>,
+): Promise<Buffer> {
+  return bodies.get(instances, JSON.stringify(versions ?? null), () => {
+    const routedInstances = effectiveInstances(instances, versions, { includeIdle: true });
     const serialize = ([i, routedInstance]: [number, Instance]) =>
       serializeTarget(instances[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);
     return encodeInSlices(joinLazily(routedInstances.entries(), serialize, ',\n'), time);

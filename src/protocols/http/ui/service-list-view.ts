@@ -58,6 +58,7 @@ const LABELS: Readonly<Record<HealthReason, string>> = {
   empty: 'NONE UP',
   no_primary: 'NO PRIMARY',
   most_missing: 'TOO FEW',
+  version_shortage: 'TOO FEW',
   calls_failing: 'FAILING',
   primary_conflict: 'CONFLICT',
   suspects: 'SUSPECT',

@@ -1,10 +1,5 @@
 /** Builds the web UI's view of a traffic split and its rollout. */
-import {
-  getStepStatus,
-  isRolloutFinished,
-  parseRollout,
-  rolloutLockPath,
-} from '../../../catalog/rollout.js';
+import { parseRollout } from '../../../catalog/rollout.js';
 import { sumReports } from '../../../catalog/rollout-baseline.js';
 import { readSettingsView } from '../../../catalog/service-view.js';
 import {
@@ -19,10 +14,10 @@ import { describeRollout } from '../../../format/instance-counts.js';
 import { describeSplit, describeSuspectRisk } from '../../../format/traffic-split.js';
 import type { SplitReport } from '../../../model/call-stats.js';
 import { type Instance, isHealthy, type RememberedSuspect } from '../../../model/instance.js';
-import type { Rollout, RolloutState } from '../../../model/rollout.js';
+import type { RolloutState } from '../../../model/rollout.js';
 import type { ServiceSettings } from '../../../model/settings.js';
 import type { Split } from '../../../model/split.js';
-import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
+import type { SplitSideView, SplitView } from '../../../model/ui-split-view.js';
 import type { ServiceRow } from '../../../model/ui-views.js';
 import { fromSplitCallsMessage } from '../../../rpc/proto-conversions.js';
 import type { ViewDataSource } from './data-source.js';
@@ -36,7 +31,7 @@ export async function buildSplitView(
   settings: ServiceSettings,
   instances: readonly Instance[],
 ): Promise<SplitView | undefined> {
-  const split = parseSplit(settings);
+  const split = parseSplit(settings) ?? parseRollout(settings)?.split;
   if (split === undefined) return undefined;
   const [reports, suspects] = await Promise.all([
     getReports(source, service, split),
@@ -57,13 +52,12 @@ export async function buildSplitView(
   const isDiverted =
     (oldSide.up === 0 && split.weight < 100) || (newSide.up === 0 && split.weight > 0);
   const rollout = parseRollout(settings);
-  const step = { reports: reports ?? [], hasInstances: newSide.up > 0 };
   return {
     split,
     old: oldSide,
     new: newSide,
     notice: isDiverted ? describeSplit(snapshot, split)[0] : undefined,
-    rollout: rollout && (await buildRolloutView(source, service, rollout, step)),
+    rollout: rollout && { stored: rollout, text: describeRollout(rollout) },
   };
 }
 
@@ -99,29 +93,11 @@ async function listSuspects(source: ViewDataSource, service: string) {
   }
 }
 
-async function buildRolloutView(
-  source: ViewDataSource,
-  service: string,
-  rollout: Rollout,
-  step: { readonly reports: readonly SplitReport[]; readonly hasInstances: boolean },
-): Promise<RolloutView> {
-  const elapsedMs = source.time - rollout.since;
-  const { blockers } = getStepStatus(rollout, { ...step, elapsedMs });
-  const lock = await source.readIfAllowed({ type: 'stat', path: rolloutLockPath(service) }, 'stat');
-  const isLockFree = lock !== undefined && (lock.stat?.childCount ?? 0) === 0;
-  return {
-    stored: rollout,
-    text: describeRollout(rollout),
-    blockers,
-    isUndriven: isLockFree && !isRolloutFinished(rollout),
-  };
-}
-
 const STATE_LABELS: Readonly<Record<RolloutState, string>> = {
   running: 'rolling out',
   paused: 'rollout paused',
   done: 'rollout done',
-  returned: 'rolled back',
+  rolled_back: 'rolled back',
 };
 
 /** Adds a summary of its traffic split to each row of one page of the service list. */
@@ -134,7 +110,7 @@ export async function withSplitSummaries(
   return rows.map((row, i) => {
     const result = results[i];
     const settings = readSettingsView(result?.type === 'node' ? result.node : undefined);
-    const split = parseSplit(settings);
+    const split = parseSplit(settings) ?? parseRollout(settings)?.split;
     if (split === undefined) return row;
     const rollout = parseRollout(settings);
     const label = rollout === undefined ? 'split' : STATE_LABELS[rollout.state];

@@ -1,11 +1,14 @@
 /** The confirmation dialogs for pausing, resuming and rolling back a rollout, and for a weight. */
+
 import {
   isRolloutFinished,
   MANUAL_ROLLBACK_REASON,
   rollBack,
   withRollout,
+  withState,
 } from '../../../catalog/rollout.js';
-import { formatVersionTag, withSplit } from '../../../catalog/traffic-split.js';
+import { formatVersionTag } from '../../../catalog/traffic-split.js';
+import { withSplit } from '../../../catalog/version-policy.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
 import type { ServicePageView } from '../../../model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
@@ -24,25 +27,20 @@ export function Warning({ text }: { readonly text: string | undefined }) {
   );
 }
 
-export function formatResumeCommand({ service }: ServicePageView, { stored }: RolloutView): string {
-  const verify = stored.requiresVerify ? 'COMMAND' : '';
-  return formatCommand(['rollout', 'resume', service.name], { verify });
-}
-
-export function confirmPause(view: ServicePageView, { stored, isUndriven }: RolloutView): void {
+export function confirmPause(view: ServicePageView, { stored }: RolloutView): void {
   const { name } = view.service;
   showConfirmDialog({
     title: `Pause the rollout of ${name} in ${view.frame.cluster}?`,
     body: (
       <p>
         {formatVersionTag(stored.split)} stays at {stored.split.weight} % until the rollout is
-        resumed. {!isUndriven && 'A failing version is still rolled back.'}
+        resumed. A failing version is still rolled back.
       </p>
     ),
     command: () => formatCommand(['rollout', 'pause', name]),
     button: 'Pause',
     execute: async ({ reason }) => {
-      const settings = withRollout(view.settings, { ...stored, state: 'paused' });
+      const settings = withRollout(view.settings, withState(stored, 'paused'));
       await writeSettings(view, settings, reason || 'rollout paused');
       return { text: `The rollout of ${name} is paused.`, dedupeKey: name };
     },
@@ -51,23 +49,18 @@ export function confirmPause(view: ServicePageView, { stored, isUndriven }: Roll
 
 export function confirmResume(view: ServicePageView, rollout: RolloutView): void {
   const { name } = view.service;
-  const { stored, isUndriven } = rollout;
+  const { stored } = rollout;
   showConfirmDialog({
     title: `Resume the rollout of ${name} in ${view.frame.cluster}?`,
     body: (
-      <>
-        <p>
-          {formatVersionTag(stored.split)} continues from {stored.split.weight} %.
-        </p>
-        {isUndriven && (
-          <Warning text="No process drives the rollout: it advances only once the command below runs" />
-        )}
-      </>
+      <p>
+        {formatVersionTag(stored.split)} continues from {stored.split.weight} %.
+      </p>
     ),
-    command: () => formatResumeCommand(view, rollout),
+    command: () => formatCommand(['rollout', 'resume', name]),
     button: 'Resume',
     execute: async ({ reason }) => {
-      const settings = withRollout(view.settings, { ...stored, state: 'running' });
+      const settings = withRollout(view.settings, withState(stored, 'running'));
       await writeSettings(view, settings, reason || 'rollout resumed');
       return { text: `The rollout of ${name} is no longer paused.`, dedupeKey: name };
     },
@@ -106,8 +99,8 @@ export function confirmRollBack(
     isDestructive: true,
     execute: async ({ reason }) => {
       const now = Math.round(memberClock.peek());
-      const rolledBack = rollBack(rollout.stored, reason || MANUAL_ROLLBACK_REASON, now);
-      await writeSettings(view, withRollout(view.settings, rolledBack), rolledBack.reason);
+      const outcome = { reason: reason || MANUAL_ROLLBACK_REASON, now };
+      await writeSettings(view, rollBack(view.settings, rollout.stored, outcome), outcome.reason);
       return { text: `${version} of ${name} was rolled back.`, dedupeKey: name };
     },
   });

@@ -8,7 +8,6 @@ import { describeLatency } from '../../../format/units.js';
 import type { CallSummary, Rollout, RolloutState } from '../../../model/rollout.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
 import type { ServicePageView } from '../../../model/ui-views.js';
-import { Command } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { ERROR_RATE_THRESHOLD } from '../../components/health-display.js';
 import { Icon } from '../../components/status-icons.js';
@@ -20,7 +19,6 @@ import {
   confirmResume,
   confirmRollBack,
   confirmWeight,
-  formatResumeCommand,
   Warning,
 } from './split-actions.js';
 
@@ -33,7 +31,7 @@ const TITLES: Readonly<Record<RolloutState, string>> = {
   running: 'Rollout in progress',
   paused: 'Rollout paused',
   done: 'Rollout done',
-  returned: 'Rolled back',
+  rolled_back: 'Rolled back',
 };
 
 export function SplitPanel({ view, splitView }: PanelProps) {
@@ -51,14 +49,11 @@ export function SplitPanel({ view, splitView }: PanelProps) {
       <p role="status">
         {rollout?.text ?? `${formatVersionTag(split)} gets ${split.weight} % of the users`}
       </p>
-      {rollout && rollout.stored.state !== 'returned' && <Steps rollout={rollout.stored} />}
+      {rollout && rollout.stored.state !== 'rolled_back' && <Steps rollout={rollout.stored} />}
       <Warning text={notice} />
       <div class="split-columns">
         <Comparison splitView={splitView} />
-        <div>
-          {rollout && <Blockers view={view} rollout={rollout} />}
-          {mayOperate && <WeightForm view={view} splitView={splitView} />}
-        </div>
+        <div>{mayOperate && <WeightForm view={view} splitView={splitView} />}</div>
       </div>
     </section>
   );
@@ -79,7 +74,7 @@ function RolloutButtons({ view, splitView, rollout }: PanelProps & { rollout: Ro
           Resume
         </ActionButton>
       )}
-      {state !== 'returned' && (
+      {state !== 'rolled_back' && (
         <ActionButton key="undo" onClick={() => confirmRollBack(view, splitView, rollout)}>
           Roll back
         </ActionButton>
@@ -170,29 +165,6 @@ function SideHeading({ label, side }: { readonly label: string; readonly side: S
     <th scope="col">
       {label} <bdi>{side.versions.join(', ')}</bdi>
     </th>
-  );
-}
-
-function Blockers({ view, rollout }: { view: ServicePageView; rollout: RolloutView }) {
-  return (
-    <>
-      {rollout.blockers.length > 0 && (
-        <div>
-          <h3>Why it is waiting</h3>
-          <ul class="rollout-blockers">
-            {rollout.blockers.map((blocker, i) => (
-              <li key={i}>{blocker}</li>
-            ))}
-          </ul>
-        </div>
-      )}
-      {rollout.isUndriven && (
-        <>
-          <Warning text="No process drives this rollout, so it neither advances nor rolls back by itself. Run this command on any machine" />
-          <Command text={formatResumeCommand(view, rollout)} />
-        </>
-      )}
-    </>
   );
 }
 

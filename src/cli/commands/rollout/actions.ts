@@ -1,0 +1,210 @@
+/**
+ * Operator actions on a rollout: start, pause, resume and undo. Each is one compare-and-set of the
+ * service's settings; the leader does the rest. An impossible action throws an `Exit`.
+ */
+import { DEFAULT_LIMITS } from '../../../catalog/canary-analysis.js';
+import {
+  isRollbackTarget,
+  isRolloutFinished,
+  listOldVersions,
+  MANUAL_ROLLBACK_REASON,
+  parseRollout,
+  rollBack,
+  withRollout,
+} from '../../../catalog/rollout.js';
+import { initialBaseline } from '../../../catalog/rollout-baseline.js';
+import { route } from '../../../catalog/routing.js';
+import { formatVersionTag, getNamedSide, parseSplit } from '../../../catalog/traffic-split.js';
+import { findRetirement, parseVersionPolicy } from '../../../catalog/version-policy.js';
+import type { Client } from '../../../client/index.js';
+import { isHealthy } from '../../../model/instance.js';
+import type { Baseline, Rollout, RolloutLimits } from '../../../model/rollout.js';
+import type { Split } from '../../../model/split.js';
+import { wallMs } from '../../command-deps.js';
+import { Failure } from '../../errors.js';
+import {
+  changeSettings,
+  checkVersionIsUp,
+  generateSeed,
+  readServiceSnapshot,
+  requireSettings,
+  type ServiceSnapshot,
+  type Settings,
+  setVersionWeight,
+} from '../../service-settings.js';
+
+export const PROGRESS_DEADLINE_MS_DEFAULT = 600_000;
+
+export type RecentCalls = Awaited<ReturnType<Client['calls']>>;
+
+interface RolloutPlan {
+  readonly version: string;
+  readonly steps: readonly number[];
+  readonly everyMs: number;
+  readonly progressDeadlineMs?: number;
+  readonly limits?: RolloutLimits;
+  readonly requiresVerify?: boolean;
+}
+
+/**
+ * Records a rollout. If one of the same version is in progress, that continues with its own plan,
+ * except that verification can be added.
+ */
+export async function startRollout(client: Client, service: string, plan: RolloutPlan) {
+  const snapshot = await readServiceSnapshot(client, service);
+  const calls = await client.calls(service);
+  let isNew = true;
+  const change = (settings: Settings): Settings => {
+    const current = parseRollout(settings);
+    isNew = current === undefined || isRolloutFinished(current);
+    const latest = { ...snapshot, settings: { ...snapshot.settings, ...settings } };
+    if (isNew) return withRollout(settings, createRollout(latest, calls, plan));
+    checkSameVersion(service, current!, plan.version);
+    const requiresVerify = plan.requiresVerify || current!.requiresVerify;
+    return withRollout(settings, { ...current!, requiresVerify });
+  };
+  const reason = `rollout of ${plan.version}`;
+  const { after } = await changeSettings(client, snapshot, { change, reason });
+  return { rollout: parseRollout(after)!, isNew, calls };
+}
+
+function createRollout(snapshot: ServiceSnapshot, calls: RecentCalls, plan: RolloutPlan): Rollout {
+  const { steps, everyMs, limits = DEFAULT_LIMITS, requiresVerify = false } = plan;
+  const split = createInitialSplit(snapshot, plan);
+  const oldInstances = listOldInstances(snapshot, split);
+  return {
+    split,
+    state: 'running',
+    steps,
+    everyMs,
+    progressDeadlineMs: plan.progressDeadlineMs ?? PROGRESS_DEADLINE_MS_DEFAULT,
+    oldCount: oldInstances.length,
+    since: wallMs(),
+    baseline: toBaseline(calls, new Set(oldInstances.map(({ id }) => id))),
+    limits,
+    requiresVerify,
+    reason: '',
+  };
+}
+
+/** Counts only the calls to the old instances: others may belong to an earlier, failed version. */
+function toBaseline(
+  { services, instances, reports }: RecentCalls,
+  oldIds: ReadonlySet<string>,
+): Baseline {
+  const known = instances.filter(({ id }) => oldIds.has(id));
+  // The calls to very many instances are reported as one row without an ID.
+  const rows = known.length > 0 ? known : instances.filter(({ id }) => id === '');
+  const total = (name: 'requests' | 'failures' | 'clientErrors' | 'untimed'): number =>
+    rows.reduce((sum, row) => sum + row[name], 0);
+  const medians = rows.flatMap(({ medianMs }) => medianMs ?? []).sort((a, b) => a - b);
+  const recentCalls = {
+    requests: total('requests'),
+    failures: total('failures'),
+    clientErrors: total('clientErrors'),
+    untimed: total('untimed'),
+    medianMs: medians[medians.length >> 1],
+    callers: services[0]?.requests ? services[0].callers : 0,
+  };
+  return initialBaseline(
+    recentCalls,
+    reports.filter(({ old }) => old.requests > 0),
+  );
+}
+
+function checkSameVersion(service: string, { split }: Rollout, version: string): void {
+  if (formatVersionTag(split) === version) return;
+  const message = `${service} already has a rollout of ${formatVersionTag(split)} in progress, at ${split.weight} %`;
+  const hint = `wait for it to finish, or roll it back with \`rollcall rollout undo ${service}\``;
+  throw new Failure(message, hint);
+}
+
+/**
+ * Returns the split from which the leader takes the first step: 0 %, unless a manual split already
+ * has users on the version. Otherwise it has a new seed, so that a retry begins with other users.
+ */
+function createInitialSplit(snapshot: ServiceSnapshot, { version, steps }: RolloutPlan): Split {
+  const previous = parseSplit(snapshot.settings);
+  const split = setVersionWeight(version, 0)(snapshot, previous)!;
+  checkVersionIsUp(snapshot, split);
+  if (listOldInstances(snapshot, split).length === 0)
+    throw new Failure(
+      `all users of ${snapshot.service} are already on ${version}: no instance of another version is UP and in use`,
+      'start a rollout of the next version while instances of the old version are still running',
+    );
+  if (previous?.seed !== split.seed || previous.weight === 0)
+    return { ...split, seed: generateSeed() };
+  if (previous.weight <= steps[0]!) return { ...split, weight: previous.weight };
+  const message = `${previous.weight} % of the users are already on ${version}`;
+  throw new Failure(message, `start with a step of at least ${previous.weight}`);
+}
+
+function listOldInstances({ instances, settings }: ServiceSnapshot, split: Split) {
+  const policy = parseVersionPolicy(settings);
+  const healthy = instances.filter(
+    (it) => isHealthy(it) && getNamedSide(it, split) === 'old' && !findRetirement(it, policy),
+  );
+  return route(healthy).endpoints;
+}
+
+/** Changes the rollout that is in progress, and returns the result. */
+export async function updateRollout(
+  client: Client,
+  service: string,
+  update: (rollout: Rollout) => Rollout,
+  reason: string,
+): Promise<Rollout> {
+  const current = { service, settings: await requireSettings(client, service) };
+  const change = (settings: Settings): Settings => {
+    const rollout = requireRollout(service, settings);
+    if (!isRolloutFinished(rollout)) return withRollout(settings, update(rollout));
+    const outcome = rollout.state === 'done' ? 'all its steps are done' : 'it was rolled back';
+    throw new Failure(
+      `the rollout of ${formatVersionTag(rollout.split)} has ended: ${outcome}`,
+      'start a new one with `rollcall rollout start`',
+    );
+  };
+  return parseRollout((await changeSettings(client, current, { change, reason })).after)!;
+}
+
+export interface UndoOptions {
+  readonly reason?: string | undefined;
+  readonly force?: boolean | undefined;
+}
+
+/** Rolls back. `hasTarget` is false if no healthy instance can take the new version's traffic. */
+export async function undoRollout(client: Client, service: string, { reason, force }: UndoOptions) {
+  const snapshot = await readServiceSnapshot(client, service);
+  const { seed } = requireRollout(service, snapshot.settings).split;
+  let hasTarget = true;
+  const change = (settings: Settings): Settings => {
+    const rollout = requireRollout(service, settings);
+    const { split } = rollout;
+    if (split.seed !== seed)
+      throw new Failure(
+        `a rollout of ${formatVersionTag(split)} has started in the meantime`,
+        'run the command again to roll back that one',
+      );
+    hasTarget = snapshot.instances.some(
+      (instance) => isHealthy(instance) && isRollbackTarget(instance, settings, rollout),
+    );
+    if (rollout.state === 'rolled_back') return settings;
+    if (!hasTarget && !force)
+      throw new Failure(
+        `cannot roll back ${service}: no instance of ${listOldVersions(split).map(formatVersionTag).join(' or ')} is healthy`,
+        `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until another version is healthy`,
+      );
+    return rollBack(settings, rollout, { reason: reason ?? MANUAL_ROLLBACK_REASON, now: wallMs() });
+  };
+  const { after } = await changeSettings(client, snapshot, { change, reason });
+  return { rollout: parseRollout(after)!, hasTarget };
+}
+
+export function requireRollout(service: string, settings: Settings): Rollout {
+  const rollout = parseRollout(settings);
+  if (rollout !== undefined) return rollout;
+  throw new Failure(
+    `${service} has no rollout`,
+    `run \`rollcall split ${service}\` to see whether traffic is split between two versions`,
+  );
+}

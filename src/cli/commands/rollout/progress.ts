@@ -1,0 +1,80 @@
+/** Watches a rollout until it ends, and records the results of its `--verify` command. */
+import { isRolloutFinished, parseRollout, withRollout } from '../../../catalog/rollout.js';
+import { isNewVersion } from '../../../catalog/traffic-split.js';
+import type { Client, ServiceSettingsView } from '../../../client/index.js';
+import { describeRollout } from '../../../format/instance-counts.js';
+import type { Time } from '../../../lib/environment.js';
+import { sleep } from '../../../lib/time/timeout.js';
+import { isRollcallError } from '../../../model/errors.js';
+import { isHealthy } from '../../../model/instance.js';
+import type { Rollout } from '../../../model/rollout.js';
+import { readSettings } from '../../service-settings.js';
+import { StepVerifier, type Verify } from './step-verification.js';
+
+const POLL_INTERVAL_MS = 500;
+
+interface ProgressDeps {
+  readonly client: Client;
+  readonly time: Time;
+  readonly service: string;
+  /** Called with the rollout in progress, at first and whenever its description changes. */
+  onProgress(rollout: Rollout): void;
+  readonly verify?: Verify | undefined;
+}
+
+/**
+ * Resolves with the finished rollout, or with undefined if a split or another rollout has replaced
+ * it. It waits through outages of the cluster, and rejects when the signal aborts.
+ */
+export async function watchRollout(
+  deps: ProgressDeps,
+  { split: { seed } }: Rollout,
+  signal: AbortSignal,
+): Promise<Rollout | undefined> {
+  const { client, time, service } = deps;
+  const verifier = deps.verify && new StepVerifier(deps.verify, signal);
+  let description = '';
+  try {
+    for (; ; await sleep(time, POLL_INTERVAL_MS, signal)) {
+      signal.throwIfAborted();
+      const settings = await readSettings(client, service).catch(ignoreTransientError);
+      if (settings === undefined) continue;
+      const rollout = parseRollout(settings);
+      if (rollout?.split.seed !== seed) return undefined;
+      if (isRolloutFinished(rollout)) return rollout;
+      if (description !== describeRollout(rollout)) deps.onProgress(rollout);
+      description = describeRollout(rollout);
+      if (verifier !== undefined && rollout.split.weight > 0)
+        await verifyStep(deps, verifier, settings, rollout).catch(ignoreTransientError);
+    }
+  } finally {
+    await verifier?.stop();
+  }
+}
+
+async function verifyStep(
+  { client, service }: ProgressDeps,
+  verifier: StepVerifier,
+  settings: ServiceSettingsView,
+  rollout: Rollout,
+): Promise<void> {
+  if (rollout.verification === undefined)
+    await verifier.start(rollout, async () => {
+      const { instances } = await client.instances(service);
+      return instances.filter((it) => isHealthy(it) && isNewVersion(it, rollout.split));
+    });
+  const verification = verifier.resultFor(rollout);
+  // If several processes verify a step, a failure outranks a success.
+  const isKnown = rollout.verification === verification || typeof rollout.verification === 'object';
+  if (verification === undefined || isKnown) return;
+  await client.admin.setService(service, withRollout(settings, { ...rollout, verification }), {
+    version: settings.version,
+    reason: 'result of the --verify command',
+  });
+}
+
+/** Ignores the errors that the next poll recovers from, and rethrows all others. */
+function ignoreTransientError(error: unknown): undefined {
+  if (!isRollcallError(error)) throw error;
+  if (!error.retryable && error.outcome !== 'unknown' && error.code !== 'BAD_VERSION') throw error;
+}

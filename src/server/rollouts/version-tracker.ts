@@ -1,0 +1,68 @@
+/** Follows the applied events for the services that have a version policy. Others cost a lookup. */
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { isInstancePath, isServicesRoot } from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/service-settings.js';
+import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
+import type { Clock } from '../../lib/environment.js';
+import type { TreeEvent } from '../../model/event.js';
+import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
+import { NO_SETTINGS } from '../../model/settings.js';
+import type { State } from '../../state/state-machine.js';
+import { VersionedService } from './versioned-service.js';
+
+const ALL_NODES = {
+  limit: Number.POSITIVE_INFINITY,
+  bytesMax: Number.POSITIVE_INFINITY,
+  withData: true,
+};
+
+export class VersionTracker {
+  readonly #state: State;
+  readonly #clock: Clock;
+  /** By the path of the service's node. */
+  readonly services = new Map<string, VersionedService>();
+
+  constructor(state: State, clock: Clock) {
+    this.#state = state;
+    this.#clock = clock;
+    this.reload();
+  }
+
+  /** Reads all services again. Called when the state machine is replaced. */
+  reload(): void {
+    this.services.clear();
+    for (const path of this.#state.tree.pathsWithSettings()) this.#readSettings(path);
+  }
+
+  onApplied(events: readonly TreeEvent[]): void {
+    for (const event of events) {
+      const { path } = event;
+      if (!isInstancePath(path)) {
+        if (isServicesRoot(parentPath(path))) this.#readSettings(path);
+      } else if (this.services.size > 0) {
+        const service = this.services.get(parentPath(path)!);
+        if (event.type === 'deleted')
+          service?.removeInstance(path, event.cause, this.#clock.nowMs());
+        else service?.setInstance(event, this.#clock.nowMs());
+      }
+    }
+  }
+
+  #readSettings(path: string): void {
+    const { tree } = this.#state;
+    const node = tree.get(path);
+    const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
+    if (parseVersionPolicy(settings) === undefined && !(SHORTAGE_FIELD in settings.fields))
+      return void this.services.delete(path);
+    const known = this.services.get(path);
+    const service =
+      known ?? new VersionedService(qualifyName(extractNamespaceRoot(path), lastPathSegment(path)));
+    service.setSettings(settings, node!.stat.modifyRevision);
+    if (known !== undefined) return;
+    this.services.set(path, service);
+    const nowMs = this.#clock.nowMs();
+    for (const child of tree.children(path, ALL_NODES)!.nodes) service.setInstance(child, nowMs);
+    service.sample(nowMs);
+  }
+}
