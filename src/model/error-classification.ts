@@ -9,7 +9,7 @@ import type { Instance } from './instance.js';
 /**
  * The result of a call. `error` counts against the instance. `client_error` is a 4xx response or
  * its gRPC equivalent: it does not count against the instance, but a rollout compares how often
- * each version returns one. `cancelled` says nothing about the instance, for example after an abort.
+ * each version returns one. `cancelled` says nothing about the instance, as after an early abort.
  */
 export type CallResult = 'ok' | 'client_error' | 'error' | 'cancelled';
 

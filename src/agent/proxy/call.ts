@@ -69,6 +69,10 @@ export class Call {
     this.#runtime.metrics.attempts.inc({ service: this.#options.service, result });
   }
 
+  classifyAbort(waitedMs?: number): CallResult {
+    return this.#pick?.classifyAbort(waitedMs) ?? 'cancelled';
+  }
+
   /** Reports a failed attempt, and retries on another instance if that is safe and allowed. */
   retry(cause: ProxyError, outcome: 'unsent' | 'repeatable' | 'final'): void {
     const isLocalFailure = findResourceLimitHint(cause) !== undefined;

@@ -6,6 +6,7 @@ import { type ClientRequest, type IncomingMessage, request, type ServerResponse 
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
 import { rewriteLocation, rewriteLocationHeaders } from '../../integrations/http/address.js';
+import { ResponseWait } from '../../integrations/http/response-wait.js';
 import type { Cancel } from '../../lib/environment.js';
 import {
   CONNECTION_BROKEN_CODES,
@@ -52,6 +53,7 @@ export class Exchange implements CallHandler {
   readonly #response: ServerResponse;
   readonly #isIdempotent: boolean;
   readonly #body: RequestBody | undefined;
+  readonly #wait: ResponseWait;
   #wantsUpgrade = false;
   #target!: ServiceTarget | ExternalTarget;
   #call: Call | undefined;
@@ -59,8 +61,11 @@ export class Exchange implements CallHandler {
   #cancelConnect: Cancel | undefined;
   /** The request of the current attempt. Events of any other are ignored. */
   #upstream: ClientRequest | undefined;
+  #upstreamResponse: IncomingMessage | undefined;
   #upgradedSocket: Socket | undefined;
   #sentAtMs = 0;
+  /** The time to the response headers, once they have arrived. */
+  #latencyMs: number | undefined;
   /** The time from which the response timeout counts, and the body bytes read until then. */
   #progressAtMs = 0;
   #progressBytes = 0;
@@ -71,7 +76,10 @@ export class Exchange implements CallHandler {
     this.#request = incoming;
     this.#response = response;
     this.#isIdempotent = IDEMPOTENT_METHODS.has(incoming.method!);
-    this.#body = hasBody(incoming) ? new RequestBody(incoming, this.#isIdempotent) : undefined;
+    this.#wait = new ResponseWait(() => runtime.time.nowMs());
+    this.#body = hasBody(incoming)
+      ? new RequestBody(incoming, this.#isIdempotent, this.#wait.restart)
+      : undefined;
   }
 
   get instance(): Instance | undefined {
@@ -99,6 +107,7 @@ export class Exchange implements CallHandler {
     const pool = this.#call!.service.getPool(instance);
     this.#pool = pool;
     this.#sentAtMs = this.#runtime.time.nowMs();
+    this.#wait.restart();
     const isRetryable = this.#isIdempotent && this.#body === undefined;
     const socket = pool.take(
       isRetryable ? limits.SOCKET_IDLE_MS : limits.UNRETRYABLE_SOCKET_IDLE_MS,
@@ -121,6 +130,14 @@ export class Exchange implements CallHandler {
     this.#dropUpstream();
     this.#body?.discard();
     this.#call?.end();
+  }
+
+  /** Ends the exchange. If its attempt has not been reported yet, the client has aborted it. */
+  onClientClosed(): void {
+    const isBlockedByClient =
+      this.#body?.isWaitingForClient === true || this.#upstreamResponse?.isPaused() === true;
+    this.#call?.report(this.#wait.classifyAbort(this.#call, isBlockedByClient), this.#latencyMs);
+    this.end();
   }
 
   abort(): void {
@@ -236,7 +253,7 @@ export class Exchange implements CallHandler {
     if (this.#upstream !== upstream) return;
     const response = this.#response;
     const status = source.statusCode!;
-    const latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
+    this.#latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
     try {
       if (status < 200) throw new Error(`unexpected status ${status}`);
       // Node.js parses some responses that it refuses to send.
@@ -244,10 +261,13 @@ export class Exchange implements CallHandler {
     } catch (error) {
       return this.#failAttempt(toBadResponse(error as Error), 'final');
     }
+    this.#upstreamResponse = source.on('resume', this.#wait.restart);
+    this.#wait.onHeaders(classifyHttpStatus(status), source.headers);
     // The first chunk of a stream may come much later than its headers.
     if (source.headers['content-length'] === undefined) flushHeaders(response);
     let lastChunk: Buffer | undefined;
     source.on('data', (chunk: Buffer) => {
+      this.#wait.restart();
       // Hold back the last chunk, so that one write sends it and ends the response.
       if (source.complete && source.readableLength === 0) lastChunk = chunk;
       if (lastChunk !== undefined || response.write(chunk)) return;
@@ -256,7 +276,7 @@ export class Exchange implements CallHandler {
     });
     source.on('end', () => {
       if (this.#upstream !== upstream) return;
-      this.#call?.report(classifyHttpStatus(status), latencyMs);
+      this.#call?.report(classifyHttpStatus(status), this.#latencyMs);
       // If the instance responded before it had the whole request, the connection is not reusable.
       if (upstream.writableFinished) this.#upstream = undefined;
       forwardTrailers(source, response);

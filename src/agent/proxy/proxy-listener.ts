@@ -206,7 +206,7 @@ export class ProxyListener implements Listener {
       connection.current = exchange;
       if (this.#onProgress !== undefined) response.shouldKeepAlive = false;
       response.on('close', () => {
-        exchange.end();
+        exchange.onClientClosed();
         connection.requestCount--;
         if (connection.current === exchange) connection.current = undefined;
         if (this.#onProgress !== undefined) connection.socket.destroySoon();

@@ -5,13 +5,15 @@ import { REPLAY_BYTES_MAX } from './limits.js';
 
 export class RequestBody {
   readonly #source: IncomingMessage;
+  readonly #onProgress: () => void;
   /** The chunks that were read so far, or undefined if they are not all buffered. */
   #chunks: Buffer[] | undefined;
   #byteCount = 0;
   #target: ClientRequest | undefined;
   #isReading = false;
 
-  constructor(source: IncomingMessage, shouldBuffer: boolean) {
+  constructor(source: IncomingMessage, shouldBuffer: boolean, onProgress: () => void) {
+    this.#onProgress = onProgress;
     this.#source = source;
     this.#chunks = shouldBuffer ? [] : undefined;
   }
@@ -58,6 +60,7 @@ export class RequestBody {
   }
 
   #onData(chunk: Buffer): void {
+    this.#onProgress();
     this.#byteCount += chunk.length;
     if (this.#byteCount > REPLAY_BYTES_MAX) this.#chunks = undefined;
     this.#chunks?.push(chunk);
@@ -65,6 +68,7 @@ export class RequestBody {
   }
 
   #end(): void {
+    this.#onProgress();
     forwardTrailers(this.#source, this.#target);
     this.#target?.end();
   }

@@ -412,10 +412,16 @@ export interface PickHandle extends Disposable {
   report(result: CallResult, latencyMs?: number): void;
   /**
    * Reports the error that the request threw, classified in the same way as by `run`. A response
-   * with a status below 500, an abort, or a local resource limit does not count against the
+   * with a status below 500, an early abort, or a local resource limit does not count against the
    * instance.
    */
   reportError(error: unknown, latencyMs?: number): void;
+  /**
+   * Returns the result to report if the caller aborts after waiting `waitedMs` for the instance:
+   * `error` if that is long after the service's usual latency, and otherwise `cancelled`.
+   * `waitedMs` defaults to the time since `acquire`.
+   */
+  classifyAbort(waitedMs?: number): CallResult;
 }
 
 /** Describes a call attempt that completed or found no usable instance. */
@@ -455,7 +461,7 @@ export interface RunOptions<T = unknown> extends PickOptions {
   /**
    * Returns whether an error counts as a failure of the instance. Other errors end the call without
    * counting against the instance. By default every error counts, except responses with a status
-   * from 300 to 499 or the gRPC equivalent. Aborts and local resource limits never count.
+   * from 300 to 499 or the gRPC equivalent. It does not apply to aborts and local resource limits.
    */
   readonly isFailure?: ((error: unknown) => boolean) | undefined;
   /**

@@ -18,7 +18,11 @@ import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Random, Time } from '../../lib/environment.js';
 import { CallTimes } from '../../lib/latency-histogram.js';
 import { PICK_KINDS_MAX } from '../../model/client-limits.js';
-import { appendResourceLimitHint, classifyError } from '../../model/error-classification.js';
+import {
+  appendResourceLimitHint,
+  classifyError,
+  wasAborted,
+} from '../../model/error-classification.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
 import { PRIMARY_ROLE } from '../../model/primary.js';
@@ -36,6 +40,7 @@ import type { Picker, Policy, WeightedEndpoint } from '../balancers/policy-inter
 import { selectSubset } from '../balancers/subset.js';
 import { wrapListener } from '../core/observable.js';
 import { DeadlineTimer } from '../core/timers.js';
+import { AbortThreshold } from '../health/abort-threshold.js';
 import { type HealthChange, HealthTracker } from '../health/health-tracker.js';
 import { diffInstanceLists } from '../health/instance-diff.js';
 import { RetryBudget } from '../health/retry-budget.js';
@@ -105,6 +110,7 @@ export class LoadBalancer {
   readonly #deps: LoadBalancerDeps;
   readonly #candidates = new CandidateList();
   readonly #health: HealthTracker;
+  readonly #abortThreshold = new AbortThreshold();
   /**
    * IDs of the instances excluded through `Discovery.avoid`, each with its number of active
    * handles.
@@ -123,6 +129,7 @@ export class LoadBalancer {
   #subset: readonly Instance[] | undefined;
   #healthVersion = -1;
   #isPanic = false;
+  #isClosed = false;
 
   constructor(deps: LoadBalancerDeps, config: BalancingConfig) {
     this.calls = new CallListeners(deps.service);
@@ -272,10 +279,17 @@ export class LoadBalancer {
     const healthResult = result === 'client_error' ? 'ok' : result;
     if (healthResult === 'ok' || (healthResult === 'error' && isSlower))
       load.latency.add(latencyMs, nowMs);
+    if (healthResult === 'ok' && !outcome.isConnect)
+      this.#abortThreshold.addResponse(latencyMs, nowMs);
     this.#health.end(instance.id, healthResult, elapsedMs, nowMs);
     this.#armTimer();
     if (result !== 'cancelled') this.#recordCallStats(outcome);
     this.calls.onCallEnded(outcome);
+  }
+
+  /** Classifies a caller's abort. After `close` it is part of a shutdown, however late it is. */
+  classifyAbort(waitedMs: number): api.CallResult {
+    return !this.#isClosed && this.#abortThreshold.isExceededBy(waitedMs) ? 'error' : 'cancelled';
   }
 
   #recordCallStats({ pick, latencyMs, result, isConnect }: CallOutcome): void {
@@ -308,6 +322,7 @@ export class LoadBalancer {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#timer.stop();
     this.calls.close();
   }
@@ -492,6 +507,7 @@ export interface CallOutcome {
 
 interface PickOwner {
   nowMs(): number;
+  classifyAbort(waitedMs: number): api.CallResult;
   onCallEnded(outcome: CallOutcome): void;
 }
 
@@ -540,7 +556,14 @@ export class CountedPick implements api.PickHandle {
 
   reportError(error: unknown, latencyMs?: number): void {
     appendResourceLimitHint(error);
-    this.report(classifyError(error), latencyMs);
+    this.report(
+      wasAborted(error) ? this.classifyAbort(latencyMs) : classifyError(error),
+      latencyMs,
+    );
+  }
+
+  classifyAbort(waitedMs = this.#deps.nowMs() - this.#startedAtMs): api.CallResult {
+    return this.#deps.classifyAbort(waitedMs);
   }
 
   /** Ends the request. If it was not reported, it counts as neither a success nor a failure. */

@@ -12,6 +12,7 @@ import {
   classifyValue,
   findResourceLimitHint,
   isErrorFromInstance,
+  wasAborted,
   wasConnectFailure,
   wasLastAttempt,
 } from '../../model/error-classification.js';
@@ -104,7 +105,7 @@ class RetryingCall<T> {
       } catch (error) {
         const failure = {
           error,
-          result: reportResult(pickHandle, () => this.#classifyError(error)),
+          result: reportResult(pickHandle, () => this.#classifyError(error, pickHandle)),
         };
         const retryPick = await this.#pickForRetry(pickHandle.instance, failure, attempt);
         if (retryPick === undefined)
@@ -134,12 +135,13 @@ class RetryingCall<T> {
   }
 
   /**
-   * Classifies a failed attempt. Cancellation by the caller and local resource limits do not count
+   * Classifies a failed attempt. An early abort and local resource limits do not count
    * against the instance, but a timeout does.
    */
-  #classifyError(error: unknown): CallResult {
-    if (this.#deadline.wasCancelled) return 'cancelled';
+  #classifyError(error: unknown, pickHandle: PickHandle): CallResult {
+    if (this.#deadline.wasCancelled) return pickHandle.classifyAbort();
     if (this.#deadline.signal.aborted) return 'error';
+    if (wasAborted(error)) return pickHandle.classifyAbort();
     return classifyError(error, this.#options.isFailure);
   }
 
@@ -163,7 +165,9 @@ class RetryingCall<T> {
     const attempts = { made: attempt, refused: this.#refusedCount };
     if (wasLastAttempt(this.#deps.maxAttempts, attempts) || this.#deadline.signal.aborted)
       return undefined;
-    const mayRepeat = this.#options.idempotent === true && (result === 'error' || isResourceLimit);
+    // A late abort counts as a failure, but its caller no longer wants a response.
+    const hasFailed = result === 'error' && !wasAborted(error);
+    const mayRepeat = this.#options.idempotent === true && (hasFailed || isResourceLimit);
     if (!mayRepeat && !isUnsent) return undefined;
     try {
       if (isResourceLimit)

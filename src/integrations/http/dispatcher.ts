@@ -4,6 +4,7 @@
  * would send them by default. The dispatcher closes everything that it opened and never keeps the
  * process alive.
  */
+import { EventEmitter } from 'node:events';
 import { type Duplex, Readable } from 'node:stream';
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
 import type { CallResult, Client, Discovery, PickHandle, PickOptions } from '../../client/index.js';
@@ -21,6 +22,7 @@ import {
 import { isTimeout } from '../../model/errors.js';
 import { getHttpAddress, rewriteLocation, rewriteLocationHeaders } from './address.js';
 import { ServicePools } from './connection-pools.js';
+import { ResponseWait } from './response-wait.js';
 
 type Request = Dispatcher.DispatchOptions;
 type Done = () => void;
@@ -350,7 +352,8 @@ class Exchange {
     const headersTimeout = this.#deps.attemptTimeoutMs ?? requestOptions.headersTimeout;
     try {
       const pool = this.#deps.service.poolFor(instance);
-      return pool.dispatch({ ...requestOptions, path, headersTimeout } as Request, attempt);
+      const body = attempt.trackUpload(request.body);
+      return pool.dispatch({ ...requestOptions, path, body, headersTimeout } as Request, attempt);
     } catch (cause) {
       const error = new Error(`requests cannot be sent to ${instance.url}`, { cause });
       attempt.onResponseError(this.control, error);
@@ -416,7 +419,9 @@ class Attempt implements Handler {
   readonly #pickHandle: PickHandle;
   readonly #options: AttemptOptions;
   readonly #sentAtMs = performance.now();
+  readonly #wait = new ResponseWait();
   #isSent = false;
+  #isUploading = false;
   #hasResponse = false;
   #isReported = false;
   #result: CallResult = 'ok';
@@ -427,21 +432,41 @@ class Attempt implements Handler {
     this.#options = options;
   }
 
-  /**
-   * Reports an attempt that the caller aborted. It counts against the instance only if the abort
-   * was a timeout.
-   */
+  /** Reports an attempt that the caller aborted. An explicit timeout always counts as a failure. */
   abandon(reason: Error): void {
-    this.#report(isTimeout(reason) ? 'error' : 'cancelled');
+    if (isTimeout(reason)) return this.#report('error');
+    const isBlockedByCaller = this.#isUploading || this.#options.control.paused;
+    const result = this.#wait.classifyAbort(this.#pickHandle, isBlockedByCaller);
+    this.#report(result, result === this.#result ? this.#latencyMs : undefined);
   }
 
   onRequestStart(controller: Controller): void {
     this.#isSent = true;
+    this.#options.control.onResume = this.#wait.restart;
     this.#options.control.setCurrentAttempt(controller);
   }
 
+  /**
+   * Returns the body to send, and notes when the caller has produced all of it, which undici does
+   * not tell a handler. `fetch` passes every body as an async iterable.
+   */
+  trackUpload(body: unknown): unknown {
+    if (!(Symbol.asyncIterator in Object(body))) return body;
+    this.#isUploading = true;
+    const onEnd = (): void => {
+      this.#isUploading = false;
+      this.#wait.restart();
+    };
+    // undici reads the length of a stream and destroys it after an error, so it is not wrapped.
+    if (body instanceof EventEmitter) return body.once('end', onEnd);
+    return (async function* () {
+      yield* body as AsyncIterable<unknown>;
+      onEnd();
+    })();
+  }
+
   onRequestUpgrade(_: Controller, status: number, headers: Headers, socket: Duplex): void {
-    this.#report('ok', performance.now() - this.#sentAtMs);
+    this.#report(classifyHttpStatus(status), performance.now() - this.#sentAtMs);
     const { control, handler } = this.#options;
     if (control.end()) handler.onRequestUpgrade?.(control, status, headers, socket);
   }
@@ -456,11 +481,13 @@ class Attempt implements Handler {
       this.#hasResponse = true;
       this.#latencyMs = performance.now() - this.#sentAtMs;
       this.#result = classifyHttpStatus(status, isFailure);
+      this.#wait.onHeaders(this.#result, headers);
     }
     handler.onResponseStart?.(control, status, { ...headers, ...rewrittenHeaders }, message);
   }
 
   onResponseData(_: Controller, chunk: Buffer): void {
+    this.#wait.restart();
     const { control, handler } = this.#options;
     handler.onResponseData?.(control, chunk);
   }
@@ -501,6 +528,8 @@ class RequestControl implements Controller {
   #current: Controller | undefined;
   /** Set if the response has a `Location` header that must be rewritten for the caller. */
   rewriteLocation: ((location: string) => string) | undefined;
+  /** Called when the caller reads on after a pause. */
+  onResume: Done | undefined;
   #reason: Error | null = null;
   #isFinished = false;
 
@@ -542,6 +571,7 @@ class RequestControl implements Controller {
   }
 
   resume(): void {
+    if (this.paused) this.onResume?.();
     this.#current?.resume();
   }
 

@@ -37,6 +37,7 @@ function createFakePool(...ids: readonly string[]) {
   const results: string[] = [];
   const deps = {
     nowMs: () => virtualTime.nowMs(),
+    classifyAbort: () => 'cancelled' as const,
     onCallEnded: ({ pick, result }: CallOutcome) =>
       void results.push(`${pick.instance.id} ${result}`),
   };

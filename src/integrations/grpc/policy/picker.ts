@@ -8,9 +8,11 @@ import type { experimental, Metadata } from '@grpc/grpc-js';
 import { route } from '../../../catalog/routing.js';
 import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type * as api from '../../../client/index.js';
+import { LruCache } from '../../../lib/collections/lru-cache.js';
 import { classifyGrpcStatus } from '../../../model/error-classification.js';
 import { isRollcallError } from '../../../model/errors.js';
 import type { GrpcJs } from '../shared-discovery.js';
+import { CallObserver } from './call-observer.js';
 
 type PickArgs = experimental.PickArgs;
 type PickResult = experimental.PickResult;
@@ -27,6 +29,8 @@ export interface PickerOptions {
 export type Leaf = Pick<experimental.LeafLoadBalancer, 'getPicker' | 'getConnectivityState'>;
 
 const NO_IDS: readonly string[] = [];
+/** Maximum number of remembered methods of one channel. Few services have more. */
+const METHODS_MAX = 256;
 
 export class RollcallPicker implements experimental.Picker {
   config: PickerOptions;
@@ -38,6 +42,11 @@ export class RollcallPicker implements experimental.Picker {
   readonly #leaves: ReadonlyMap<string, Leaf>;
   readonly #onSubsetChange: () => void;
   readonly #pendingPicks = new PendingPicks();
+  /**
+   * The methods of which a call has succeeded. Any other may be a watch that only its caller ends,
+   * and many servers send no headers before the first message.
+   */
+  readonly #completedMethods = new LruCache<string, true>(METHODS_MAX);
   /**
    * IDs of the instances that each call has tried, keyed by the object that grpc-js passes to every
    * attempt of that call.
@@ -173,19 +182,27 @@ export class RollcallPicker implements experimental.Picker {
 
   #withCallTracking(pickHandle: api.PickHandle, result: PickResult): PickResult {
     this.#pendingPicks.add(pickHandle);
-    const { isFailure } = this.config;
+    const observer = new CallObserver();
     return {
       ...result,
+      subchannel: result.subchannel && observer.wrap(result.subchannel),
       onCallStarted: () => this.#pendingPicks.markStarted(pickHandle),
       onCallEnded: (code: number) => {
         try {
-          pickHandle.report(classifyGrpcStatus(code, isFailure));
+          pickHandle.report(this.#classifyCall(code, observer, pickHandle));
         } finally {
           // End the pick even if the application's `isFailure` callback threw.
           pickHandle[Symbol.dispose]();
         }
       },
     } as PickResult;
+  }
+
+  #classifyCall(code: number, call: CallObserver, pickHandle: api.PickHandle): api.CallResult {
+    const result = classifyGrpcStatus(code, this.config.isFailure);
+    if (result === 'ok') this.#completedMethods.set(call.method, true);
+    const mayHaveHung = result === 'cancelled' && this.#completedMethods.get(call.method);
+    return mayHaveHung ? pickHandle.classifyAbort(call.waitedMs) : result;
   }
 
   /**

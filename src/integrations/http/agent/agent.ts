@@ -20,6 +20,7 @@ import {
   appendResourceLimitHint,
   classifyError,
   classifyHttpStatus,
+  wasAborted,
   wasTimedOut,
 } from '../../../model/error-classification.js';
 import {
@@ -29,6 +30,7 @@ import {
   rewriteLocationHeaders,
   shouldKeepSockets,
 } from '../address.js';
+import { ResponseWait } from '../response-wait.js';
 
 /**
  * Options for `createAgent`: those of `http.Agent`, plus TLS options for instances that use HTTPS.
@@ -74,6 +76,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
   readonly #redirectHosts = new RedirectHosts();
   readonly #subscription: Disposable;
   #activePoolKeys: ReadonlySet<string> = new Set();
+  #isDestroyed = false;
 
   constructor(discovery: api.Discovery, { pick, isFailure, ...options }: AgentOptions) {
     super({ keepAlive: true, ...options });
@@ -115,6 +118,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
   }
 
   override destroy(): void {
+    this.#isDestroyed = true;
     this.#subscription[Symbol.dispose]();
     super.destroy();
   }
@@ -132,7 +136,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
       pickHandle.report('cancelled');
       return failRequest(request, new Error(errorMessage));
     }
-    reportOnCompletion(request, pickHandle, this.#isFailure);
+    reportOnCompletion(request, pickHandle, this.#isFailure, () => this.#isDestroyed);
     this.#send(request, { ...options, ...getSocketOptions(pickHandle.instance) });
   }
 
@@ -257,54 +261,56 @@ function reportOnCompletion(
   request: ClientRequest,
   pickHandle: api.PickHandle,
   isFailure: AgentOptions['isFailure'],
+  isAgentDestroyed: () => boolean,
 ): void {
   const startedAtMs = performance.now();
   let latencyMs: number | undefined;
-  let receivedResponse: IncomingMessage | undefined;
+  let statusResult: api.CallResult = 'cancelled';
+  let hasTimedOut = false;
+  const wait = new ResponseWait();
   let isReported = false;
   const report = (result: api.CallResult): void => {
     if (isReported) return;
     isReported = true;
     pickHandle.report(result, latencyMs);
   };
+  const classifyAbort = (): api.CallResult => {
+    if (hasTimedOut) return 'error';
+    const isBlockedByCaller = !request.writableEnded || request.socket?.isPaused() === true;
+    return wait.classifyAbort(pickHandle, isBlockedByCaller || isAgentDestroyed());
+  };
+  request.once('finish', () => request.destroyed || wait.restart());
   request.once('response', (response) => {
-    receivedResponse = response;
     latencyMs = performance.now() - startedAtMs;
     if (request.listenerCount('response') === 0) response.resume();
+    try {
+      statusResult = classifyHttpStatus(response.statusCode!, isFailure);
+    } catch (error) {
+      // The application's `isFailure` callback threw, which must not interrupt the HTTP parser.
+      process.nextTick(() => {
+        throw error;
+      });
+    }
+    wait.onHeaders(statusResult, response.headers);
+    const socket = response.socket.on('data', wait.restart).on('resume', wait.restart);
+    request.once('close', () => socket.off('data', wait.restart).off('resume', wait.restart));
   });
-  let hasTimedOut = false;
   request.once('timeout', () => {
     hasTimedOut = true;
   });
   // Use errorMonitor to report before the caller's handler runs, because it may retry immediately.
   request.once(errorMonitor, (error) => {
     appendResourceLimitHint(error);
-    // A request that was destroyed before it failed was cancelled by its caller, unless that was
-    // due to a timeout.
-    const isCancelled = request.destroyed && !hasTimedOut && !wasTimedOut(error);
-    report(isCancelled ? 'cancelled' : classifyError(error));
+    // A request that was destroyed before it failed was aborted by its caller.
+    const isAborted = (request.destroyed && !wasTimedOut(error)) || wasAborted(error);
+    report(isAborted ? classifyAbort() : classifyError(error));
   });
   request.once('close', () => {
-    try {
-      report(classifyResponse(receivedResponse, isFailure));
-    } catch (error) {
-      // The application's `isFailure` callback threw. End the pick and rethrow.
-      report('cancelled');
-      throw error;
-    }
+    // An upgrade or CONNECT has a response but no `response` event, and a listener for its own
+    // event would keep Node.js from closing an unwanted connection.
+    const { res: response } = request as { readonly res?: IncomingMessage | null };
+    if (response && latencyMs === undefined) report(classifyHttpStatus(response.statusCode!));
+    else if (response?.complete) report(statusResult);
+    else report(request.socket?.readableEnded ? 'error' : classifyAbort());
   });
-}
-
-/**
- * Classifies a closed request. No response and no error means a protocol upgrade. An incomplete
- * response counts as a failure only if it has an error; otherwise the caller cancelled it.
- */
-function classifyResponse(
-  response: IncomingMessage | undefined,
-  isFailure: AgentOptions['isFailure'],
-): api.CallResult {
-  if (response === undefined) return 'ok';
-  const result = classifyHttpStatus(response.statusCode ?? 0, isFailure);
-  if (result === 'error' || response.complete) return result;
-  return response.errored === null ? 'cancelled' : 'error';
 }
