@@ -45,6 +45,8 @@ export class Load {
    * most instances of a large service.
    */
   times: CallTimes | undefined;
+  /** The version of a traffic split for which `times` counts, if any. */
+  side: 'old' | 'new' | undefined;
 
   constructor(table: InFlightTable) {
     this.table = table;

@@ -294,12 +294,15 @@ export class LoadBalancer {
 
   #recordCallStats({ pick, latencyMs, result, isConnect }: CallOutcome): void {
     const { load, instance } = pick;
-    load.times ??= new CallTimes();
-    const { times } = load;
     const split = this.#split;
     const isNew = split !== undefined && isNewVersion(instance, split);
+    const side = split && getNamedSide(instance, split);
+    // An instance can change its version and keep its ID.
+    if (load.times === undefined || load.side !== side) load.times = new CallTimes();
+    load.side = side;
+    const { times } = load;
     if (times.volume === 0) {
-      const splitKey = split && getNamedSide(instance, split) ? getStageKey(split) : '';
+      const splitKey = split && side ? getStageKey(split) : '';
       this.#deps.trackCalls({ id: instance.id, split: splitKey, isNew, times });
     }
     const hasFailed = result === 'error';

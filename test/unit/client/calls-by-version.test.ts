@@ -45,6 +45,10 @@ test('under a traffic split, calls are counted by version and percentage, and on
   call('8', 'ok');
   balancing.setConfig(configAtWeight(25));
   call('8', 'ok');
+  // An instance that is upgraded in place keeps its ID.
+  call('7', 'ok');
+  balancing.setInstances([instance({ id: '7', tags: { version: '8' } })]);
+  call('8', 'error');
   const rows = recordedStats.map(
     ({ id, split, isNew, times }) => `${id} ${split} ${isNew} ${times.failures}/${times.count}`,
   );
@@ -54,6 +58,8 @@ test('under a traffic split, calls are counted by version and percentage, and on
     '7 x/5 false 1/1',
     '8 x/5 true 1/3',
     '8 x/25 true 0/1',
+    '7 x/25 false 0/1',
+    '7 x/25 true 1/1',
   ]);
   balancing.close();
 });
