@@ -52,6 +52,7 @@ is unreachable, and is registered as soon as the cluster responds. It does not s
 registration, for example because the ID is in use. The instance is STARTING until the port accepts
 connections. Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING. When
 COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
+If it fails or is killed without having been asked to stop, the instance is marked DOWN first.
 Without COMMAND the instance stays registered until Ctrl-C.
 
 With --check: STARTING until every check has succeeded, UP after --check-rise successes in a row, DOWN after
@@ -276,13 +277,14 @@ async function runAndRegister(
       await drain(registration);
     },
   });
+  const hasCrashed = programExit.code !== 0 && !doneController.signal.aborted;
+  const exitText = `exited with ${programExit.signal ?? programExit.code}`;
   doneController.abort();
+  if (hasCrashed) await reportCrash(registration, exitText);
   await deregisterWithTimeout(registration);
   if (rejectionSignal.aborted) throw rejectionSignal.reason;
   const outcome = registration.revision === 0 ? 'was never registered' : 'deregistered';
-  note(
-    `rollcall: ${service}: ${outcome}, ${commandLine[0]} exited with ${programExit.signal ?? programExit.code}`,
-  );
+  note(`rollcall: ${service}: ${outcome}, ${commandLine[0]} ${exitText}`);
   return programExit;
 }
 
@@ -330,6 +332,22 @@ async function drain(registration: Registration): Promise<void> {
     if (!registration.signal.aborted) return;
   }
   await sleep(registration.drainWaitMs);
+}
+
+/** Maximum time that an unresponsive cluster can delay the deregistration after a crash. */
+const CRASH_REPORT_MS_MAX = 1_000;
+
+/**
+ * Marks the instance DOWN, so that the cluster can tell a crash from a graceful stop. Both changes
+ * share one write, which also stops its traffic. The check alone would not if the service fails open.
+ */
+async function reportCrash(registration: Registration, output: string): Promise<void> {
+  if (registration.revision === 0) return;
+  const options = { timeoutMs: CRASH_REPORT_MS_MAX };
+  await Promise.allSettled([
+    registration.setState('DOWN', options),
+    registration.reportCheck({ id: 'process', status: 'critical', output }, options),
+  ]);
 }
 
 const TERMINAL_STATES: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
