@@ -11,7 +11,7 @@ import { isHealthy } from '../../model/instance.js';
 import { type Command, withClient } from '../command-helpers.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
-import { parseName, parsePositiveInteger } from '../option-parsers.js';
+import { parseName, parsePositiveInteger, parseTag } from '../option-parsers.js';
 import { note } from '../output.js';
 
 const TIMEOUT_MS_DEFAULT = 30_000;
@@ -20,6 +20,7 @@ interface WaitFlags {
   readonly min?: number;
   readonly until: 'up' | 'gone';
   readonly id?: string;
+  readonly tag?: Readonly<Record<string, string>>;
   readonly timeout: number;
 }
 
@@ -29,6 +30,7 @@ export function addWait(program: Command): void {
     .argument('<service>', 'name of the service', parseName)
     .option('--min <n>', 'number of UP instances to wait for; default: 1', parsePositiveInteger)
     .option('--id <id>', 'wait for this instance', parseName)
+    .option('--tag <key=value>', 'count only instances with this tag, repeatable', parseTag)
     .duration('--timeout <duration>', 'maximum time to wait', TIMEOUT_MS_DEFAULT)
     .addOption(
       new Option('--until <what>', 'condition: up, or gone (no longer registered)')
@@ -40,6 +42,7 @@ export function addWait(program: Command): void {
       ['web', 'until one instance is UP'],
       ['web --min 3 --timeout 2m', 'exit code 0 once three are UP, 124 on timeout'],
       ['web --id blue', 'until the instance blue is UP'],
+      ['web --tag version=8 --min 2', 'until two instances of that version are UP'],
       ['web --until gone', 'until no instance is registered'],
       ['web --id blue --until gone', 'until blue is deregistered'],
       ['db && npm start', 'start once the database is UP'],
@@ -49,7 +52,7 @@ export function addWait(program: Command): void {
 async function runWait(command: Command, service: string, flags: WaitFlags): Promise<void> {
   const goal = parseGoal(flags);
   await withClient(command, async (client) => {
-    await using discovery = client.discover(service);
+    await using discovery = client.discover(service, { filter: flags.tag && { tags: flags.tag } });
     const goalReached = waitForGoal(discovery, goal, flags.timeout);
     using _progress = discovery.subscribe(createProgressPrinter(service, goal));
     if (await goalReached) return;
