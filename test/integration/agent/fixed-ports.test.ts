@@ -205,7 +205,13 @@ test('TCP ports and CONNECT tunnels report connects instead of requests, and fai
   const { client } = fixture;
   await addInstance('a', { version: '1' });
   await fixture.register('db', otherPort, { id: 'dead', tags: { version: '1' } });
-  const fields = toSplitFields({ tag: 'version', value: '1', weight: 100, seed: 'x' });
+  const fields = toSplitFields({
+    tag: 'version',
+    value: '1',
+    oldValues: ['0'],
+    weight: 100,
+    seed: 'x',
+  });
   await client.admin.setService('db', { policy: 'round-robin', fields });
   await apply(define());
   for (let i = 0; i < 19; i++) await connectTo('a');

@@ -16,7 +16,13 @@ test('under a traffic split, calls are counted by version and percentage, and on
   const recordedStats: Omit<CallStatsEntry, 'service'>[] = [];
   let urgentReports = 0;
   const configAtWeight = (weight: number) => {
-    const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 'x' });
+    const fields = toSplitFields({
+      tag: 'version',
+      value: '8',
+      oldValues: ['7'],
+      weight,
+      seed: 'x',
+    });
     return resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
   };
   const deps = {
