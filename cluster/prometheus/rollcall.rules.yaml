@@ -1,4 +1,4 @@
-# Recording rules, sixteen alerts and a watchdog. Two annotations determine each severity:
+# Recording rules, eighteen alerts and a watchdog. Two annotations determine each severity:
 #   page    act_now begins with Yes
 #   ticket  act_now begins with No, and hurts_users with Yes or Soon
 #   info    both begin with No
@@ -24,6 +24,11 @@ groups:
         expr: |
           max by (cluster, service, status, reason) (
             rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:partitioned
+          )
+      - record: rollcall:rollout
+        expr: |
+          max by (cluster, service, version, phase) (
+            rollcall_rollout{job="rollcall"} unless ignoring (service, version, phase) rollcall:partitioned
           )
       - record: rollcall:service_expected
         expr: |
@@ -163,6 +168,22 @@ groups:
           first_step: "Run `rollcall why {{ $labels.service }}` to see the claims to the primary role."
           runbook: docs/operations/runbook.md#rollcallservicenoprimary
 
+      - alert: RollcallServiceVersionShortage
+        # The range bridges a more severe reason that is too brief for its own alert. This alert
+        # pages because its reason takes precedence over calls_failing.
+        expr: max by (cluster, service) (max_over_time(rollcall:service_health{reason="version_shortage"}[2m]))
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: "Few instances of {{ $labels.service }} have all its traffic, while others are idle"
+          description: >-
+            The active version of {{ $labels.service }} has fewer than half of the earlier number of
+            instances. Healthy instances of a retired or pending version are held back.
+          hurts_users: "Yes: each remaining instance has more than twice its earlier load."
+          act_now: "Yes: start instances of the active version, or give the idle version traffic."
+          first_step: "Run `rollcall instances {{ $labels.service }}` to see which instances are held back."
+          runbook: docs/operations/runbook.md#rollcallserviceversionshortage
+
       - alert: RollcallServiceHighErrorRate
         expr: max by (cluster, service) (rollcall:service_health{reason="calls_failing"})
         for: 5m
@@ -237,6 +258,21 @@ groups:
           act_now: "No: at least half are UP, or the instances were drained or are still starting."
           first_step: "Run `rollcall why {{ $labels.service }}` to see which instances departed, when and why."
           runbook: docs/operations/runbook.md#rollcallservicebelowexpected
+
+      - alert: RollcallRolloutHeld
+        # The rollout has already waited for its progress deadline, or cannot be rolled back.
+        expr: max by (cluster, service, version) (rollcall:rollout{phase="held"})
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The rollout of {{ $labels.version }} for {{ $labels.service }} is held"
+          description: >-
+            The rollout lacks the evidence or the capacity for its next step, or it has failed and
+            no instance of the old version is healthy.
+          hurts_users: "Soon: an unproven version keeps its share of the traffic."
+          act_now: "No: the share does not grow. RollcallServiceHighErrorRate pages if calls fail."
+          first_step: "Run `rollcall rollout status {{ $labels.service }}` to see what it waits for."
+          runbook: docs/operations/runbook.md#rollcallrolloutheld
 
       - alert: RollcallNoSpareMember
         # A single-member cluster has no failure tolerance by design.

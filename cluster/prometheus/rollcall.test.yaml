@@ -147,6 +147,37 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceNoPrimary", alertstate="firing", service="db", severity="page"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallServicePrimaryConflict", alertstate="firing", service="cache", severity="ticket"}', value: 1 }
 
+  - name: RollcallServiceVersionShortage fires although a more severe reason interrupts it, but not for a brief shortage
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="version_shortage"}', values: '1x5 stale _x2 1x12 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="most_missing"}', values: '_x6 1x2 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="api", status="degraded", reason="version_shortage"}', values: '1x2 stale' }
+    promql_expr_test:
+      - { eval_time: 45s, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - eval_time: 3m15s
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceVersionShortage", alertstate="firing", service="web", severity="page"}', value: 1 }
+      - { eval_time: 9m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+
+  - name: RollcallRolloutHeld fires only for a held rollout, and ignores a partitioned member
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_rollout{job="rollcall", instance="r1", service="web", version="version=8", phase="held"}', values: '1x20 stale' }
+      - { series: 'rollcall_rollout{job="rollcall", instance="r1", service="api", version="version=8", phase="waiting"}', values: '1x40' }
+      - { series: 'rollcall_rollout{job="rollcall", instance="r1", service="db", version="version=8", phase="paused"}', values: '1x40' }
+      - { series: 'rollcall_rollout{job="rollcall", instance="r2", service="cache", version="version=8", phase="held"}', values: '1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '-1x40' }
+    promql_expr_test:
+      - { eval_time: 45s, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - eval_time: 3m15s
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallRolloutHeld", alertstate="firing", service="web", version="version=8", severity="ticket"}', value: 1 }
+      - { eval_time: 9m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+
   - name: RollcallServiceDown fires even though a partitioned member still reports the instances
     interval: 15s
     input_series:

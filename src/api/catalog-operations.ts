@@ -159,8 +159,15 @@ export const CATALOG_OPERATIONS: OperationsOf<
     'services',
     ({ after, limit }) => ({ type: 'services', after, limit }),
     ({ services, more }) => ({
-      services: services.map(({ name: service, instances, expected, counts, health }) => {
-        return { service, instances, expected, ...withMissingCount(counts, expected), ...health };
+      services: services.map(({ name: service, instances, expected, counts, health, rollout }) => {
+        return {
+          service,
+          instances,
+          expected,
+          ...withMissingCount(counts, expected),
+          ...health,
+          ...(rollout && { rollout }),
+        };
       }),
       nextAfter: more ? (services.at(-1)?.name ?? '') : '',
     }),

@@ -3,12 +3,15 @@
  * and the web UI all change it with these functions, by compare-and-set. Invariant: a rollout in
  * progress describes the split that is in force. Pure.
  */
+
 import { decodeRollout, ROLLOUT_FIELD } from '../codec/version-fields.js';
-import type { Rollout, RolloutPhase } from '../model/rollout.js';
+import { truncateText } from '../lib/truncate-text.js';
+import type { Rollout, RolloutPhase, RolloutSummary } from '../model/rollout.js';
 import { type ServiceSettings, withFields } from '../model/settings.js';
 import type { Retirement, Split, Version } from '../model/split.js';
 import { NO_BASELINE } from './rollout-baseline.js';
 import {
+  formatVersionTag,
   getNamedSide,
   getStageKey,
   hasVersion,
@@ -30,6 +33,8 @@ import {
 export const MANUAL_ROLLBACK_REASON = 'it was undone manually';
 /** A promotion that replaces more instances than this retires their whole version. */
 export const RETIRED_INSTANCES_MAX = 2_000;
+/** Enough for every reason that the leader gives. */
+export const SUMMARY_TEXT_BYTES_MAX = 256;
 
 /** Returns the rollout that is in progress, or else the last one. */
 export function parseRollout(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
@@ -53,6 +58,19 @@ export function isRolloutFinished({ state }: Pick<Rollout, 'state'>): boolean {
 export function getRolloutPhase({ state, wait }: Pick<Rollout, 'state' | 'wait'>): RolloutPhase {
   if (wait?.isHeld) return 'held';
   return state === 'running' && wait !== undefined ? 'waiting' : state;
+}
+
+/** Returns undefined if no rollout is in progress. */
+export function summarizeRollout(rollout: Rollout | undefined): RolloutSummary | undefined {
+  if (rollout === undefined || isRolloutFinished(rollout)) return undefined;
+  // Any client with `operate` can write these texts, and they go into listings and metric labels.
+  const limit = (text: string) => truncateText(text.toWellFormed(), SUMMARY_TEXT_BYTES_MAX);
+  return {
+    version: limit(formatVersionTag(rollout.split)),
+    weight: rollout.split.weight,
+    phase: getRolloutPhase(rollout),
+    reason: limit(rollout.wait?.text ?? ''),
+  };
 }
 
 /** Pauses or resumes a rollout in progress. This restarts its progress deadline. */

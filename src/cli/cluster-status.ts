@@ -14,6 +14,7 @@ import {
 } from '../format/member-health.js';
 import { type FailureOutcome, isRollcallError, RollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
+import { compareRollouts, type ServiceRollout } from '../model/rollout.js';
 import { compareHealth } from '../model/service-health.js';
 import { wallMs } from './command-deps.js';
 import { note } from './output.js';
@@ -267,16 +268,25 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
   return auditEntries;
 }
 
-/**
- * Returns the unhealthy services, worst first. Returns undefined without a quorum or read
- * permission.
- */
-export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
-  if (!hasQuorum) return undefined;
-  return client.services().then(
-    (services) => services.filter(({ health }) => health !== 'healthy').sort(compareHealth),
-    () => undefined,
-  );
+/** Both lists are missing without a quorum or read permission. */
+export interface ServicesStatus {
+  /** The unhealthy services, worst first. */
+  readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
+  /** The rollouts in progress, the held ones first. */
+  readonly rollouts?: readonly ServiceRollout[] | undefined;
+}
+
+export async function readServicesStatus(
+  client: api.Client,
+  hasQuorum: boolean,
+): Promise<ServicesStatus> {
+  const services = hasQuorum ? await client.services().catch(() => undefined) : undefined;
+  return {
+    unhealthy: services?.filter(({ health }) => health !== 'healthy').sort(compareHealth),
+    rollouts: services
+      ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))
+      .sort(compareRollouts),
+  };
 }
 
 /**

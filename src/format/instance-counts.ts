@@ -1,5 +1,5 @@
 /** Formats the instance counts of a service, and the progress of its rollout. */
-import type { Rollout } from '../model/rollout.js';
+import type { Rollout, RolloutSummary } from '../model/rollout.js';
 
 type StateCounts = Readonly<
   Record<'expected' | 'up' | 'starting' | 'draining' | 'down' | 'suspect' | 'lost', number>
@@ -51,4 +51,9 @@ export function describeRollout({
   return state === 'paused'
     ? `${statusText}, and is paused there; ${nextSteps}`
     : `${statusText}; ${nextSteps}`;
+}
+
+/** Describes a rollout in progress, such as "version=8 is held at 5 %: …". */
+export function describeRolloutSummary({ version, weight, phase, reason }: RolloutSummary): string {
+  return `${version} is ${phase} at ${weight} %${reason === '' ? '' : `: ${reason}`}`;
 }

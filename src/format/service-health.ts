@@ -4,7 +4,7 @@ import type { HealthReason } from '../model/service-health.js';
 import type { ServiceSummary } from '../rpc/response-views.js';
 import { describeStates } from './instance-counts.js';
 
-type Summary = Omit<ServiceSummary, 'service' | 'instances' | 'missing' | 'since'>;
+type Summary = Omit<ServiceSummary, 'service' | 'instances' | 'missing' | 'since' | 'rollout'>;
 
 const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   none_up: () => 'no instance is UP',

@@ -541,8 +541,8 @@ export interface ServiceSummary {
    */
   readonly health: string;
   /**
-   * Reason for the health value, such as "ok" or "calls_failing". docs/reference/metrics.md lists
-   * all reasons.
+   * Reason for the health value, such as "ok", "calls_failing" or "version_shortage".
+   * docs/reference/metrics.md lists all reasons.
    */
   readonly reason: string;
   /**
@@ -552,6 +552,20 @@ export interface ServiceSummary {
   readonly lost: number;
   /** Fraction of calls that failed in the last one to two minutes, from 0 to 1. */
   readonly failedShare: number;
+  /** The rollout that is in progress. Unset if there is none. */
+  readonly rollout: RolloutSummary | undefined;
+}
+
+/** A rollout in progress. Its texts are truncated to 256 bytes. */
+export interface RolloutSummary {
+  /** The new version, as TAG=VALUE. */
+  readonly version: string;
+  /** Percentage of users on the new version. */
+  readonly weight: number;
+  /** "running", "waiting", "paused" or "held". A held rollout needs an operator's attention. */
+  readonly phase: string;
+  /** Why the rollout waits or is held. Empty otherwise. */
+  readonly reason: string;
 }
 
 export interface ServicesResponse {

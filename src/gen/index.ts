@@ -167,6 +167,7 @@ export interface Messages {
   ResetPrimaryResponse: catalog.ResetPrimaryResponse;
   RevokeSessionRequest: sessions.RevokeSessionRequest;
   RevokeSessionResponse: sessions.RevokeSessionResponse;
+  RolloutSummary: catalog.RolloutSummary;
   RulesRequest: access.RulesRequest;
   RulesResponse: access.RulesResponse;
   ServiceCalls: calls.ServiceCalls;

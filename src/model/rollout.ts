@@ -100,3 +100,23 @@ export interface Baseline {
   /** Number of client identities that are expected to report call results; 0 if unknown. */
   readonly identities: number;
 }
+
+/** A rollout in progress, as the list of services and the metrics report it. */
+export interface RolloutSummary {
+  /** The new version, as TAG=VALUE. */
+  readonly version: string;
+  /** The percentage of users on the new version. */
+  readonly weight: number;
+  readonly phase: RolloutPhase;
+  /** Why the rollout waits or is held. Empty otherwise. */
+  readonly reason: string;
+}
+
+export interface ServiceRollout extends RolloutSummary {
+  readonly service: string;
+}
+
+/** Orders held rollouts first, so that a truncated list keeps them. */
+export function compareRollouts(a: RolloutSummary, b: RolloutSummary): number {
+  return Number(b.phase === 'held') - Number(a.phase === 'held');
+}

@@ -2,9 +2,11 @@
  * Response messages with their fields narrowed to domain types. The SDK returns them, and the CLI
  * and a member's web UI format them.
  */
+
 import type * as wire from '../gen/index.js';
 import type { AuditAction, DepartureReason, ValueAction } from '../model/audit-records.js';
 import type { ClusterEvent } from '../model/cluster-events.js';
+import type { RolloutSummary } from '../model/rollout.js';
 import type { ServiceHealth } from '../model/service-health.js';
 
 /** The status of a member and its view of the cluster. */
@@ -25,7 +27,11 @@ export interface MemberEvents extends Omit<wire.EventsResponse, 'events'> {
 }
 
 /** A service with its instance counts and health. */
-export type ServiceSummary = Omit<wire.ServiceSummary, keyof ServiceHealth> & ServiceHealth;
+export type ServiceSummary = Omit<wire.ServiceSummary, keyof ServiceHealth | 'rollout'> &
+  ServiceHealth & {
+    /** The rollout that is in progress. */
+    readonly rollout: RolloutSummary | null;
+  };
 
 /** Record of an ended registration, with the reason why the instance was deregistered. */
 export interface DepartureView extends wire.Departure {

@@ -20,6 +20,7 @@ import type {
   QuotaUsage,
   TreeNode,
 } from '../model/node.js';
+import type { RolloutSummary } from '../model/rollout.js';
 import type { ServiceHealth } from '../model/service-health.js';
 import type { SessionInfo, TtlSession } from '../model/session.js';
 import type { ServiceSettings } from '../model/settings.js';
@@ -195,6 +196,7 @@ export type QueryResult =
         readonly expected: number;
         readonly counts: StateCounts;
         readonly health: ServiceHealth;
+        readonly rollout?: RolloutSummary;
       }[];
       readonly more: boolean;
     }

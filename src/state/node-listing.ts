@@ -3,6 +3,7 @@
  * page is bounded by count and bytes. The pages of one listing may come from different revisions.
  */
 
+import { parseRollout, summarizeRollout } from '../catalog/rollout.js';
 import { getExpectedCount } from '../codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
@@ -11,6 +12,8 @@ import { estimateExtensionBytes } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
 import { type CreationOrder, compareByCreation, READ, type TreeNode } from '../model/node.js';
 import { childPath, comparePaths, isWithin, lastPathSegment, ROOT } from '../model/path.js';
+import type { RolloutSummary } from '../model/rollout.js';
+import { NO_SETTINGS } from '../model/settings.js';
 import { isAllowedByAcl } from './acl.js';
 import type { ChildCursor } from './child-list.js';
 import { NO_DATA } from './node-row-allocator.js';
@@ -153,7 +156,8 @@ export interface ServicesRequest {
 }
 
 export function readServices(state: TreeState, request: ServicesRequest) {
-  const services: { name: string; count: number; expected: number }[] = [];
+  const services: { name: string; count: number; expected: number; rollout?: RolloutSummary }[] =
+    [];
   const subtreeRoot = state.nodes.get(qualifyPath(request.root ?? ROOT, SERVICES_ROOT));
   const nextService =
     subtreeRoot === undefined ? () => undefined : iterateByName(subtreeRoot, request.after);
@@ -161,17 +165,16 @@ export function readServices(state: TreeState, request: ServicesRequest) {
     const name = lastPathSegment(node.path);
     if (request.isVisible?.(name) === false) continue;
     if (services.length >= Math.max(1, request.limit)) return { services, more: true };
-    services.push({ name, count: node.childCount, expected: readExpectedCount(node) });
+    services.push({ name, count: node.childCount, ...summarizeSettings(node) });
   }
   return { services, more: false };
 }
 
-/**
- * Returns the expected instance count from a service's settings, or 0 if unset. Most services have
- * no settings and skip the decoding.
- */
-function readExpectedCount(node: NodeRecord): number {
-  return node.dataLength === 0 ? 0 : getExpectedCount(decodeSettings(node.data)?.fields ?? {});
+/** Returns a service's expected instance count, or 0 if unset, and its rollout in progress. */
+function summarizeSettings(node: NodeRecord) {
+  const settings = (node.dataLength > 0 && decodeSettings(node.data)) || NO_SETTINGS;
+  const rollout = summarizeRollout(parseRollout(settings));
+  return { expected: getExpectedCount(settings.fields), ...(rollout && { rollout }) };
 }
 
 class PageBuilder {

@@ -86,5 +86,11 @@ export const DAILY_DASHBOARD = {
       max: 1,
     }),
     ...callPanels,
+    graph({
+      title: 'Rollouts in progress',
+      description: 'A held rollout needs attention. `rollcall status` gives the reason.',
+      queries: [['rollcall:rollout{cluster=~"$cluster"}', '{{service}} {{version}}: {{phase}}']],
+      stacked: true,
+    }),
   ],
 };

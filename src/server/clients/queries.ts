@@ -4,6 +4,7 @@
  * requested by name.
  */
 
+import { SUMMARY_TEXT_BYTES_MAX } from '../../catalog/rollout.js';
 import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
 import { unreachable } from '../../lib/assert.js';
@@ -491,14 +492,18 @@ function listServices(
   // early instead of decoding a large catalog in one step.
   let budget = INSTANCES_COUNTED_PER_PAGE_MAX;
   let length = 0;
-  while (length < services.length && budget > 0)
-    budget -= counts.advanceCount(qualifyName(root, services[length++]!.name), budget);
-  const summaries = services.slice(0, length).map(({ name, count, expected }) => {
+  let rolloutBytes = 0;
+  while (length < services.length && budget > 0 && rolloutBytes < PAGE_BYTES_MAX) {
+    const { name, rollout } = services[length++]!;
+    budget -= counts.advanceCount(qualifyName(root, name), budget);
+    if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
+  }
+  const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
     const qualifiedName = qualifyName(root, name);
     return {
       name,
       instances: count,
-      expected,
+      ...settings,
       counts: counts.getCounts(qualifiedName),
       health: healthOf(qualifiedName),
     };

@@ -6,6 +6,7 @@
  */
 
 import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../model/limits.js';
+import { compareRollouts } from '../../model/rollout.js';
 import { compareHealth } from '../../model/service-health.js';
 import type { CustomMetric, Sample } from './custom-collector.js';
 import type { InstanceCount, ScrapeSnapshot } from './scrape-snapshot.js';
@@ -211,6 +212,11 @@ const LABELLED: MetricTable = {
     help: 'Always 1. The labels give the health of a service (healthy, degraded or down) and its reason.',
     values: ({ health }) => healthSamples(health),
   },
+  rollout: {
+    type: 'gauge',
+    help: 'Always 1. One series for each rollout in progress, with its phase: running, waiting, paused or held.',
+    values: ({ rollouts }) => rolloutSamples(rollouts),
+  },
   service_expected_instances: {
     type: 'gauge',
     help: 'Expected number of instances, for services whose settings specify one.',
@@ -345,6 +351,16 @@ function healthSamples(services: ScrapeSnapshot['health']): Sample[] {
     value: 1,
     labels: { service, status: health, reason },
   }));
+}
+
+/** Maximum number of rollouts that get a series. An alert depends on those that are held. */
+const ROLLOUTS_MAX = 1_000;
+
+function rolloutSamples(rollouts: ScrapeSnapshot['rollouts']): Sample[] {
+  return rollouts
+    .toSorted(compareRollouts)
+    .slice(0, ROLLOUTS_MAX)
+    .map(({ service, version, phase }) => ({ value: 1, labels: { service, version, phase } }));
 }
 
 type ServiceCount = Pick<InstanceCount, 'service' | 'count'>;

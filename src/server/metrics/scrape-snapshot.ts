@@ -12,6 +12,7 @@ import { quorumSize } from '../../model/membership.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+import type { ServiceRollout } from '../../model/rollout.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { CallerCounts } from '../../model/subscribers.js';
 import type { NodePage } from '../../state/node-listing.js';
@@ -53,6 +54,8 @@ export interface ScrapeSnapshot {
   readonly expectations: readonly ServiceExpectation[];
   /** Health of every service in the default namespace, sorted by name. */
   readonly health: readonly NamedHealth[];
+  /** The rollouts in progress in the default namespace. */
+  readonly rollouts: readonly ServiceRollout[];
   readonly departures: readonly DepartureCount[];
   readonly callers: CallerCounts;
   /** Call statistics that callers have reported to this member. */
@@ -179,6 +182,7 @@ export function createSnapshotReader(
       nodes: tree.nodeCount,
       ...counts,
       health,
+      rollouts: core.parts.versions.listRollouts(ROOT),
       departures: core.parts.recentEvents.departures.list(
         counts.instances.map(({ service }) => service),
       ),

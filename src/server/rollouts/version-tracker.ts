@@ -1,4 +1,5 @@
 /** Follows the applied events for the services that have a version policy. Others cost a lookup. */
+import { summarizeRollout } from '../../catalog/rollout.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { isInstancePath, isServicesRoot } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
@@ -7,6 +8,7 @@ import type { Clock } from '../../lib/environment.js';
 import type { TreeEvent } from '../../model/event.js';
 import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
+import type { ServiceRollout } from '../../model/rollout.js';
 import { NO_SETTINGS } from '../../model/settings.js';
 import type { State } from '../../state/state-machine.js';
 import { VersionedService } from './versioned-service.js';
@@ -47,6 +49,14 @@ export class VersionTracker {
         else service?.setInstance(event, this.#clock.nowMs());
       }
     }
+  }
+
+  /** Lists the rollouts in progress in the namespace with this root. */
+  listRollouts(root: string): ServiceRollout[] {
+    return [...this.services].flatMap(([path, { rollout }]) => {
+      const summary = extractNamespaceRoot(path) === root && summarizeRollout(rollout);
+      return summary ? { service: lastPathSegment(path), ...summary } : [];
+    });
   }
 
   #readSettings(path: string): void {

@@ -66,6 +66,8 @@ const OUTAGE_PANELS = [
  * instance list, and requests that members rejected.
  */
 const NORMALLY_EMPTY_PANELS = [
+  // The test runs no rollout.
+  'Rollcall: daily overview: Rollouts in progress',
   'Rollcall: daily overview: 4. Callers with an outdated instance list',
   'Rollcall: on-call: Callers with an outdated instance list, by member',
   'Rollcall: member details: Failed requests',

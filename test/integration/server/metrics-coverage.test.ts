@@ -55,6 +55,7 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_backup_age_seconds',
   'rollcall_backup_interval_seconds',
   'rollcall_overloaded',
+  'rollcall_rollout',
   'rollcall_expiry_postponed_seconds_total',
   'rollcall_handshakes_shed_total',
   'rollcall_access_denials_total',

@@ -2,13 +2,14 @@
  * Tests the CLI commands that show, use and remove suspects (timed-out instances that may still be
  * alive), against one member whose clock the test advances.
  */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { startRollout } from '../../../src/cli/commands/rollout/rollout-controller.js';
-import { createProgram } from '../../../src/cli/program.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { CONTAINER_IDLE_MS } from '../../../src/server/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
+import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
@@ -22,24 +23,7 @@ beforeEach(async () => {
 });
 afterEach(() => harness.stop());
 
-/** Runs a CLI command line and returns its stdout and stderr combined. */
-async function rollcall(line: string): Promise<string> {
-  let printed = '';
-  const spies = [process.stdout, process.stderr].map((stream) =>
-    vi.spyOn(stream, 'write').mockImplementation((text, ...rest) => {
-      printed += text;
-      for (const callback of rest) if (typeof callback === 'function') callback();
-      return true;
-    }),
-  );
-  const args = [...line.split(' '), '--endpoints', harness.address];
-  try {
-    await (await createProgram(args)).parseAsync(args, { from: 'user' });
-  } finally {
-    for (const spy of spies) spy.mockRestore();
-  }
-  return printed;
-}
+const rollcall = (line: string) => runInProcess(harness.address, line);
 
 function instance(id: string, version: string) {
   return { service, id, address: '10.0.0.1', port: ++lastPort, tags: { version } };

@@ -25,6 +25,7 @@ export function makeServiceSummary(fields: Partial<ServiceSummary> = {}): Servic
     service: 'web',
     instances: fields.up ?? 0,
     since: 0,
+    rollout: null,
     ...ZERO_COUNTS,
     ...fields,
   };

@@ -42,8 +42,8 @@ it('warns about a certificate that expires within two weeks and shows the renewa
 it('the JSON status has null, not an empty list, for unhealthy services when their health is unknown', () => {
   const status = { leader: undefined } as never;
   const leaderlessStatus = { reference: status, members: [] };
-  expect(toStatusJson(leaderlessStatus, undefined)).toMatchObject({ unhealthy: null });
-  expect(toStatusJson(leaderlessStatus, [])).toMatchObject({ unhealthy: [] });
+  expect(toStatusJson(leaderlessStatus, {})).toMatchObject({ rollouts: null, unhealthy: null });
+  expect(toStatusJson(leaderlessStatus, { unhealthy: [] })).toMatchObject({ unhealthy: [] });
 });
 
 it('the member table fits 80 columns without truncation, even with large values', () => {

@@ -48,6 +48,7 @@ test('a scrape reports a service below its expected count as degraded, and count
     'rollcall_service_health{service="web",status="degraded",reason="most_missing"} 1\n',
   );
   expect(text).toContain('rollcall_services_unhealthy 1\n');
+  expect(text).toContain('rollcall_rollout{service="web",version="version=8",phase="held"} 1\n');
   expect(text).toContain('rollcall_departures_total{service="web",reason="expired"} 8\n');
   expect(text).toContain('rollcall_callers{state="stale"} 1\n');
   expect(text).toContain('rollcall_service_calls_total{service="web",result="error"} 1\n');

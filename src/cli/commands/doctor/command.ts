@@ -15,7 +15,7 @@ import {
   callMember,
   readClusterStatus,
   readRecentEvents,
-  readUnhealthy,
+  readServicesStatus,
 } from '../../cluster-status.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { EXIT, Exit } from '../../errors.js';
@@ -88,11 +88,11 @@ const DIAGNOSE_TIMEOUT_MS = 5_000;
 
 async function collectDiagnostics(client: Client): Promise<ClusterDiagnostics> {
   const { reference: status, members } = await readClusterStatus(client);
-  const [diagnosedMembers, unhealthy] = await Promise.all([
+  const [diagnosedMembers, services] = await Promise.all([
     Promise.all(members.map((row) => diagnoseMember(client, row))),
-    readUnhealthy(client, status.hasQuorum),
+    readServicesStatus(client, status.hasQuorum),
   ]);
-  return { status, members: diagnosedMembers, unhealthy, now: Date.now() };
+  return { status, members: diagnosedMembers, ...services, now: Date.now() };
 }
 
 async function diagnoseMember(client: Client, row: MemberView): Promise<DiagnosedMember> {
@@ -133,7 +133,7 @@ async function buildSupportBundle(
   diagnostics: ClusterDiagnostics,
   findings: readonly Finding[],
 ) {
-  const { members, status, unhealthy, now } = diagnostics;
+  const { members, status, unhealthy, rollouts, now } = diagnostics;
   const [events, auditEntries, memberRows] = await Promise.all([
     readRecentEvents(client, now - EVENT_WINDOW_MS).then(
       ({ events: recentEvents }) => recentEvents.map(toEventJson),
@@ -151,6 +151,7 @@ async function buildSupportBundle(
     findings,
     status,
     unhealthy: unhealthy?.map(toServiceSummaryJson) ?? null,
+    rollouts: rollouts ?? null,
     members: memberRows,
     events,
     audit: auditEntries,

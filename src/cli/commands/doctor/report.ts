@@ -4,7 +4,7 @@
  */
 
 import type { MemberDiagnostics, MemberStatusView, ServiceSummary } from '../../../client/index.js';
-import { describeStates } from '../../../format/instance-counts.js';
+import { describeRolloutSummary, describeStates } from '../../../format/instance-counts.js';
 import {
   describeFailures,
   describeVersion,
@@ -21,6 +21,7 @@ import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
+import type { ServicesStatus } from '../../cluster-status.js';
 import { DESCRIPTORS_RESERVED } from '../../limits.js';
 import { printable } from '../../output.js';
 
@@ -127,6 +128,7 @@ const CLUSTER_CHECKS = [
   checkMembers,
   checkQuorum,
   checkServices,
+  checkRollouts,
   checkPorts,
   checkClocks,
   checkVersions,
@@ -174,10 +176,24 @@ function checkServices({ unhealthy }: ClusterDiagnostics): Finding[] {
   }));
 }
 
+function checkRollouts({ rollouts = [] }: ClusterDiagnostics): Finding[] {
+  return rollouts
+    .filter(({ phase }) => phase === 'held')
+    .map(({ service, ...rollout }) => ({
+      check: 'services',
+      level: 'warning',
+      subject: service,
+      message: `the rollout of ${describeRolloutSummary(rollout)}`,
+      hint: `it continues once the cause is removed; \`rollcall rollout undo ${service}\` rolls it back`,
+    }));
+}
+
 function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
   if (reason === 'no_primary' || reason === 'primary_conflict')
     return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them`;
+  if (reason === 'version_shortage')
+    return `\`rollcall instances ${service}\` shows which instances are held back; roll out their version, or start more of the active one`;
   if (reason === 'not_ready' || reason === 'instances_down')
     return `\`rollcall instances ${service}\` shows the instances that are not UP`;
   return suspect === 0
@@ -326,12 +342,10 @@ export interface DiagnosedMember extends MemberView {
   readonly diagnosticsError: string;
 }
 
-export interface ClusterDiagnostics {
+export interface ClusterDiagnostics extends ServicesStatus {
   /** The status reported by one member, preferably one that has a leader. */
   readonly status: MemberStatusView;
   readonly members: readonly DiagnosedMember[];
-  /** Services with fewer instances than expected, or undefined if no member could report them. */
-  readonly unhealthy: readonly ServiceSummary[] | undefined;
   /** Current time in milliseconds since the Unix epoch. */
   readonly now: number;
 }

@@ -3,7 +3,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client, MemberStatusView, ServiceSummary } from '../../../client/index.js';
+import type { Client, MemberStatusView } from '../../../client/index.js';
 import {
   type ClusterStatus,
   describeFailures,
@@ -25,7 +25,11 @@ import {
 import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { describeDuration } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
-import { readClusterStatus, readUnhealthy } from '../../cluster-status.js';
+import {
+  readClusterStatus,
+  readServicesStatus,
+  type ServicesStatus,
+} from '../../cluster-status.js';
 import { wallMs } from '../../command-deps.js';
 import type { Command } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
@@ -41,6 +45,7 @@ import {
   printTable,
 } from '../../output.js';
 import {
+  describeRollouts,
   describeUnhealthy,
   getMemberColumns,
   REACHABLE_COLUMN,
@@ -75,9 +80,9 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
     ? await waitUntilSafeToRestart(client, timeout)
     : await readClusterStatus(client);
   const { reference, members } = clusterStatus;
-  const unhealthy = await readUnhealthy(client, reference.hasQuorum);
-  if (isDataFormat(output)) await printObject(toStatusJson(clusterStatus, unhealthy), output);
-  else printStatus(clusterStatus, unhealthy ?? [], output === 'wide');
+  const services = await readServicesStatus(client, reference.hasQuorum);
+  if (isDataFormat(output)) await printObject(toStatusJson(clusterStatus, services), output);
+  else printStatus(clusterStatus, services, output === 'wide');
   for (const row of members) {
     const { name, disk } = row.view ?? row.member;
     const consequence =
@@ -105,13 +110,10 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
   if (memberIssues.length > 0) throw new Failure(memberIssues.join('\n'));
 }
 
-/**
- * Returns the JSON output of `status`. `unhealthy` is undefined if no member could report service
- * health.
- */
+/** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  unhealthy: readonly ServiceSummary[] | undefined,
+  { unhealthy, rollouts }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -121,18 +123,29 @@ export function toStatusJson(
     reachability: row.reachability,
   }));
   const rows = unhealthy?.map(toServiceSummaryJson) ?? null;
-  return { ...otherFields, leader: leader ?? null, endpoint, members, unhealthy: rows };
+  return {
+    ...otherFields,
+    leader: leader ?? null,
+    endpoint,
+    members,
+    unhealthy: rows,
+    rollouts: rollouts ?? null,
+  };
 }
 
 function printStatus(
   { reference, members }: ClusterStatus,
-  unhealthy: readonly ServiceSummary[],
+  { unhealthy = [], rollouts = [] }: ServicesStatus,
   isWide: boolean,
 ): void {
   printLine(`quorum      ${describeQuorum({ reference, members })}`);
   printLine(`failures    ${describeFailures(reference, members)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
+  for (const [i, line] of describeRollouts(rollouts).entries()) {
+    const text = rollouts[i]?.phase === 'held' ? paint('yellow', line) : line;
+    printLine(`${i === 0 ? 'rollouts' : '        '}    ${text}`);
+  }
   printLine(`version     ${describeVersion(reference, members)}`);
   if (isWide) printFields(formatDetails(reference));
   printLine('');

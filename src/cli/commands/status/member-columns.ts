@@ -1,5 +1,7 @@
 /** Table columns and formatting for members, shared by `status` and `members`. */
+
 import type { ServiceSummary } from '../../../client/index.js';
+import { describeRolloutSummary } from '../../../format/instance-counts.js';
 import {
   describeLag,
   describeRole,
@@ -9,7 +11,8 @@ import {
 } from '../../../format/member-health.js';
 import { describeServiceHealth } from '../../../format/service-health.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
-import { type Column, paint, paintRole } from '../../output.js';
+import type { ServiceRollout } from '../../../model/rollout.js';
+import { type Column, paint, paintRole, printable } from '../../output.js';
 
 /**
  * Returns the basic member columns, which fit an 80-column terminal with any IPv4 address.
@@ -76,4 +79,16 @@ export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[
     .map((summary) => describeServiceHealth(summary.service, summary));
   const omittedCount = unhealthy.length - lines.length;
   return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
+}
+
+/** Maximum number of rollouts to display. The JSON output has all of them. */
+const ROLLOUTS_SHOWN_MAX = 10;
+
+/** Returns one line for each rollout in progress. */
+export function describeRollouts(rollouts: readonly ServiceRollout[]): string[] {
+  const lines = rollouts
+    .slice(0, ROLLOUTS_SHOWN_MAX)
+    .map((rollout) => printable(`${rollout.service}: ${describeRolloutSummary(rollout)}`));
+  const omittedCount = rollouts.length - lines.length;
+  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more rollout')}`] : [])];
 }

@@ -309,3 +309,16 @@ it('`rollcall doctor` warns about a service with timed-out (suspect) instances, 
   `);
   expect(hints[0]).toContain('rollcall deregister web --suspects');
 });
+
+it('`rollcall doctor` warns about a held rollout, and not about one that waits', () => {
+  const rollout = { version: 'version=8', weight: 5, reason: 'too few requests' };
+  const { lines } = collectFindings(member('r3'), {
+    rollouts: [
+      { ...rollout, service: 'web', phase: 'held' },
+      { ...rollout, service: 'api', phase: 'waiting' },
+    ],
+  });
+  expect(lines).toEqual([
+    'warning services web: the rollout of version=8 is held at 5 %: too few requests',
+  ]);
+});
