@@ -78,7 +78,13 @@ describe('an --exec hook', () => {
     for (const version of [7, 8])
       await rig.client.register('split', addressAt(version), versionOptions(version));
     const setWeight = (weight: number) => {
-      const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
+      const fields = toSplitFields({
+        tag: 'version',
+        value: '8',
+        oldValues: ['7'],
+        weight,
+        seed: 's',
+      });
       return rig.client.admin.setService('split', { fields });
     };
     await setWeight(0);

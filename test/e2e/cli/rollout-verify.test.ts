@@ -3,23 +3,21 @@
  * step, only its own result counts as passing or failing, and its command line is never stored in
  * the cluster.
  */
+
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import {
-  driveRollout,
-  requireRollout,
-  startRollout,
-  transitionTo,
-  updateRollout,
-} from '../../../src/cli/commands/rollout/rollout-controller.js';
+import { withState } from '../../../src/catalog/rollout.js';
+import { requireRollout, updateRollout } from '../../../src/cli/commands/rollout/actions.js';
+import { watchRollout } from '../../../src/cli/commands/rollout/progress.js';
 import { createCommandVerifier } from '../../../src/cli/commands/rollout/step-verification.js';
 import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
+import { startFirstStep } from '../../support/cli/rollouts.js';
 
 const PLAN = { version: 'version=8', steps: [50, 100], everyMs: 1, requiresVerify: true };
 const POLL_OPTIONS = { timeout: 10_000 };
@@ -73,17 +71,21 @@ const start = (...args: string[]) =>
 const readSettings = async () => (await client.admin.service(service)).settings;
 const readRollout = async () => requireRollout(service, await readSettings());
 
-function lead(command: string, signal = AbortSignal.timeout(20_000)) {
+async function verifyWith(command: string, signal = AbortSignal.timeout(20_000)) {
   const verify = createCommandVerifier(service, command, 60_000);
-  return driveRollout({ client, service, time: systemTime, onProgress: () => {}, verify }, signal);
+  return watchRollout(
+    { client, service, time: systemTime, onProgress: () => {}, verify },
+    await readRollout(),
+    signal,
+  );
 }
 
 /**
- * Runs the loop that advances the rollout, with a `--verify` command that never exits. Returns the
+ * Watches the rollout, with a `--verify` command that never exits. Returns the
  * loop's pending result and the command's PID.
  */
-async function driveWithHangingCommand(signal?: AbortSignal) {
-  const result = lead(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
+async function verifyWithHangingCommand(signal?: AbortSignal) {
+  const result = verifyWith(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
   await expect.poll(() => existsSync(file), POLL_OPTIONS).toBe(true);
   return { result, pid: Number(readFileSync(file, 'utf8')) };
 }
@@ -107,20 +109,20 @@ test.each([
       code: 1,
       message: mentioning(reason),
     });
-    expect(await readRollout()).toMatchObject({ state: 'returned', split: { weight: 0 } });
+    expect(await readRollout()).toMatchObject({ state: 'rolled_back', split: { weight: 0 } });
     expect(JSON.stringify(await readSettings())).not.toContain('marker');
   },
 );
 
 test('a --verify command that fails while the rollout is paused rolls it back', async () => {
-  await startRollout(client, service, PLAN);
-  await updateRollout(client, service, transitionTo('paused'));
-  expect(await lead('exit 1')).toMatchObject({ state: 'returned' });
+  await startFirstStep(client, service, PLAN);
+  await updateRollout(client, service, (it) => withState(it, 'paused'), '');
+  expect(await verifyWith('exit 1')).toMatchObject({ state: 'rolled_back' });
 });
 
 test('a high error rate reported by clients rolls back a rollout and terminates its running --verify command', async () => {
-  await startRollout(client, service, PLAN);
-  const { result, pid } = await driveWithHangingCommand();
+  await startFirstStep(client, service, PLAN);
+  const { result, pid } = await verifyWithHangingCommand();
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 2 });
   await expect.poll(() => discovery.settings?.fields['split.weight'], POLL_OPTIONS).toBe('50');
@@ -129,41 +131,34 @@ test('a high error rate reported by clients rolls back a rollout and terminates 
     picked.report(picked.instance.id === '8' && ++calls % 3 === 0 ? 'error' : 'ok', 1);
   }
   await caller.close();
-  expect(await result).toMatchObject({ state: 'returned', reason: mentioning('4xx', 'median') });
+  expect(await result).toMatchObject({ state: 'rolled_back', reason: mentioning('4xx', 'median') });
   expect(() => process.kill(pid, 0)).toThrow();
 });
 
 test('interrupting a rollout terminates its --verify command without a rollback, and the step is verified again when the rollout continues', async () => {
-  await startRollout(client, service, PLAN);
+  await startFirstStep(client, service, PLAN);
   const interrupt = new AbortController();
-  const { result, pid } = await driveWithHangingCommand(interrupt.signal);
+  const { result, pid } = await verifyWithHangingCommand(interrupt.signal);
   interrupt.abort();
-  await expect(result).rejects.toMatchObject({ code: 'ABORTED' });
+  await expect(result).rejects.toMatchObject({ name: 'AbortError' });
   expect(() => process.kill(pid, 0)).toThrow();
   expect(await readRollout()).toMatchObject({ state: 'running', split: { weight: 50 } });
-  expect(await lead('exit 4')).toMatchObject({ reason: mentioning('code 4 at 50 %') });
+  expect(await verifyWith('exit 4')).toMatchObject({ reason: mentioning('code 4 at 50 %') });
 });
 
-test('a rollout started with --verify refuses to continue when --verify is omitted', async () => {
-  await startRollout(client, service, PLAN);
-  await updateRollout(client, service, transitionTo('paused'));
-  const rejection = { code: 1, message: mentioning('with --verify') };
-  await expect(runRolloutCommand('resume')).rejects.toMatchObject(rejection);
-  await expect(start()).rejects.toMatchObject(rejection);
-  const driverDeps = { client, service, time: systemTime, onProgress: () => {} };
-  await expect(driveRollout(driverDeps, AbortSignal.timeout(10_000))).rejects.toMatchObject(
-    rejection,
-  );
-  expect(await readRollout()).toMatchObject({ state: 'paused' });
+test.each([
+  ['has lost its verifier', true, 'verification'],
+  ['has no evidence', false, 'traffic'],
+])('a rollout that %s is held until `resume --verify`', async (_, requiresVerify, cause) => {
+  await startFirstStep(client, service, { ...PLAN, requiresVerify, progressDeadlineMs: 1 });
+  await runRolloutCommand('resume');
+  await expect
+    .poll(readRollout, POLL_OPTIONS)
+    .toMatchObject({ split: { weight: 50 }, wait: { cause, isHeld: true } });
   await runRolloutCommand('status');
-  expect(output).toEqual(mentioning('promotion blocked', 'paused', `resume ${service} --verify`));
+  expect(output).toEqual(mentioning('is held', '--verify'));
   await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toMatchObject({ code: 0 });
   expect(await readRollout()).toMatchObject({ state: 'done' });
-});
-
-test('--verify is rejected for a rollout that was started without it', async () => {
-  await startRollout(client, service, { ...PLAN, requiresVerify: false });
-  await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toThrow('without --verify');
 });
 
 test('`rollout start` stores its latency and 4xx rollback thresholds with the rollout', async () => {
@@ -180,5 +175,6 @@ test('`rollout start` stores its latency and 4xx rollback thresholds with the ro
     latencyRatio: 'off',
     latencyIncreaseMs: 1_000,
     clientErrorPoints: 7.5,
+    loadRatio: 2,
   });
 });

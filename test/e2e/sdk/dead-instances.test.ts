@@ -285,7 +285,13 @@ test.concurrent.for([
     const scenario = new Scenario(context, service);
     const version = (version: string) => scenario.start(Array(3).fill({ tags: { version } }));
     const [, green] = await Promise.all([version('blue'), version('green')]);
-    const fields = toSplitFields({ tag: 'version', value: 'green', weight: 100, seed: 's' });
+    const fields = toSplitFields({
+      tag: 'version',
+      value: 'green',
+      oldValues: ['blue'],
+      weight: 100,
+      seed: 's',
+    });
     await client.admin.setService(service, { fields });
     await scenario.untilServed(green);
     scenario.fail(green, signal);

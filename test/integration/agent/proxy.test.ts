@@ -279,7 +279,7 @@ describe('load balancing', () => {
   });
 
   test('the sticky header selects the side of a traffic split', async () => {
-    const split = { tag: 'version', value: '2', weight: 50, seed: 'x' };
+    const split = { tag: 'version', value: '2', oldValues: ['1'], weight: 50, seed: 'x' };
     for (const version of ['1', '2'])
       await addInstance((_, reply) => reply.end(version), { version });
     await fixture.client.admin.setService('web', { fields: toSplitFields(split) });

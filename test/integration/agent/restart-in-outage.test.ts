@@ -74,7 +74,13 @@ async function registerWithSdk(client: Client): Promise<void> {
   await register('db', 2, { role: 'primary', version: '8' });
   await client.admin.promote('db', 'i2');
   await formerPrimary.reportCheck({ id: 'lag', status: 'warning', output: 'behind' });
-  const fields = toSplitFields({ tag: 'version', value: '8', weight: 20, seed: 's' });
+  const fields = toSplitFields({
+    tag: 'version',
+    value: '8',
+    oldValues: ['7'],
+    weight: 20,
+    seed: 's',
+  });
   await client.admin.setService('db', { fields });
   await register('web', 3, { z: '1', a: '' });
   await client.admin.drain('web', 'i3', { actor: 'ann', reason: 'repair', force: true });

@@ -1,12 +1,8 @@
-/**
- * Tests that when a rollout gets no call reports, the operator is notified that the callers lack the
- * `report` permission.
- */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { startRollout } from '../../../src/cli/commands/rollout/rollout-controller.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
+import { startFirstStep } from '../../support/cli/rollouts.js';
 
 test('`rollout status` and `calls` name the missing permission when reports from a read-only caller are denied', async () => {
   await using cluster = await startTestCluster();
@@ -17,7 +13,7 @@ test('`rollout status` and `calls` name the missing permission when reports from
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
   for (const id of ['7', '8'])
     await admin.register('web', { port: 80, address: '10.0.0.1' }, { id, tags: { version: id } });
-  await startRollout(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
+  await startFirstStep(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
 
   // The reader's member may lag. Once it has this later instance, it has the split too.
   await admin.register('web', { port: 81, address: '10.0.0.1' }, { tags: { version: '7' } });

@@ -1,19 +1,15 @@
-/**
- * Tests canary rollouts: the process that runs a rollout (its driver) rolls back a failing version
- * within seconds, and a pause, resume or rollback by an operator takes effect in every such
- * process.
- */
+/** Tests the commands of rollouts against an in-process cluster, whose leader runs them. */
+
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { withState } from '../../../src/catalog/rollout.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { describeUndriven } from '../../../src/cli/commands/rollout/command.js';
 import {
-  driveRollout,
-  rollBackWith,
+  requireRollout,
   startRollout,
-  transitionTo,
+  undoRollout,
   updateRollout,
-} from '../../../src/cli/commands/rollout/rollout-controller.js';
-import { createProgram } from '../../../src/cli/program.js';
+} from '../../../src/cli/commands/rollout/actions.js';
+import { watchRollout } from '../../../src/cli/commands/rollout/progress.js';
 import {
   changeSplit,
   readServiceSnapshot,
@@ -25,6 +21,7 @@ import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { redact } from '../../support/assertions/redact.js';
+import { startFirstStep } from '../../support/cli/rollouts.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -63,8 +60,11 @@ function startTraffic(discovery: Discovery): Disposable {
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
-function createDriverDeps(onProgress: (rollout: Rollout) => void = () => {}) {
-  return { client, service, time: systemTime, onProgress };
+const readRollout = async () => requireRollout(service, await readSettings());
+
+function watch(rollout: Rollout, onProgress: (rollout: Rollout) => void = () => {}) {
+  const deps = { client, service, time: systemTime, onProgress };
+  return watchRollout(deps, rollout, AbortSignal.timeout(15_000));
 }
 
 /** The message that `promise` rejects with, without the generated service name. */
@@ -74,129 +74,63 @@ const getRejectionMessage = (promise: Promise<unknown>): Promise<string> =>
     ({ message }: Error) => redact(message, { service }),
   );
 
-test('when two processes run the same rollout, a failing version is rolled back once and both report the rollback', async () => {
+test('a failing version is rolled back and retired while no command runs', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
-  await startRollout(client, service, PLAN);
+  const { rollout } = await startRollout(client, service, PLAN);
   using _ = startTraffic(discovery);
-  const updates: string[] = [];
-  const deps = createDriverDeps(({ state }) => updates.push(state));
-  const signal = AbortSignal.timeout(15_000);
-  const results = await Promise.all([driveRollout(deps, signal), driveRollout(deps, signal)]);
-  for (const result of results)
-    expect(result).toMatchObject({ state: 'returned', split: { weight: 0 } });
-  expect(results[0]!.reason).toMatch(/\d+ .* \d+ .*%/);
-  expect(updates).toEqual(['running']);
-  expect(parseSplit(await readSettings())?.weight).toBe(0);
+  await expect.poll(readRollout, { timeout: 15_000 }).toMatchObject({ state: 'rolled_back' });
+  expect((await watch(rollout))!.reason).toMatch(/\d+ .* \d+ .*%/);
+  await expect.poll(() => parseSplit(discovery.settings)).toBeUndefined();
+  expect(new Set(Array.from({ length: 200 }, () => discovery.pick().id))).toEqual(new Set('7'));
 });
 
-test('a standby process takes over running a rollout when the active process stops', async () => {
-  await using discovery = await client.discover(service).ready({ min: 2 });
-  await startRollout(client, service, PLAN);
-  const firstController = new AbortController();
-  const updates: string[] = [];
-  const first = driveRollout(
-    createDriverDeps(() => updates.push('first')),
-    firstController.signal,
+test('`undo` needs --force if the old version has no healthy instance', async () => {
+  await startFirstStep(client, service, PLAN);
+  await client.admin.drain(service, '7', { force: true });
+  expect(await getRejectionMessage(undoRollout(client, service, {}))).toMatchInlineSnapshot(
+    `"cannot roll back <service>: no instance of version=7 is healthy"`,
   );
-  const firstAborted = expect(first).rejects.toMatchObject({ code: 'ABORTED' });
-  await vi.waitFor(() => expect(updates).toEqual(['first']));
-  const second = driveRollout(
-    createDriverDeps(() => updates.push('second')),
-    AbortSignal.timeout(15_000),
-  );
-  firstController.abort();
-  await firstAborted;
-  using _ = startTraffic(discovery);
-  expect(await second).toMatchObject({ state: 'returned' });
-  expect(updates).toEqual(['first', 'second']);
+  expect(await undoRollout(client, service, { force: true })).toMatchObject({ hasTarget: false });
+  await using discovery = await client.discover(service).ready();
+  expect(discovery.pick().id).toBe('8');
 });
 
-test('a rollout does not advance while the new version has no instances, even though callers reported only successful calls', async () => {
-  const version9Spec = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
-  const server = await client.register(service, version9Spec, { id: '9' });
-  await startRollout(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
-  const caller = cluster.connect();
-  const discovery = await caller.discover(service).ready({ min: 3 });
-  // The caller's member may be a follower that has not applied the split yet. Calls made before
-  // then are not attributed to any version.
-  await vi.waitFor(() => expect(parseSplit(discovery.settings)?.weight).toBe(50), 5_000);
-  for (let i = 0; i < 3_000; i++) discovery.acquire().report('ok', 1);
-  // Closing the client flushes its remaining call stats.
-  await caller.close();
-  const countReportedRequests = async () => (await client.calls(service)).reports[0]?.new.requests;
-  await vi.waitFor(async () => expect(await countReportedRequests()).toBeGreaterThan(500), 5_000);
-  await server.close();
+test('any client can pause, resume and roll back a rollout, and the command that waits for it ends', async () => {
   const updates: string[] = [];
-  const say = ({ state, split }: Rollout) => updates.push(`${state} at ${split.weight}`);
-  const result = driveRollout(createDriverDeps(say), AbortSignal.timeout(15_000));
-  await vi.waitFor(() => expect(updates).toEqual(['running at 50']), 5_000);
-  await updateRollout(client, service, transitionTo('paused'));
-  await vi.waitFor(() => expect(updates.at(-1)).toContain('paused'), 5_000);
-  await client.register(service, version9Spec, { id: '9' });
-  await updateRollout(client, service, transitionTo('running'));
-  await vi.waitFor(() => expect(updates.at(-1)).toBe('running at 100'), 5_000);
-  expect(updates).toEqual(['running at 50', 'paused at 50', 'running at 50', 'running at 100']);
-  await updateRollout(client, service, rollBackWith('enough'));
-  await result;
-});
-
-test('any client can pause, resume and roll back a rollout, and the process running it exits after the rollback', async () => {
-  await startRollout(client, service, PLAN);
-  const updates: string[] = [];
-  const result = driveRollout(
-    createDriverDeps(({ state }) => updates.push(state)),
-    AbortSignal.timeout(15_000),
+  const result = watch(await startFirstStep(client, service, PLAN), ({ state }) =>
+    updates.push(state),
   );
   await vi.waitFor(() => expect(updates).toEqual(['running']));
-  await updateRollout(client, service, transitionTo('paused'));
+  await updateRollout(client, service, (it) => withState(it, 'paused'), '');
   await vi.waitFor(() => expect(updates).toEqual(['running', 'paused']), 5_000);
-  await updateRollout(client, service, transitionTo('running'));
-  await updateRollout(client, service, rollBackWith('too slow'));
+  await updateRollout(client, service, (it) => withState(it, 'running'), '');
+  await undoRollout(client, service, { reason: 'too slow' });
   expect(await result).toMatchObject({
-    state: 'returned',
+    state: 'rolled_back',
     reason: 'too slow',
     split: { weight: 0 },
   });
   expect(
-    await getRejectionMessage(updateRollout(client, service, transitionTo('running'))),
+    await getRejectionMessage(updateRollout(client, service, (it) => withState(it, 'running'), '')),
   ).toMatchInlineSnapshot(`"the rollout of version=8 has ended: it was rolled back"`);
 });
 
-test('`rollout resume` says that it will run the rollout to completion itself when no other process is running it', async () => {
-  await startRollout(client, service, PLAN);
-  const stderrWrite = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  try {
-    const args = ['--endpoints', cluster.endpoints.join(), 'rollout', 'resume', service];
-    const program = await createProgram(args);
-    const result = expect(program.parseAsync(args, { from: 'user' })).rejects.toThrow('too slow');
-    await vi.waitFor(() => expect(stderrWrite).toHaveBeenCalled(), 5_000);
-    expect(stderrWrite.mock.calls[0]![0]).toMatchInlineSnapshot(`
-      "no other process drives the rollout; this command will drive it to completion
-      "
-    `);
-    await updateRollout(client, service, rollBackWith('too slow'));
-    await result;
-  } finally {
-    stderrWrite.mockRestore();
-  }
-});
-
 test('while a rollout is in progress, starting it again changes nothing, starting one for another version is rejected, and setting a traffic split by hand ends it', async () => {
-  await startRollout(client, service, PLAN);
+  await startFirstStep(client, service, PLAN);
   const before = await readSettings();
   await startRollout(client, service, { ...PLAN, steps: [50] });
   expect(await readSettings()).toEqual(before);
   expect(
     await getRejectionMessage(startRollout(client, service, { ...PLAN, version: 'version=7' })),
   ).toMatchInlineSnapshot(`"<service> already has a rollout of version=8 in progress, at 5 %"`);
-  const result = driveRollout(createDriverDeps(), AbortSignal.timeout(15_000));
+  const result = watch(await readRollout());
   const next = setVersionWeight('version=8', 7);
   const served = await readServiceSnapshot(client, service);
   await changeSplit(client, served, { next });
   expect(await result).toBeUndefined();
   expect(Object.keys((await readSettings()).fields).sort()).toEqual([...SPLIT_FIELD_NAMES].sort());
   expect(
-    await getRejectionMessage(updateRollout(client, service, rollBackWith('x'))),
+    await getRejectionMessage(undoRollout(client, service, { reason: 'x' })),
   ).toMatchInlineSnapshot(`"<service> has no rollout"`);
   expect(await getRejectionMessage(startRollout(client, service, PLAN))).toMatchInlineSnapshot(
     `"7 % of the users are already on version=8"`,
@@ -215,30 +149,19 @@ test('a rollout is rejected when all instances already run the new version', asy
   expect(
     await getRejectionMessage(startRollout(client, singleVersionService, PLAN)),
   ).toMatchInlineSnapshot(
-    `"all users of <service>-only are already on version=8: no instance of another version is UP"`,
+    `"all users of <service>-only are already on version=8: no instance of another version is UP and in use"`,
   );
   expect((await client.admin.service(singleVersionService)).settings.fields).toEqual({});
   await client.register(singleVersionService, serverAddress, { id: 'b', tags: { version: '7' } });
-  await startRollout(client, singleVersionService, PLAN);
-});
-
-test('when no process is running a failing rollout, the hint suggests `rollout undo` before `rollout resume`', () => {
-  const rollout = { requiresVerify: false };
-  expect(describeUndriven('web', rollout, 'failing')).toMatch(
-    /rollout undo web.*rollout resume web/,
-  );
-  for (const verdict of ['healthy', 'undecided'] as const) {
-    expect(describeUndriven('web', rollout, verdict)).toContain('rollcall rollout resume web');
-    expect(describeUndriven('web', rollout, verdict)).not.toContain('rollout undo');
-  }
+  await startFirstStep(client, singleVersionService, PLAN);
 });
 
 test('each new rollout of the same version uses a new hash seed, so that different users get the new version first', async () => {
   const seeds = new Set<string>();
   for (let i = 0; i < 3; i++) {
-    await startRollout(client, service, PLAN);
+    await startFirstStep(client, service, PLAN);
     seeds.add(parseSplit(await readSettings())!.seed);
-    await updateRollout(client, service, rollBackWith('not yet'));
+    await undoRollout(client, service, { reason: 'not yet' });
   }
   expect(seeds.size).toBe(3);
 });

@@ -69,7 +69,7 @@ test('call stats count 1,000 calls exactly when three callers report to differen
 
 test("HTTP statuses returned from `discovery.run` are counted in the traffic split's call stats: 5xx as failures and 4xx as client errors", async () => {
   await client.register('shop', { address: '127.0.0.1', port: 80 }, { tags: { version: '8' } });
-  const split = { tag: 'version', value: '8', weight: 100, seed: 'x' };
+  const split = { tag: 'version', value: '8', oldValues: ['7'], weight: 100, seed: 'x' };
   await client.admin.setService('shop', { fields: toSplitFields(split) });
   const caller = connect(cluster.members[1]!.endpoint, { tls: false, learnMembers: false });
   const shop = await caller.discover('shop').ready();

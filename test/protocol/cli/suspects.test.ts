@@ -5,7 +5,8 @@
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
-import { startRollout } from '../../../src/cli/commands/rollout/rollout-controller.js';
+import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
+import { createProgram } from '../../../src/cli/program.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { CONTAINER_IDLE_MS } from '../../../src/server/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
@@ -185,13 +186,15 @@ describe('split, when the old version has only unlisted suspects', () => {
   });
 });
 
-it('`rollcall rollout undo` rolls back without confirmation even if all instances of the old version have timed out', async () => {
+it('`rollcall rollout undo` needs --force, and then keeps the healthy version, if all instances of the old version have timed out', async () => {
   await addHealthy('old');
   await addHealthy('new', '8');
   await using client = connect([harness.address]);
   await startRollout(client, service, { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
   await addSuspects('abc', 'unserved');
   await harness.call(Catalog.Deregister, { service, id: 'old' });
-  await rollcall('rollout undo web');
-  expect((await client.admin.service(service)).settings.fields['split.weight']).toBe('0');
+  await expect(rollcall('rollout undo web')).rejects.toMatchObject({ code: 1 });
+  await rollcall('rollout undo web --force');
+  const { instances } = await harness.call(Catalog.Instances, { service });
+  expect(instances.map(({ id }) => id)).toEqual(['new']);
 });

@@ -29,7 +29,13 @@ beforeAll(async () => {
   await createInstances('suspects', { 1: { suspect: 'session' } });
   await createInstances('mixed', { 1: { suspect: 'session' }, 2: {} });
   await createInstances('split', { 1: {}, 2: { tags: { version: '2' } } });
-  const fields = toSplitFields({ tag: 'version', value: '2', weight: 0, seed: 's' });
+  const fields = toSplitFields({
+    tag: 'version',
+    value: '2',
+    oldValues: ['1'],
+    weight: 0,
+    seed: 's',
+  });
   await client.admin.setService('split', { fields });
 });
 afterAll(async () => {

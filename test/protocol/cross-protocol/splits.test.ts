@@ -26,7 +26,7 @@ import {
 
 let harness: Harness;
 let client: ReturnType<typeof connect>;
-const SPLIT = { tag: 'version', value: '8', seed: 'monday' };
+const SPLIT = { tag: 'version', value: '8', oldValues: ['7'], seed: 'monday' };
 const OLD_ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const NEW_ADDRESS = '10.0.0.8';
 const ALL_ADDRESSES = [...OLD_ADDRESSES, NEW_ADDRESS];

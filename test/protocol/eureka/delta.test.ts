@@ -49,7 +49,13 @@ test('a delta lists an instance as DELETED when a traffic split hides it', async
   await eureka.register();
   await eureka.register({ instanceId: 'b', metadata: { version: '2' } });
   await eureka.list('/apps');
-  const fields = toSplitFields({ tag: 'version', value: '2', weight: 0, seed: 's' });
+  const fields = toSplitFields({
+    tag: 'version',
+    value: '2',
+    oldValues: ['1'],
+    weight: 0,
+    seed: 's',
+  });
   await client.admin.setService('web', { fields });
   expect(await fetchActions(eureka)).toEqual(['ADDED WEB/a', 'DELETED WEB/b']);
 });

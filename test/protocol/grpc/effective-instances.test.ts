@@ -28,7 +28,9 @@ function register(service: string, id: string, weight = 100) {
 
 function setSplitWeight(service: string, weight: number | undefined) {
   const fields =
-    weight === undefined ? {} : toSplitFields({ tag: 'version', value: '8', weight, seed: 'x' });
+    weight === undefined
+      ? {}
+      : toSplitFields({ tag: 'version', value: '8', oldValues: ['7'], weight, seed: 'x' });
   return http.harness.call(Catalog.SetService, { service, settings: { fields } });
 }
 

@@ -291,7 +291,13 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   test('a version that gets 0% of a traffic split is enabled once all instances of the other version have timed out', async () => {
     const fields = { tags: { version: '8' } };
     const { parent, timeOut, zkClient } = await prepareService('split', { fields });
-    const split = toSplitFields({ tag: 'version', value: '8', weight: 0, seed: 's' });
+    const split = toSplitFields({
+      tag: 'version',
+      value: '8',
+      oldValues: ['7'],
+      weight: 0,
+      seed: 's',
+    });
     await client.admin.setService('split', { fields: split, minimumHealthy: 100 });
     await waitUntilDisabled(`${parent}/live`);
     await timeOut();

@@ -45,7 +45,13 @@ const LARGE_SERVICE_SIZE = 30;
  * many times the average traffic per instance.
  */
 const SHARE_FACTOR_MAX = 3;
-const ZERO_WEIGHT_SPLIT = toSplitFields({ tag: 'version', value: 'new', weight: 0, seed: 's' });
+const ZERO_WEIGHT_SPLIT = toSplitFields({
+  tag: 'version',
+  value: 'new',
+  oldValues: ['old'],
+  weight: 0,
+  seed: 's',
+});
 
 interface Service {
   readonly name: string;

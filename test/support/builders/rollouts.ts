@@ -1,7 +1,9 @@
 /** Builders for test rollouts and for the call reports that a rollout is evaluated against. */
 
 import { DEFAULT_LIMITS } from '../../../src/catalog/canary-analysis.js';
+import { parseRollout, rollBack, withRollout } from '../../../src/catalog/rollout.js';
 import { initialBaseline } from '../../../src/catalog/rollout-baseline.js';
+import { decideStep, type StepObservation } from '../../../src/catalog/rollout-step.js';
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import {
   type CallResults,
@@ -10,6 +12,7 @@ import {
   type VersionCallResults,
 } from '../../../src/model/call-stats.js';
 import type { Baseline, Rollout } from '../../../src/model/rollout.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
 
 export const STEP_INTERVAL_MS = 600_000;
 
@@ -53,13 +56,48 @@ export function baseline(requests: number, results: Results = {}, callers = 0): 
 }
 
 export const INITIAL_ROLLOUT: Rollout = {
-  split: { tag: 'version', value: '8', weight: 1, seed: 'x' },
+  split: { tag: 'version', value: '8', oldValues: ['7'], weight: 1, seed: 'x' },
   state: 'running',
   steps: [1, 5, 25, 100],
   everyMs: STEP_INTERVAL_MS,
+  progressDeadlineMs: STEP_INTERVAL_MS,
+  oldCount: 10,
   since: 1_700_000_000_000,
   baseline: baseline(10_000, { failures: 10 }),
   limits: DEFAULT_LIMITS,
   requiresVerify: false,
   reason: '',
 };
+
+const HEALTHY_VERSION = { total: 10, serving: 10, unhealthy: 0 };
+
+/**
+ * Returns the rollout after the leader's next decision. By default, the step's time is up, and both
+ * versions have ten healthy instances.
+ */
+export function decide(rollout: Rollout, observation: Partial<StepObservation>): Rollout {
+  const decision = decideStep(rollout, {
+    reports: [],
+    areReportsComplete: true,
+    instances: { old: HEALTHY_VERSION, new: HEALTHY_VERSION },
+    hasRollbackTarget: true,
+    elapsedMs: STEP_INTERVAL_MS,
+    isOverdue: false,
+    hasStayedUnhealthy: false,
+    now: 0,
+    ...observation,
+  });
+  if (decision.action === 'continue') return decision.rollout;
+  if (decision.action === 'promote') return { ...rollout, state: 'done' };
+  return parseRollout(rollBack(NO_SETTINGS, rollout, { ...decision, now: 0 }))!;
+}
+
+/** Like `decide`, but returns undefined if the step goes on. */
+export function computeNextState(rollout: Rollout, observation: Partial<StepObservation>) {
+  const next = decide(rollout, observation);
+  return next.state === rollout.state && next.split === rollout.split ? undefined : next;
+}
+
+export function toRolloutFields(rollout: Rollout): Readonly<Record<string, string>> {
+  return withRollout(NO_SETTINGS, rollout).fields;
+}

@@ -11,6 +11,7 @@ const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expe
 export function makeServiceHealth(input: Partial<HealthInput> = {}): ServiceHealth {
   const calls = { requests: 0, failures: 0, windowMs: 60_000 };
   return evaluateHealth({
+    hasVersionShortage: false,
     lacksPrimary: false,
     conflictingClaims: 0,
     ...ZERO_COUNTS,

@@ -118,6 +118,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       number: anyNumber(),
       refused: fc.array(anyNumber()),
     }),
+    anySplitReportsMessage(),
     fc.record({
       type: fc.constant('status' as const),
       time: anyMemberTime(),
@@ -176,4 +177,31 @@ export function encodePeerMessages(messages: readonly PeerMessage[]): Uint8Array
   const writer = new ByteWriter();
   for (const message of messages) encodePeerMessage(message, writer);
   return writer.finish();
+}
+
+function anySplitReportsMessage() {
+  const request = { service: anyText(), term: anyNumber().map(asTerm), requestedAtMs: anyNumber() };
+  const times = fc.record({
+    failures: anyNumber(),
+    clientErrors: anyNumber(),
+    sumUs: anyNumber(),
+    maxUs: anyNumber(),
+    steps: fc.array(anyNumber()),
+    untimedCalls: anyNumber(),
+    untimedFailures: anyNumber(),
+    connects: anyNumber(),
+    failedConnects: anyNumber(),
+  });
+  return fc.oneof(
+    fc.record({ type: fc.constant('splitReports' as const), ...request }),
+    fc.record({
+      type: fc.constant('splitReportsReply' as const),
+      ...request,
+      boot: anyNumber(),
+      split: anyText(),
+      reports: fc.array(fc.record({ identityHash: anyNumber(), old: times, new: times }), {
+        maxLength: 2,
+      }),
+    }),
+  );
 }

@@ -28,6 +28,10 @@ export interface Situation {
   readonly cluster?: 'leaderless' | 'outdated' | 'enforced' | 'restored';
   /** Percentage of traffic for the new version. */
   readonly split?: number;
+  /** Old instances that a promotion has retired. */
+  readonly replaced?: Ids;
+  /** Whether the new version was rolled back, or awaits a required rollout. */
+  readonly newVersion?: 'rolled_back' | 'pending';
   readonly minimumHealthy?: number;
   readonly suspectTimeoutMs?: number;
   readonly failOpen?: true;
@@ -104,6 +108,11 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'in maintenance', instances: ABC, managed: { c: ['beginMaintenance'] }, shares: HALVES },
   { name: 'maintenance ended', instances: ABC, managed: { c: ['beginMaintenance', 'endMaintenance'] }, shares: THIRDS },
   { name: 'maintenance ended while a check fails', instances: ABC, managed: { c: ['beginMaintenance', 'failCheck', 'endMaintenance'] }, shares: HALVES },
+  { name: 'promoted, old version deployed again', instances: ABX, replaced: ['a'], shares: { b: 50, x: 50 } },
+  { name: 'promoted, new version DOWN', instances: ABX, replaced: AB, updates: { x: DOWN }, shares: HALVES },
+  { name: 'rolled back', instances: ABX, newVersion: 'rolled_back', shares: HALVES },
+  { name: 'rolled back, old version timed out', instances: BOTH_VERSIONS, newVersion: 'rolled_back', timedOut: ABC, shares: NEW_THIRDS },
+  { name: 'rollout required', instances: ABX, newVersion: 'pending', shares: HALVES },
   { name: 'split at 100, new side with a failing check', instances: ABX, split: 100, updates: { x: withChecks('critical') }, shares: HALVES },
   { name: 'failing open, all with a failing check', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, managed: { c: ['failCheck'] }, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
   { name: 'failing open, one healthy', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, shares: { c: 100 } },

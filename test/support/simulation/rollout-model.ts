@@ -3,13 +3,19 @@
  * random service: its traffic, its client identities and their network latency, and its normal
  * failure rate, 4xx rate and latency.
  */
-import { computeNextState, isRolloutFinished } from '../../../src/catalog/rollout.js';
+
+import { isRolloutFinished } from '../../../src/catalog/rollout.js';
 import { initialBaseline, sumReports } from '../../../src/catalog/rollout-baseline.js';
 import { type SplitReport, sumCallResults } from '../../../src/model/call-stats.js';
 import { CALL_REPORT_MS } from '../../../src/model/limits.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { seededRandom } from '../../unit/client/balancers/support.js';
-import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../builders/rollouts.js';
+import {
+  calls,
+  computeNextState,
+  INITIAL_ROLLOUT,
+  STEP_INTERVAL_MS,
+} from '../builders/rollouts.js';
 
 export const CORRECT_SCENARIOS = ['steady', 'cold start', '404 user', '404 identity'] as const;
 export const FAULTY_SCENARIOS = ['fails 5 %', 'only 404', '1.5 s slower'] as const;

@@ -2,6 +2,7 @@
  * Tests the incremental updates that tell a subscriber which instances receive traffic, and with
  * which weights: applying them yields the correct list, and few are needed.
  */
+
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -13,7 +14,8 @@ import type { InstanceChange } from '../../../src/catalog/instance-changes.js';
 import { matchesFilter } from '../../../src/catalog/instance-filter.js';
 import { effectiveInstances, receivesTraffic } from '../../../src/catalog/routing.js';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { parseSplit, toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../src/catalog/version-policy.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
 import { instance } from '../../support/builders/instance.js';
@@ -42,7 +44,7 @@ class Service {
   }
 
   split(weight: number | undefined): void {
-    const split = { tag: 'version', value: '8', weight: weight ?? 0, seed: 'x' };
+    const split = { tag: 'version', value: '8', oldValues: ['7'], weight: weight ?? 0, seed: 'x' };
     this.settings = { ...UNSET_SETTINGS, fields: weight === undefined ? {} : toSplitFields(split) };
     this.instances = [...this.instances];
     this.lastChangeRevision++;
@@ -83,7 +85,10 @@ class Client {
 
   expectEffective(): void {
     const matching = this.#service.instances.filter((entry) => matchesFilter(entry, this.#filter));
-    const expectedInstances = effectiveInstances(matching, parseSplit(this.#service.settings));
+    const expectedInstances = effectiveInstances(
+      matching,
+      parseVersionPolicy(this.#service.settings),
+    );
     const cached = [...this.instances.values()];
     expect(summarize(cached)).toEqual(summarize(expectedInstances));
     for (const version of ['7', '8']) {

@@ -5,7 +5,7 @@ import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
 
-const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x' };
+const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x', 'split.old': '["7"]' };
 
 /** Reports three calls, one of them failed, for each ID. Only the instance "0" is new. */
 function convert(registeredCount: number, reportedCount: number) {

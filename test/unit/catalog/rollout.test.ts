@@ -4,26 +4,21 @@
  */
 
 import { expect, test } from 'vitest';
-import {
-  computeNextState,
-  describeStep,
-  getStepStatus,
-  isRolloutFinished,
-  parseRollout,
-  toRolloutFields,
-  type Verification,
-} from '../../../src/catalog/rollout.js';
+import { isRolloutFinished, parseRollout } from '../../../src/catalog/rollout.js';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
 import { validateSettings } from '../../../src/codec/service-settings.js';
 import type { CallCounts, VersionCallResults } from '../../../src/model/call-stats.js';
-import type { Rollout } from '../../../src/model/rollout.js';
+import type { Rollout, Verification } from '../../../src/model/rollout.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   baseline,
   calls,
+  computeNextState,
+  decide,
   INITIAL_ROLLOUT,
   STEP_INTERVAL_MS,
+  toRolloutFields,
   toSplitReports,
 } from '../../support/builders/rollouts.js';
 import { sampleRows } from '../../support/runner/property-runs.js';
@@ -75,10 +70,15 @@ test.each(['running', 'paused'] as const)(
   'a rollout that is %s rolls back a failing version immediately, at any step',
   (state) => {
     for (const weight of INITIAL_ROLLOUT.steps) {
-      const atStep = { ...INITIAL_ROLLOUT, state, split: { ...INITIAL_ROLLOUT.split, weight } };
+      const atStep = {
+        ...INITIAL_ROLLOUT,
+        state,
+        hasSteppedBack: weight === 100,
+        split: { ...INITIAL_ROLLOUT.split, weight },
+      };
       const old = weight === 100 ? NO_CALLS : undefined;
       expect(evaluate(atStep, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
-        state: 'returned',
+        state: 'rolled_back',
         split: { weight: 0 },
         reason: expect.stringMatching(/\b5\b.*\b100\b.*\b5 ?%/),
       });
@@ -99,9 +99,12 @@ test('one caller that reports false failures for the old version cannot prevent 
   expect(last.split.weight).toBe(100);
   const failing = [{ identityHash: 99, old: calls(0), new: calls(1_000, { failures: 100 }) }];
   expect(
-    computeNextState(last, { reports: failing, elapsedMs: STEP_INTERVAL_MS, now: 0 }),
+    computeNextState(
+      { ...last, hasSteppedBack: true },
+      { reports: failing, elapsedMs: STEP_INTERVAL_MS, now: 0 },
+    ),
   ).toMatchObject({
-    state: 'returned',
+    state: 'rolled_back',
   });
 });
 
@@ -116,34 +119,78 @@ test('a rollback reason names the failing metric, with 4xx rates and median late
   );
 });
 
-test("a rollout's step status explains what is blocking the promotion", () => {
-  const lines = (
-    sides: readonly VersionCallResults[],
-    elapsedMs = STEP_INTERVAL_MS,
-    hasInstances = true,
-  ) =>
-    describeStep(
-      getStepStatus(INITIAL_ROLLOUT, { reports: toSplitReports(sides), elapsedMs, hasInstances }),
-    );
+test('a step that cannot advance records why, and is held after its deadline', () => {
   const healthy = { old: calls(9_000), new: calls(300) };
   const withClientErrors = { old: calls(9_000), new: calls(300, { clientErrors: 300 }) };
-  expect(lines([healthy, healthy, withClientErrors])).toMatchInlineSnapshot(`
-    [
-      "new version: 0 of 900 calls failed (0 %), 33 % 4xx, median 10 ms",
-      "old version: 0 of 27000 calls failed (0 %), 0 % 4xx, median 10 ms",
-      "promotion blocked: the new version returns more 4xx according to 1 of 3 identities, which is not enough for a rollback yet",
-    ]
-  `);
-  expect(lines([healthy, healthy]).slice(2)).toEqual([]);
-  expect(lines([]).slice(2)).toEqual([mentioning('report')]);
-  expect(lines([healthy], STEP_INTERVAL_MS - 7_000, false).slice(2)).toEqual([
-    mentioning('300', '500'),
-    mentioning('UP'),
-    mentioning('7 s'),
-  ]);
+  const getWait = (sides: readonly VersionCallResults[], observation = {}) =>
+    decide(INITIAL_ROLLOUT, { reports: toSplitReports(sides), ...observation }).wait;
+  expect(getWait([healthy, healthy])).toBeUndefined();
+  expect(getWait([healthy, healthy, withClientErrors])).toEqual({
+    cause: 'inconclusive',
+    text: mentioning('4xx'),
+    isHeld: false,
+  });
+  expect(getWait([healthy, healthy], { areReportsComplete: false })?.cause).toBe('reports');
+  expect(getWait([healthy])?.text).toEqual(mentioning('500', '--verify'));
+  expect(getWait([], { isOverdue: true })).toEqual({
+    cause: 'traffic',
+    text: mentioning('no caller', '--verify'),
+    isHeld: true,
+  });
 });
 
-test('a passing --verify command advances a rollout by itself only if no caller reports calls, and never overrides bad reports', () => {
+const atWeight = (weight: number): Rollout => ({
+  ...INITIAL_ROLLOUT,
+  split: { ...INITIAL_ROLLOUT.split, weight },
+});
+const withFailures = (old: number | undefined, failures: number) => ({
+  reports: toSplitReports([
+    {
+      old: old === undefined ? calls(0) : calls(2_000, { failures: old }),
+      new: calls(2_000, { failures }),
+    },
+  ]),
+});
+
+test.each([600, 2_000])(
+  'a step in which both versions fail %d of 2000 calls is repeated',
+  (count) => {
+    expect(decide(atWeight(25), withFailures(count, count))).toMatchObject({
+      state: 'running',
+      split: { weight: 25, round: 1 },
+      baseline: INITIAL_ROLLOUT.baseline,
+      wait: { cause: 'shared_failure' },
+    });
+  },
+);
+
+test('an outage of both versions, now or before the rollout, does not hide a failing version', () => {
+  expect(decide(atWeight(25), withFailures(1_600, 1_800)).state).toBe('rolled_back');
+  const afterOutage = { ...atWeight(25), baseline: baseline(9_000, { failures: 4_500 }) };
+  const reports = toSplitReports([{ old: calls(300), new: calls(100, { failures: 50 }) }]);
+  expect(decide(afterOutage, { reports }).state).toBe('rolled_back');
+});
+
+test('failures at 100 % are compared with the old version once before a rollback', () => {
+  const steppedBack = decide(atWeight(100), withFailures(undefined, 900));
+  expect(steppedBack).toMatchObject({ state: 'running', split: { weight: 25 } });
+  expect(decide(steppedBack, withFailures(0, 900)).state).toBe('rolled_back');
+  expect(decide(steppedBack, withFailures(900, 900)).state).toBe('running');
+  const again = decide(steppedBack, withFailures(0, 0));
+  expect(decide(again, withFailures(undefined, 0)).state).toBe('done');
+  expect(decide(again, withFailures(undefined, 900)).state).toBe('rolled_back');
+});
+
+test('a failing version without a healthy old one stays held, even if the reports are lost', () => {
+  const alone = { hasRollbackTarget: false };
+  const held = decide(atWeight(25), { ...withFailures(undefined, 900), ...alone });
+  expect(held).toMatchObject({ state: 'running', wait: { cause: 'no_fallback', isHeld: true } });
+  expect(decide(held, { ...withFailures(undefined, 0), ...alone })).toEqual(held);
+  const compared = decide(held, withFailures(undefined, 0));
+  expect(compared).toMatchObject({ split: { weight: 25, round: 1 }, wait: undefined });
+});
+
+test('a passing --verify command advances a rollout that has too few calls, and never overrides bad reports', () => {
   const verified = { ...INITIAL_ROLLOUT, requiresVerify: true };
   const weight = (
     newCalls: VersionCallResults['new'] | undefined,
@@ -154,7 +201,7 @@ test('a passing --verify command advances a rollout by itself only if no caller 
       newCalls === undefined ? [] : [{ old: calls(9_000), new: newCalls }],
     );
     return (
-      computeNextState(rollout, { reports, elapsedMs: forMs, now: 0, verification }) ?? rollout
+      computeNextState({ ...rollout, verification }, { reports, elapsedMs: forMs }) ?? rollout
     ).split.weight;
   };
   expect(weight(undefined, 'passed')).toBe(5);
@@ -163,7 +210,8 @@ test('a passing --verify command advances a rollout by itself only if no caller 
   expect(weight(undefined, undefined)).toBe(1);
   expect(weight(calls(500), undefined)).toBe(1);
   expect(weight(calls(500), 'passed')).toBe(5);
-  expect(weight(calls(499), 'passed')).toBe(1);
+  expect(weight(calls(499), 'passed')).toBe(5);
+  expect(weight(calls(6, { failures: 3 }), 'passed')).toBe(1);
   expect(weight(calls(500), { failure: 'exit 1' }, { forMs: 1 })).toBe(0);
   expect(weight(calls(500, { failures: 50 }), 'passed')).toBe(0);
   const withCallers = { ...verified, everyMs: 1, baseline: baseline(10_000, {}, 1) };
@@ -180,21 +228,21 @@ test("a rollout's stored call statistics fit into the service settings, even wit
     baseline: updateBaseline(INITIAL_ROLLOUT.baseline, toSplitReports(sides), 1_000),
   });
   expect(validateSettings({ ...NO_SETTINGS, fields })).toBeUndefined();
-  expect(fields['rollout.baseline']!.length).toBeLessThan(4_096);
+  expect(JSON.stringify(fields).length).toBeLessThan(12 * 1024);
 });
 
 test('a rollout round-trips through the service settings, and is dropped if the split is changed manually', () => {
   const reason = 'a reason, with = and / and "';
   const other: Rollout = {
     ...INITIAL_ROLLOUT,
-    state: 'returned',
+    state: 'rolled_back',
     reason,
     baseline: updateBaseline(
       INITIAL_ROLLOUT.baseline,
       [{ identityHash: 2 ** 32 - 1, old: calls(900, { clientErrors: 7, ms: 2.5 }) }],
       3,
     ),
-    limits: { latencyRatio: 'off', latencyIncreaseMs: 0, clientErrorPoints: 2.5 },
+    limits: { latencyRatio: 'off', latencyIncreaseMs: 0, clientErrorPoints: 2.5, loadRatio: 'off' },
     requiresVerify: true,
   };
   for (const rollout of [INITIAL_ROLLOUT, other]) {
@@ -202,7 +250,7 @@ test('a rollout round-trips through the service settings, and is dropped if the 
     expect(validateSettings({ ...NO_SETTINGS, fields })).toBeUndefined();
     expect(parseRollout({ fields })).toEqual(rollout);
     expect(parseRollout({ fields: { ...fields, 'split.weight': '7' } })).toBeUndefined();
-    expect(parseRollout({ fields: { ...fields, 'rollout.state': 'well' } })).toBeUndefined();
+    expect(parseRollout({ fields: { ...fields, rollout: '{"state":"running"}' } })).toBeUndefined();
   }
   expect(parseRollout({ fields: {} })).toBeUndefined();
 });
@@ -274,11 +322,11 @@ test.each(sampleRows([0.001, 0.01], 2))(
     const outcomes = Array.from({ length: RUNS }, () =>
       simulateRollout({ old: failureRate, new: failureRate }, draw),
     );
-    expect(outcomes.filter((outcome) => outcome === 'returned').length).toBeLessThanOrEqual(10);
+    expect(outcomes.filter((outcome) => outcome === 'rolled_back').length).toBeLessThanOrEqual(10);
     const faultyOutcomes = Array.from({ length: 200 }, () =>
       simulateRollout({ old: failureRate, new: failureRate + 0.05 }, draw),
     );
-    expect(new Set(faultyOutcomes)).toEqual(new Set(['returned']));
+    expect(new Set(faultyOutcomes)).toEqual(new Set(['rolled_back']));
   },
 );
 

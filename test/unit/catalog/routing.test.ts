@@ -19,7 +19,14 @@ import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
 import type { Split } from '../../../src/model/split.js';
 import { instance } from '../../support/builders/instance.js';
 
-const splitAt = (weight: number): Split => ({ tag: 'version', value: '8', weight, seed: 'monday' });
+const splitAt = (weight: number): Split => ({
+  tag: 'version',
+  value: '8',
+  oldValues: ['7'],
+  weight,
+  seed: 'monday',
+});
+const policyAt = (weight: number) => ({ split: splitAt(weight) });
 const ids = (instances: readonly Instance[]) => instances.map(({ id }) => id);
 const weights = (instances: readonly Instance[]) => instances.map(({ weight }) => weight);
 const FORMATS = [{}, { maxWeight: 'none' }] as const;
@@ -52,7 +59,7 @@ const anyService = fc
   .map((allInstances) =>
     allInstances.map(({ marks, ...rest }, i) => instance({ ...rest, ...marks, id: `i${i}` })),
   );
-const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(splitAt), { nil: undefined });
+const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(policyAt), { nil: undefined });
 
 describe('routing of any service', () => {
   test('a service has endpoints exactly when an instance is UP, and every endpoint is UP', () => {
@@ -132,7 +139,7 @@ describe('routing with a traffic split', () => {
           ...instancesOfVersion('7', oldSide, { weight: a }),
           ...instancesOfVersion('8', newSide, { weight: b }),
         ];
-        const actual = percentNew(effectiveEndpoints(allInstances, splitAt(share)));
+        const actual = percentNew(effectiveEndpoints(allInstances, policyAt(share)));
         expect(Math.abs(actual - share)).toBeLessThan(0.05);
       }),
     );
@@ -146,7 +153,7 @@ describe('routing with a traffic split', () => {
         ...instancesOfVersion('8', 1),
         ...instancesOfVersion('6', 1, { state, weight: 1_000_000 }),
       ];
-      const endpoints = effectiveEndpoints(allInstances, splitAt(1));
+      const endpoints = effectiveEndpoints(allInstances, policyAt(1));
       expect(Math.max(...weights(endpoints))).toBe(65_535);
       expect(percentNew(endpoints)).toBeCloseTo(1, 1);
     },
@@ -157,14 +164,14 @@ describe('routing with a traffic split', () => {
       ...instancesOfVersion('7', 2),
       ...instancesOfVersion('8', 2, { weight: 0 }),
     ];
-    expect(percentNew(effectiveEndpoints(allInstances, splitAt(50)))).toBe(0);
+    expect(percentNew(effectiveEndpoints(allInstances, policyAt(50)))).toBe(0);
   });
 
   test('a protocol without weights lists the new version only once its traffic percentage reaches its percentage of the instances', () => {
     const [oldSide, newSide] = [instancesOfVersion('7', 18), instancesOfVersion('8', 2)];
     const allInstances = [...oldSide, ...newSide];
     const listAt = (share: number) =>
-      effectiveInstances(allInstances, splitAt(share), { maxWeight: 'none' });
+      effectiveInstances(allInstances, policyAt(share), { maxWeight: 'none' });
     expect([9.99, 10, 99.99, 100].map(listAt)).toEqual([
       oldSide,
       allInstances,
@@ -175,8 +182,8 @@ describe('routing with a traffic split', () => {
 
   test.each(FORMATS)('a split of 0 or 100 percent selects only one version (%o)', (format) => {
     const [oldSide, newSide] = [instancesOfVersion('7', 3), instancesOfVersion('8', 2)];
-    expect(effectiveInstances([...oldSide, ...newSide], splitAt(0), format)).toEqual(oldSide);
-    expect(effectiveInstances([...oldSide, ...newSide], splitAt(100), format)).toEqual(newSide);
+    expect(effectiveInstances([...oldSide, ...newSide], policyAt(0), format)).toEqual(oldSide);
+    expect(effectiveInstances([...oldSide, ...newSide], policyAt(100), format)).toEqual(newSide);
   });
 
   test.each(FORMATS)(
@@ -184,14 +191,14 @@ describe('routing with a traffic split', () => {
     (format) => {
       const [oldSide, newSide] = [instancesOfVersion('7', 2), instancesOfVersion('8', 2)];
       const down = instancesOfVersion('7', 2, { state: 'DOWN' });
-      expect(effectiveEndpoints([...down, ...newSide], splitAt(0), format)).toEqual(newSide);
-      expect(effectiveEndpoints(oldSide, splitAt(100), format)).toEqual(oldSide);
+      expect(effectiveEndpoints([...down, ...newSide], policyAt(0), format)).toEqual(newSide);
+      expect(effectiveEndpoints(oldSide, policyAt(100), format)).toEqual(oldSide);
     },
   );
 
   test('when the new version has 0% of the traffic, timed-out instances of the old version are used rather than the new version', () => {
     const suspects = instancesOfVersion('7', 3, { suspect: true });
-    expect(effectiveEndpoints([...suspects, ...instancesOfVersion('8', 2)], splitAt(0))).toEqual(
+    expect(effectiveEndpoints([...suspects, ...instancesOfVersion('8', 2)], policyAt(0))).toEqual(
       suspects,
     );
   });
@@ -201,8 +208,8 @@ describe('routing with a traffic split', () => {
     fc.assert(
       fc.property(fc.string(), (key) => {
         const expectedSide = isAssignedToNewVersion(splitAt(50), key) ? newSide : oldSide;
-        expect(endpointsForKey([...oldSide, ...newSide], splitAt(50), key)).toEqual(expectedSide);
-        expect(endpointsForKey(oldSide, splitAt(50), key)).toEqual(oldSide);
+        expect(endpointsForKey([...oldSide, ...newSide], policyAt(50), key)).toEqual(expectedSide);
+        expect(endpointsForKey(oldSide, policyAt(50), key)).toEqual(oldSide);
       }),
     );
   });

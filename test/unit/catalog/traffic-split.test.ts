@@ -10,7 +10,7 @@ import { validateSettings } from '../../../src/codec/service-settings.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import type { Split } from '../../../src/model/split.js';
 
-const split: Split = { tag: 'version', value: '8', weight: 5, seed: 'monday' };
+const split: Split = { tag: 'version', value: '8', oldValues: ['7'], weight: 5, seed: 'monday' };
 const weights = fc.integer({ min: 0, max: 10_000 }).map((hundredths) => hundredths / 100);
 
 describe('traffic split fields in service settings', () => {
@@ -41,7 +41,7 @@ describe('traffic split fields in service settings', () => {
   test('rejects service settings that contain only some of the split fields', () => {
     const { 'split.seed': _, ...fields } = toSplitFields(split);
     expect(validateSettings({ ...NO_SETTINGS, fields })).toMatchInlineSnapshot(
-      `"a traffic split requires the fields split.tag, split.weight, split.seed; missing: split.seed"`,
+      `"a traffic split requires the fields split.tag, split.weight, split.seed, split.old; missing: split.seed"`,
     );
     expect(parseSplit({ fields })).toBeUndefined();
     expect(parseSplit(NO_SETTINGS)).toBeUndefined();

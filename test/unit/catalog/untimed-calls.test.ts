@@ -2,20 +2,18 @@
  * Tests how a rollout uses calls from xDS load reports, which have no latency and count client
  * errors as failures, alone and beside the calls that SDK clients report.
  */
+
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/canary-analysis.js';
-import {
-  decodeBaseline,
-  encodeBaseline,
-  initialBaseline,
-  sumReports,
-} from '../../../src/catalog/rollout-baseline.js';
-import { validateSettingsField } from '../../../src/codec/balancing-fields.js';
+import { parseRollout } from '../../../src/catalog/rollout.js';
+import { initialBaseline, sumReports } from '../../../src/catalog/rollout-baseline.js';
 import type { CallResults, VersionCallResults } from '../../../src/model/call-stats.js';
 import {
   baseline,
   calls,
+  INITIAL_ROLLOUT,
   STEP_INTERVAL_MS,
+  toRolloutFields,
   toSplitReports,
   untimedCalls,
 } from '../../support/builders/rollouts.js';
@@ -29,9 +27,8 @@ function evaluate(sides: readonly VersionCallResults[], earlier = baseline(0)) {
 /** Returns the baseline of these callers' results, as the next step reads it from the settings. */
 function storedBaseline(...results: readonly CallResults[]) {
   const reports = results.map((old, i) => ({ identityHash: 100 + i, old }));
-  const text = encodeBaseline(initialBaseline(undefined, reports));
-  expect(validateSettingsField('rollout.baseline', text)).toBeUndefined();
-  return decodeBaseline(text);
+  const stored = { ...INITIAL_ROLLOUT, baseline: initialBaseline(undefined, reports) };
+  return parseRollout({ fields: toRolloutFields(stored) })!.baseline;
 }
 
 test('versions are compared by the failure rates of their untimed calls', () => {

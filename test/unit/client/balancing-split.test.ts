@@ -27,6 +27,7 @@ function setUp(weight: number, instances: readonly Instance[], options: Discover
     const fields = toSplitFields({
       tag: 'version',
       value: '8',
+      oldValues: ['7'],
       weight: splitWeight,
       seed: 'monday',
     });

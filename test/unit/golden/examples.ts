@@ -622,6 +622,12 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   'the drain of a host': { kind: 'drainHost', host: 'node1', ...AUTHOR, until: 7, force: true },
   'the undrain of a host': { kind: 'undrainHost', host: 'node1', ...AUTHOR },
   'the removal of a host': { kind: 'removeHost', host: 'node1', ...AUTHOR },
+  'a step of a rollout': {
+    kind: 'updateVersions',
+    service: 'web',
+    revision: asRevision(9),
+    data: Uint8Array.of(123, 125),
+  },
   'the expiry of a host': { kind: 'expireHost', root: STAGING, host: 'node1' },
 };
 /**

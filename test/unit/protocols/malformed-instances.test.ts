@@ -23,7 +23,7 @@ import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instan
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../support/builders/instance.js';
 
-const SPLIT = { tag: 'version', value: '2', weight: 50, seed: 's' };
+const SPLIT = { tag: 'version', value: '2', oldValues: ['1'], weight: 50, seed: 's' };
 const VALID_INSTANCE = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
 
 const name = fc.constantFrom('__proto__', 'constructor', 'consul', 'eureka', '@class', 'a b');
@@ -104,7 +104,7 @@ function checkWithMalformedInstance(
 
 const makeCatalog = (instances: readonly Instance[]) => ({
   services: new Map([['web', instances]]),
-  splits: new Map([['web', SPLIT]]),
+  versionPolicies: new Map([['web', { split: SPLIT }]]),
   lastChangeRevision: 1,
 });
 const parse = async (body: Promise<Buffer>) => JSON.parse(String(await body));
@@ -142,7 +142,7 @@ test('the checks of an instance with an empty Consul service ID are not listed a
 
 test('Eureka responses keep their field types when a service has a malformed instance', () =>
   checkWithMalformedInstance(async (instances) => {
-    const catalog = { ...makeCatalog(instances), splits: new Map() };
+    const catalog = { ...makeCatalog(instances), versionPolicies: new Map() };
     const { applications } = await parse(encodeApplications(catalog, 'json', systemTime));
     for (const entry of applications.application[0].instance) {
       const { hostName, ipAddr, homePageUrl = '', vipAddress, overriddenStatus } = entry;
@@ -159,9 +159,9 @@ test('Eureka responses keep their field types when a service has a malformed ins
 
 test('SRV weights stay in range when a service has a malformed instance', () =>
   checkWithMalformedInstance((instances) => {
-    const weights = toSrvTargets(selectEndpoints(instances, '', { split: SPLIT })).map(
-      ({ weight }) => weight,
-    );
+    const weights = toSrvTargets(
+      selectEndpoints(instances, '', { versions: { split: SPLIT } }),
+    ).map(({ weight }) => weight);
     expect(weights.length).toBeGreaterThan(0);
     for (const weight of weights) expect(weight >= 1 && weight <= 65_535).toBe(true);
   }));

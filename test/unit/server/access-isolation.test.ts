@@ -114,6 +114,12 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
   drainHost: { kind: 'drainHost', host: '10.0.0.1', until: 0, force: true, ...AUDIT_INFO },
   undrainHost: { kind: 'undrainHost', host: SECRET, ...AUDIT_INFO },
   removeHost: { kind: 'removeHost', host: SECRET, ...AUDIT_INFO },
+  updateVersions: {
+    kind: 'updateVersions',
+    service: SECRET,
+    revision: asRevision(1),
+    data: new Uint8Array(),
+  },
   expireHost: { kind: 'expireHost', root: '/', host: SECRET },
   expireOverride: { kind: 'expireOverride', ...INSTANCE_KEY, revision: FIRST_REVISION },
   setSettings: {

@@ -90,7 +90,12 @@ test('reported calls are aggregated by service, instance and minute, with the nu
 test('for a service with a traffic split, a member keeps per-caller stats of both versions, for the current split weight only', () => {
   const fixture = new Fixture('web/a', 'web/b');
   const setSplit = (weight: number) => {
-    const fields = { 'split.tag': 'v=8', 'split.weight': `${weight}`, 'split.seed': 'x' };
+    const fields = {
+      'split.tag': 'v=8',
+      'split.weight': `${weight}`,
+      'split.seed': 'x',
+      'split.old': '["7"]',
+    };
     const data = Buffer.from(encodeSettings({ ...NO_SETTINGS, fields })).toString();
     fixture.driver.apply(set('/services/web', data));
   };

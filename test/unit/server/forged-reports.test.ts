@@ -4,7 +4,6 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { computeNextState, toRolloutFields } from '../../../src/catalog/rollout.js';
 import { getStageKey } from '../../../src/catalog/traffic-split.js';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { CallResults } from '../../../src/model/call-stats.js';
@@ -12,7 +11,13 @@ import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
 import { SessionBinding } from '../../../src/server/clients/connection.js';
 import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
-import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../../support/builders/rollouts.js';
+import {
+  calls,
+  computeNextState,
+  INITIAL_ROLLOUT,
+  STEP_INTERVAL_MS,
+  toRolloutFields,
+} from '../../support/builders/rollouts.js';
 import { register, set } from '../../support/state/driver.js';
 import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/state/rbac-driver.js';
 
@@ -75,7 +80,7 @@ function simulateRollout(
   expect(reports).toHaveLength(honestCount + Number(mayReport));
   const next = computeNextState(INITIAL_ROLLOUT, { reports, elapsedMs: STEP_INTERVAL_MS, now: 0 });
   if (next === undefined) return 'stays';
-  return next.state === 'returned' ? 'rolled back' : 'promoted';
+  return next.state === 'rolled_back' ? 'rolled back' : 'promoted';
 }
 
 test('the rollout guide has a row for forged failures and successes, with and without the `report` permission', () => {

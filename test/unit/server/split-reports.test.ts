@@ -27,7 +27,12 @@ import {
  */
 function createMemberWithRules(rules: Readonly<Record<string, Rule>>) {
   const state = createEnforcingDriver(rules);
-  const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x' };
+  const fields = {
+    'split.tag': 'v=8',
+    'split.weight': '5',
+    'split.seed': 'x',
+    'split.old': '["7"]',
+  };
   state.execute(register('web', 'a', { isStatic: true }));
   state.execute(
     set('/services/web', Buffer.from(encodeSettings({ ...NO_SETTINGS, fields })).toString()),

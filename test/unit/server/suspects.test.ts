@@ -117,7 +117,12 @@ class Fleet {
   }
 
   split(weight: number): void {
-    const fields = { 'split.tag': 'version=8', 'split.weight': `${weight}`, 'split.seed': 's' };
+    const fields = {
+      'split.tag': 'version=8',
+      'split.weight': `${weight}`,
+      'split.seed': 's',
+      'split.old': '[""]',
+    };
     this.configure({ fields });
   }
 

@@ -11,7 +11,13 @@ import { AUDIT_INFO } from '../../support/state/rbac-driver.js';
 
 const NEW = { tags: { version: 'new' } };
 const PRIMARY = { tags: { role: 'primary' } };
-const toSplit = (weight: number) => ({ tag: 'version', value: 'new', weight, seed: 's' });
+const toSplit = (weight: number) => ({
+  tag: 'version',
+  value: 'new',
+  oldValues: [''],
+  weight,
+  seed: 's',
+});
 const SENDER = toDryRunSender({ kind: 'drainHost' }, { identities: [], root: '/' });
 
 type Fields = Partial<InstanceSpec> & { readonly isSuspect?: true };
@@ -83,11 +89,11 @@ it('routing selects every instance for which the guard stops reading the others'
         { suspect: true, restored: true } as const,
       ),
     })
-    .map(({ loss, ...fields }) => ({ ...fields, ...loss }));
+    .map(({ loss, ...fields }) => ({ id: 'a', ...fields, ...loss }));
   const anySplit = fc.constantFrom(undefined, ...[0, 5, 100].map(toSplit));
   const property = fc.property(fc.array(anyInstance), anySplit, (instances, split) => {
-    const { endpoints } = route(instances, split);
-    return instances.every((it) => !alwaysReceivesTraffic(it, split) || endpoints.includes(it));
+    const { endpoints } = route(instances, { split });
+    return instances.every((it) => !alwaysReceivesTraffic(it, { split }) || endpoints.includes(it));
   });
   fc.assert(property);
 });

@@ -162,7 +162,12 @@ it('`render` rejects conflicting output paths, malformed arguments and invalid t
 it('`rollcall render` converts a traffic split into per-instance weights, and omits instances of a version that gets 0% of traffic', async () => {
   const setSplit = (weight: number) =>
     rig.client.admin.setService('shared', {
-      fields: { 'split.tag': 'version=8', 'split.weight': `${weight}`, 'split.seed': 's' },
+      fields: {
+        'split.tag': 'version=8',
+        'split.weight': `${weight}`,
+        'split.seed': 's',
+        'split.old': '["7"]',
+      },
     });
   for (const [id, version] of ['a7', 'b7', 'c8'].map((text) => [text[0]!, text[1]!] as const))
     await rig.client.register(

@@ -97,7 +97,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const caller = await connectCaller(2, { pick: () => ({}) });
     const setSplit = (weight: number) =>
       client.admin.setService('web', {
-        fields: toSplitFields({ tag: 'version', value: '8', weight, seed: 's' }),
+        fields: toSplitFields({ tag: 'version', value: '8', oldValues: ['7'], weight, seed: 's' }),
       });
     await setSplit(0);
     await until(

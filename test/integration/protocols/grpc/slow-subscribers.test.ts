@@ -107,7 +107,13 @@ const register = (service: string, id: string, size = 700_000) =>
 /** Returns subscribers that have a list of one instance, and have stopped reading after a change. */
 async function stallSubscribers(service: string, isRouted: boolean, retainedCount: number) {
   await register(service, 'a', 1);
-  const fields = toSplitFields({ tag: 'version', value: '8', weight: 5, seed: 'x' });
+  const fields = toSplitFields({
+    tag: 'version',
+    value: '8',
+    oldValues: ['7'],
+    weight: 5,
+    seed: 'x',
+  });
   if (isRouted) await harness.call(services.Catalog.SetService, { service, settings: { fields } });
   const subscribers = startSubscribers(service, { count: 2, retainedCount });
   await eventually(() => subscribers.calls.every(({ kinds }) => kinds.length === 2));

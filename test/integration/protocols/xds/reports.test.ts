@@ -1,8 +1,6 @@
-/** Tests what a member learns from xDS clients: their load reports, and who they are. */
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { DEFAULT_LIMITS, evaluateStep } from '../../../../src/catalog/canary-analysis.js';
-import { startRollout } from '../../../../src/cli/commands/rollout/rollout-controller.js';
 import { createProgram } from '../../../../src/cli/program.js';
 import {
   LOAD_REPORT_BURST,
@@ -11,6 +9,7 @@ import {
 } from '../../../../src/protocols/xds/limits.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { baseline } from '../../../support/builders/rollouts.js';
+import { startFirstStep } from '../../../support/cli/rollouts.js';
 import { connect } from '../../../support/client/connect.js';
 import { AdsClient } from '../../../support/protocols/xds/ads-client.js';
 import { LrsClient } from '../../../support/protocols/xds/lrs-client.js';
@@ -52,7 +51,7 @@ async function setUp() {
   /** Waits, by a linearizable read, until the member has applied all earlier writes. */
   const waitForMember = () => run('tree', 'ls', '/');
   const startCanary = async () => {
-    await startRollout(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
+    await startFirstStep(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
     await waitForMember();
   };
   await waitForMember();

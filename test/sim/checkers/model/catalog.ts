@@ -2,6 +2,7 @@
  * Reference model of the catalog commands, following the contract: registrations, service settings
  * and operator overrides.
  */
+
 import { decodeHostPort } from '../../../../src/codec/instance.js';
 import type {
   Deregister,
@@ -10,6 +11,7 @@ import type {
   SetOverride,
   SetSettings,
   UpdateInstance,
+  UpdateVersions,
 } from '../../../../src/model/command.js';
 import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
 import { asRevision } from '../../../../src/model/id-types.js';
@@ -167,6 +169,12 @@ export function setSettings(body: SetSettings, work: ModelApplyContext): Outcome
   if (problem !== undefined) return problem;
   ensureServiceNode(body.service, body.data, work);
   return { type: 'set', stat: work.get(path)!.stat };
+}
+
+export function updateVersions(body: UpdateVersions, work: ModelApplyContext): Outcome {
+  const node = work.get(`${SERVICES_PATH}/${body.service}`);
+  if (node?.stat.modifyRevision === body.revision) work.set(node, body.data);
+  return { type: 'done' };
 }
 
 export function setOverride(body: SetOverride, work: ModelApplyContext): Outcome {

@@ -190,6 +190,8 @@ export class Model {
         return catalog.deregister(body, context);
       case 'setSettings':
         return catalog.setSettings(body, context);
+      case 'updateVersions':
+        return catalog.updateVersions(body, context);
       case 'setOverride':
         return catalog.setOverride(body, context);
       case 'expireOverride':
@@ -303,7 +305,7 @@ type CatalogOrSessionBody = Exclude<
 type SessionBody = Exclude<
   CatalogOrSessionBody,
   | { kind: 'register' | 'updateInstance' | 'deregister' }
-  | { kind: 'setSettings' | 'setOverride' | 'expireOverride' }
+  | { kind: 'setSettings' | 'updateVersions' | 'setOverride' | 'expireOverride' }
 >;
 
 function toModelResult(outcome: Outcome, context: ModelApplyContext): ModelResult {

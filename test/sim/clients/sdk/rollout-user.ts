@@ -1,18 +1,14 @@
 /**
  * Workload that calls a service with two versions, reports the call results, and occasionally
- * drives a rollout of the new version. It checks that the new version's weight increases only after
+ * starts a rollout of the new version. It checks that the new version's weight increases only after
  * callers got enough responses from it at the previous weight (T2).
  */
 
 import { DEFAULT_LIMITS } from '../../../../src/catalog/canary-analysis.js';
-import {
-  isRolloutFinished,
-  parseRollout,
-  toRolloutFields,
-} from '../../../../src/catalog/rollout.js';
+import { isRolloutFinished, parseRollout, withRollout } from '../../../../src/catalog/rollout.js';
 import { initialBaseline, RESPONSES_MIN } from '../../../../src/catalog/rollout-baseline.js';
 import { getStageKey } from '../../../../src/catalog/traffic-split.js';
-import { driveRollout } from '../../../../src/cli/commands/rollout/rollout-controller.js';
+import { watchRollout } from '../../../../src/cli/commands/rollout/progress.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';
@@ -45,7 +41,7 @@ export class RolloutUser implements Workload {
   readonly #responseCounts: ResponseCounts;
   readonly #discovery: Discovery;
   readonly #abortController = new AbortController();
-  #isLeading = false;
+  #isWatching = false;
 
   constructor(machine: Machine, random: SeededRandom, responseCounts: ResponseCounts) {
     this.#machine = machine;
@@ -64,7 +60,7 @@ export class RolloutUser implements Workload {
 
   tick(): void {
     for (let i = 0; i < CALLS_PER_TICK && this.#discovery.instances.length > 0; i++) this.#call();
-    if (!this.#isLeading && this.#random.below(3) === 0) this.#driveRollout();
+    if (!this.#isWatching && this.#random.below(3) === 0) this.#runRollout();
   }
 
   drain(): void {
@@ -72,7 +68,7 @@ export class RolloutUser implements Workload {
   }
 
   getViolations(): readonly string[] {
-    return this.#isLeading ? ['is still driving a rollout at the end of the run'] : [];
+    return this.#isWatching ? ['is still watching a rollout at the end of the run'] : [];
   }
 
   #call(): void {
@@ -80,47 +76,54 @@ export class RolloutUser implements Workload {
     const { settings } = this.#discovery;
     const rollout = settings && parseRollout(settings);
     if (rollout !== undefined && pickHandle.instance.tags.version === '8') {
-      const stage = getStageKey(rollout.split);
+      const stage = getStageKey({ ...rollout.split, round: 0 });
       this.#responseCounts.set(stage, 1 + (this.#responseCounts.get(stage) ?? 0));
     }
     pickHandle.report(this.#random.below(FAILURE_ONE_IN) === 0 ? 'error' : 'ok', 1);
   }
 
-  #driveRollout(): void {
+  #runRollout(): void {
     const { client, time, name } = this.#machine;
-    this.#isLeading = true;
+    this.#isWatching = true;
     const onProgress = (rollout: Rollout): void => this.#checkProgress(rollout);
     this.#startRollout()
-      .then(() =>
-        driveRollout({ client, time, service: SERVICE, onProgress }, this.#abortController.signal),
+      .then((rollout) =>
+        watchRollout(
+          { client, time, service: SERVICE, onProgress },
+          rollout,
+          this.#abortController.signal,
+        ),
       )
       .then((finalRollout) => finalRollout && this.#checkProgress(finalRollout))
-      .catch(logSdkError(this.#machine, `${name} leads a rollout`))
+      .catch(logSdkError(this.#machine, `${name} watches a rollout`))
       .finally(() => {
-        this.#isLeading = false;
+        this.#isWatching = false;
       });
   }
 
-  async #startRollout(): Promise<void> {
+  async #startRollout(): Promise<Rollout> {
     const { client, time } = this.#machine;
     const { settings } = await client.admin.service(SERVICE);
     const currentRollout = parseRollout(settings);
-    if (currentRollout !== undefined && !isRolloutFinished(currentRollout)) return;
+    if (currentRollout !== undefined && !isRolloutFinished(currentRollout)) return currentRollout;
     const seed = `${this.#random.below(2 ** 32)}`;
     const rollout: Rollout = {
-      split: { tag: 'version', value: '8', weight: STEPS[0]!, seed },
+      split: { tag: 'version', value: '8', oldValues: ['7'], weight: STEPS[0]!, seed },
       state: 'running',
       steps: STEPS,
       everyMs: EVERY_MS,
+      progressDeadlineMs: 60_000,
+      oldCount: 1,
       since: time.wallMs(),
       reason: '',
       baseline: initialBaseline({ ...BASELINE_STATS, callers: 0 }, []),
       limits: DEFAULT_LIMITS,
       requiresVerify: false,
     };
-    const { policy, minimumHealthy, version } = settings;
-    const newSettings = { policy, minimumHealthy, fields: toRolloutFields(rollout) };
+    const { version } = settings;
+    const newSettings = withRollout({ ...settings, fields: {} }, rollout);
     await client.admin.setService(SERVICE, newSettings, { version });
+    return rollout;
   }
 
   /**
@@ -128,10 +131,11 @@ export class RolloutUser implements Workload {
    * now.
    */
   #checkProgress({ split, state }: Rollout): void {
-    if (state === 'returned') return;
+    if (state === 'rolled_back') return;
     const completedSteps = STEPS.filter((step) => step < split.weight || state === 'done');
     for (const weight of completedSteps) {
-      const responseCount = this.#responseCounts.get(getStageKey({ ...split, weight })) ?? 0;
+      const responseCount =
+        this.#responseCounts.get(getStageKey({ ...split, weight, round: 0 })) ?? 0;
       if (responseCount >= RESPONSES_MIN) continue;
       const text = `T2 the new version advanced to ${split.weight} % after only ${responseCount} responses at ${weight} %`;
       this.#machine.reportViolation(text);

@@ -115,7 +115,7 @@ export class SplitUser implements Workload {
   #changeWeight(): void {
     const seed = this.#random.pick(['monday', 'tuesday']);
     const weight = this.#random.pick(WEIGHTS);
-    const fields = toSplitFields({ tag: 'version', value: '8', seed, weight });
+    const fields = toSplitFields({ tag: 'version', value: '8', oldValues: ['7'], seed, weight });
     const { client } = this.#machine;
     client.admin.setService(SERVICE, { fields }).catch(logSdkError(this.#machine, 'moves a share'));
   }

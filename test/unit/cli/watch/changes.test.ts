@@ -31,7 +31,7 @@ const join = (revision: number, ids: string) => events(revision, 'join', { ids }
 const leave = (revision: number, ids: string) => events(revision, 'leave', { ids, cause: 'close' });
 
 function split(revision: number, weight: number): wire.WatchResponse {
-  const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
+  const fields = toSplitFields({ tag: 'version', value: '8', oldValues: ['7'], weight, seed: 's' });
   const data = encodeSettings({ ...NO_SETTINGS, fields } as never);
   const event = { type: 1, node: { ...node('s'), path: '/services/s', data }, cause: 'client' };
   return { events: { revision, events: [event] } } as never;
@@ -219,7 +219,7 @@ it('a slow consumer gets changes of instances and of the traffic split in revisi
   await receive(snapshot(1, nodes('a')), join(2, 'b'), split(3, 5), split(4, 50), join(5, 'c'));
   resume();
   await settle();
-  expect(updates.map((update) => update.split?.weight)).toEqual([undefined, 5, 50, 50]);
+  expect(updates.map((update) => update.versions?.split?.weight)).toEqual([undefined, 5, 50, 50]);
   expect(await take()).toEqual(['join 2 [ab]', 'split 3 [ab]', 'split 4 [ab]', 'join 5 [abc]']);
 });
 

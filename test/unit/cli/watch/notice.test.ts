@@ -14,7 +14,7 @@ import { instance } from '../../../support/builders/instance.js';
 
 const BLUE = instance({ id: 'blue', url: 'http://10.0.0.1:80' });
 const GREEN = instance({ id: 'green', url: 'http://10.0.0.2:80', state: 'DRAINING' });
-const UPDATE = { time: 0, revision: 9, instances: [BLUE], split: undefined };
+const UPDATE = { time: 0, revision: 9, instances: [BLUE], versions: undefined };
 const LEAVE = { type: 'leave', revision: 9, instance: GREEN, reason: 'expired' } as const;
 const MERGED = { type: 'changes' } as const;
 
@@ -79,14 +79,14 @@ it('a URL shared by several instances is passed to a watch hook only once', () =
 it('the URLs passed to a watch hook omit instances with weight 0 and versions that get no traffic under a split', () => {
   const zeroWeightInstance = instance({ id: 'zero', port: 2, weight: 0 });
   const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
-  const split = { tag: 'version', value: '8', weight: 0, seed: 's' };
+  const split = { tag: 'version', value: '8', oldValues: [''], weight: 0, seed: 's' };
   const urls = (weight: number) =>
     toNotification(
       'web',
       {
         ...UPDATE,
         instances: [BLUE, zeroWeightInstance, canary],
-        split: { ...split, weight },
+        versions: { split: { ...split, weight } },
       },
       LEAVE,
     ).urls;

@@ -37,7 +37,13 @@ const toChecks = (...statuses: CheckStatus[]): HealthCheck[] =>
 /** `percent` of the traffic goes to the instances with the tag v=2. */
 function toService(instances: readonly Instance[], percent?: number) {
   if (percent === undefined) return { instances, settings: UNSET_SETTINGS };
-  const fields = toSplitFields({ tag: 'v', value: '2', weight: percent, seed: 's' });
+  const fields = toSplitFields({
+    tag: 'v',
+    value: '2',
+    oldValues: ['1'],
+    weight: percent,
+    seed: 's',
+  });
   return { instances, settings: { ...UNSET_SETTINGS, fields } };
 }
 
@@ -113,7 +119,7 @@ test('maintenance adds critical checks, and that of a node is listed once and no
   ]);
   const serviceChecks = ['_service_maintenance:a critical', 'c0 passing', 'c0 passing'];
   expect(summarize(await listChecks(toService(instances)))).toEqual(serviceChecks);
-  const catalog = { services: new Map([['web', instances]]), splits: new Map() };
+  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
   const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'any' }, systemTime);
   expect(summarize(JSON.parse(String(body)))).toEqual([
     '_node_maintenance critical',

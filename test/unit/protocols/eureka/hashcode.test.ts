@@ -31,7 +31,7 @@ test.each<[Format, string]>([
       ]),
     );
     const body = await encodeApplications(
-      { services, splits: new Map(), lastChangeRevision: 1 },
+      { services, versionPolicies: new Map(), lastChangeRevision: 1 },
       format,
       systemTime,
     );

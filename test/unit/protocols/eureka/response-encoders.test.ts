@@ -27,7 +27,7 @@ test('a large Eureka application list is encoded in chunks that yield to the eve
   setImmediate(countIteration);
   const text = (
     await encodeApplications(
-      { services, splits: new Map(), lastChangeRevision: 7 },
+      { services, versionPolicies: new Map(), lastChangeRevision: 7 },
       'json',
       systemTime,
     )

@@ -2,10 +2,12 @@
  * Tests which instances ZooKeeper clients see with Curator's `enabled` flag set after any sequence
  * of changes, and how often the adapter loads a service's instances to compute the flag.
  */
+
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { effectiveEndpoints } from '../../../../src/catalog/routing.js';
-import { parseSplit, toSplitFields } from '../../../../src/catalog/traffic-split.js';
+import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
 import {
   decodeInstance,
   markAsSuspect,
@@ -89,7 +91,9 @@ class Fixture {
 
   split(weight: number | undefined): void {
     this.#fields =
-      weight === undefined ? {} : toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
+      weight === undefined
+        ? {}
+        : toSplitFields({ tag: 'version', value: '8', oldValues: ['7'], weight, seed: 's' });
     this.#revision++;
     this.#emitEvent('changed', this.#serviceNode);
   }
@@ -123,7 +127,7 @@ class Fixture {
     });
     const instances = [...this.nodes.values()].map((node) => decodeInstance(node)!);
     const callable = instances.filter(({ suspect, restored }) => !suspect || restored);
-    const split = parseSplit({ fields: this.#fields });
+    const split = parseVersionPolicy({ fields: this.#fields });
     const expectedEndpoints = effectiveEndpoints(callable, split, { maxWeight: 'none' });
     return {
       enabledIds: enabledNodes.map(({ path }) => decodeInstance(this.nodes.get(path)!)!.id),

@@ -4,7 +4,9 @@ import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-rout
 
 test('with a traffic split active, adding an instance costs the same number of tag lookups in a large service as in a small one', () => {
   const routing = new ServiceRouting();
-  routing.setSplit({ tag: 'version', value: '8', weight: 10, seed: 's' });
+  routing.setVersionPolicy({
+    split: { tag: 'version', value: '8', oldValues: ['7'], weight: 10, seed: 's' },
+  });
   let reads = 0;
   const join = (i: number): number => {
     const tags = {
@@ -14,7 +16,7 @@ test('with a traffic split active, adding an instance costs the same number of t
       },
     };
     reads = 0;
-    routing.set(`/${i}`, { state: 'UP', weight: i % 3, tags });
+    routing.set(`/${i}`, { id: `${i}`, state: 'UP', weight: i % 3, tags });
     routing.update();
     return reads;
   };

@@ -1,0 +1,302 @@
+/** Tests the leader's rollout controller on a real state machine, in virtual time. */
+import { describe, expect, test } from 'vitest';
+import { decodeInstances } from '../../../../src/catalog/instance-filter.js';
+import { parseRollout, rollBack, withRollout, withState } from '../../../../src/catalog/rollout.js';
+import { route } from '../../../../src/catalog/routing.js';
+import { getStageKey } from '../../../../src/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
+import { encodeInstance } from '../../../../src/codec/instance.js';
+import { encodeSettings } from '../../../../src/codec/service-settings.js';
+import { REQUIRE_ROLLOUT_FIELD, SHORTAGE_FIELD } from '../../../../src/codec/version-fields.js';
+import type { CommandBody } from '../../../../src/model/command.js';
+import { asMemberId, asTerm, type MemberId } from '../../../../src/model/id-types.js';
+import type { Instance } from '../../../../src/model/instance.js';
+import type { PeerMessage } from '../../../../src/model/peer-messages.js';
+import type { Rollout } from '../../../../src/model/rollout.js';
+import { type ServiceSettings, withFields } from '../../../../src/model/settings.js';
+import { RolloutController } from '../../../../src/server/rollouts/rollout-controller.js';
+import { VersionTracker } from '../../../../src/server/rollouts/version-tracker.js';
+import { spec } from '../../../support/builders/instance.js';
+import { calls, INITIAL_ROLLOUT, toSplitReports } from '../../../support/builders/rollouts.js';
+import { Driver, MEMBER, register, remove, set, setQuota } from '../../../support/state/driver.js';
+
+const PEER = asMemberId('00000000000000bb');
+const [EVERY_S, DEADLINE_S, RETIREMENT_S] = [10, 60, 100];
+const TICK_MS = 500;
+const GOOD = toSplitReports([{ old: calls(1_000), new: calls(1_000) }]);
+const BAD = toSplitReports([{ old: calls(1_000), new: calls(1_000, { failures: 500 }) }]);
+
+/** A leader with one peer, and the service `web` with the instances a to e of version 7. */
+class Leader {
+  reports = GOOD;
+  peer: 'up' | 'hung' | 'down' = 'up';
+  peerBoot = 1;
+  readonly proposals: CommandBody[] = [];
+  readonly #driver = new Driver();
+  #nowMs = 0;
+  #versions!: VersionTracker;
+  #controller!: RolloutController;
+
+  constructor() {
+    this.restart();
+    this.put('abcde', '7');
+    this.advance(1);
+  }
+
+  /** Replaces the leader by one that knows only the replicated state. */
+  restart(): void {
+    const clock = { nowMs: () => this.#nowMs, wallMs: () => this.#nowMs };
+    this.#versions = new VersionTracker(this.#driver, clock);
+    const getSplitStats = () => ({ split: getStageKey(this.rollout.split), reports: this.reports });
+    this.#controller = new RolloutController({
+      self: MEMBER,
+      boot: 1,
+      state: this.#driver,
+      clock,
+      versions: this.#versions,
+      calls: { getSplitStats },
+      peers: { others: [PEER], isReachable: () => this.peer !== 'down' },
+      outgoing: { send: (to, message) => this.#deliver(to, message) },
+      leaderDuties: { isOpen: true, propose: (body) => void this.proposals.push(body) },
+      log: { term: asTerm(1), stampMs: clock.wallMs },
+      retirementMs: 1_000 * RETIREMENT_S,
+    });
+  }
+
+  #deliver(to: MemberId, message: PeerMessage): void {
+    if (message.type === 'splitReportsReply') return this.#controller.handleReply(MEMBER, message);
+    if (message.type !== 'splitReports') return;
+    if (to === MEMBER) return this.#controller.handleRequest(MEMBER, message);
+    const reply = {
+      type: 'splitReportsReply',
+      boot: this.peerBoot,
+      split: '',
+      reports: [],
+    } as const;
+    if (this.peer === 'up') this.#controller.handleReply(PEER, { ...message, ...reply });
+  }
+
+  apply(body: CommandBody): void {
+    this.#versions.onApplied(this.#driver.apply(body).events);
+  }
+
+  /** A proposal is applied one tick after it was made. */
+  advance(seconds: number): void {
+    for (let ms = 0; ms < 1_000 * seconds; ms += TICK_MS) {
+      for (const body of this.proposals.splice(0)) this.apply(body);
+      this.#nowMs += TICK_MS;
+      this.#controller.tick();
+    }
+  }
+
+  put(ids: string, version: string, state: Instance['state'] = 'UP'): void {
+    for (const id of ids) {
+      const data = encodeInstance(spec({ service: 'web', id, tags: { version }, state }));
+      this.apply(register('web', id, { data, isStatic: true, takeover: true }));
+    }
+  }
+
+  stop(ids: string): void {
+    for (const id of ids) this.apply(remove(`/services/web/${id}`));
+  }
+
+  write(settings: ServiceSettings): void {
+    this.apply(set('/services/web', Buffer.from(encodeSettings(settings)).toString()));
+  }
+
+  start(ids: string, value = '8', oldValue = '7'): void {
+    this.put(ids, value);
+    const split = { tag: 'version', value, oldValues: [oldValue], weight: 0, seed: value };
+    const times = { everyMs: 1_000 * EVERY_S, progressDeadlineMs: 1_000 * DEADLINE_S };
+    const plan = { ...times, since: this.#nowMs, steps: [20, 100], oldCount: 5, split };
+    this.write(withRollout(this.settings, { ...INITIAL_ROLLOUT, ...plan }));
+    this.advance(2);
+  }
+
+  get settings(): ServiceSettings {
+    return this.#driver.tree.settings('web')!.settings;
+  }
+
+  get rollout(): Rollout {
+    return parseRollout(this.settings)!;
+  }
+
+  /** Returns the rollout's progress after this time, such as "running 20 capacity held". */
+  after(seconds: number): string {
+    this.advance(seconds);
+    const { state, split, wait } = this.rollout;
+    return `${state} ${split.weight} ${wait?.cause ?? ''} ${wait?.isHeld ? 'held' : ''}`.trim();
+  }
+
+  /** Returns the IDs of the instances that have traffic, once the leader has caught up. */
+  listServing(): string {
+    this.advance(2);
+    const all = { limit: 100, bytesMax: 1e6, withData: true };
+    const instances = decodeInstances(this.#driver.tree.children('/services/web', all)!.nodes);
+    const { endpoints } = route(instances, parseVersionPolicy(this.settings));
+    return endpoints
+      .map(({ id }) => id)
+      .sort()
+      .join('');
+  }
+}
+
+function startRollout(ids = 'vwxyz', reports = GOOD): Leader {
+  const leader = new Leader();
+  leader.reports = reports;
+  leader.start(ids);
+  return leader;
+}
+
+describe('the instances of the new version', () => {
+  test.each(['vw', 'vwxy', 'vwxyz'])(
+    'roll it back at the deadline if %s fail their checks',
+    (ids) => {
+      const leader = startRollout();
+      leader.put(ids, '8', 'DOWN');
+      expect(leader.after(EVERY_S + DEADLINE_S - 1)).toBe('running 20 unhealthy');
+      expect(leader.after(4)).toBe('rolled_back 0');
+    },
+  );
+
+  test('roll it back if they keep crashing, although each is replaced at once', () => {
+    const leader = startRollout('pyz');
+    for (const [crashed, next] of ['pq', 'qr', 'rs', 'st', 'tu']) {
+      expect(leader.rollout.split.weight).toBe(20);
+      leader.put(crashed!, '8', 'DOWN');
+      leader.stop(crashed!);
+      leader.put(next!, '8');
+      leader.advance(20);
+    }
+    expect(leader.rollout.state).toBe('rolled_back');
+  });
+
+  test('only delay it if a failure ends before the deadline', () => {
+    const leader = startRollout();
+    leader.put('vw', '8', 'DOWN');
+    leader.advance(DEADLINE_S);
+    leader.put('vw', '8');
+    expect(leader.after(25)).toBe('running 20 unhealthy held');
+    expect(leader.after(25)).toBe('done 100');
+  });
+
+  test('are not blamed for a failure that the old ones share', () => {
+    const leader = startRollout();
+    leader.put('vwxyz', '8', 'DOWN');
+    leader.put('abcde', '7', 'DOWN');
+    expect(leader.after(3 * DEADLINE_S)).toBe('running 20 unhealthy held');
+    leader.put('abcde', '7');
+    leader.advance(10);
+    leader.put('vwxyz', '8');
+    expect(leader.after(50)).toBe('done 100');
+  });
+
+  test('have no deadline while the rollout is paused', () => {
+    const leader = startRollout();
+    leader.put('vwxy', '8', 'DOWN');
+    leader.write(withRollout(leader.settings, withState(leader.rollout, 'paused')));
+    expect(leader.after(3 * DEADLINE_S)).toBe('paused 20');
+    leader.write(withRollout(leader.settings, withState(leader.rollout, 'running')));
+    expect(leader.after(DEADLINE_S - 1)).toBe('running 20 unhealthy');
+    expect(leader.after(4)).toBe('rolled_back 0');
+  });
+
+  test('must be enough to carry the next step, also under a new leader', () => {
+    const leader = startRollout('yz');
+    expect(leader.after(DEADLINE_S)).toBe('running 20 capacity');
+    leader.restart();
+    expect(leader.after(EVERY_S + 3)).toBe('running 20 capacity held');
+    leader.put('x', '8');
+    expect(leader.after(30)).toBe('done 100');
+  });
+});
+
+describe('the reports of members', () => {
+  test.each<[string, (leader: Leader) => unknown]>([
+    ['a member fails', (leader) => Object.assign(leader, { peer: 'down' })],
+    ['a member restarts', (leader) => leader.peerBoot++],
+    ['the leader changes', (leader) => leader.restart()],
+  ])('are awaited again when %s', (_, fault) => {
+    const leader = startRollout();
+    leader.advance(EVERY_S - 2);
+    fault(leader);
+    expect(leader.after(19)).toBe('running 20 reports');
+    expect(leader.after(5)).toBe('running 100');
+  });
+
+  test('are all needed to advance, but not to roll back', () => {
+    const leader = startRollout();
+    leader.peer = 'hung';
+    expect(leader.after(2 * DEADLINE_S)).toBe('running 20 reports held');
+    leader.apply(setQuota('/services', { bytes: 1 }));
+    leader.reports = BAD;
+    expect(leader.after(4)).toBe('rolled_back 0');
+  });
+});
+
+test("a step that the leader has proposed does not undo an operator's rollback", () => {
+  const leader = startRollout();
+  leader.advance(1);
+  while (leader.proposals.length === 0) leader.advance(TICK_MS / 1_000);
+  leader.write(rollBack(leader.settings, leader.rollout, { reason: 'undo', now: 0 }));
+  expect(leader.after(5)).toBe('rolled_back 0');
+});
+
+describe('retirement', () => {
+  test('after a promotion covers only the instances of that moment, until `undo`', () => {
+    const leader = startRollout('xyz');
+    expect(leader.after(30)).toBe('done 100');
+    expect(leader.listServing()).toBe('xyz');
+    leader.stop('a');
+    leader.put('af', '7');
+    leader.put('b', '7');
+    leader.put('n', '9');
+    expect(leader.listServing()).toBe('afnxyz');
+    leader.write(rollBack(leader.settings, leader.rollout, { reason: 'undo', now: 0 }));
+    expect(leader.listServing()).toBe('abcdefn');
+  });
+
+  test('after a rollback covers the version, and outlasts the rollout of another one', () => {
+    const leader = startRollout('z', BAD);
+    expect(leader.after(3)).toBe('rolled_back 0');
+    leader.put('y', '8');
+    leader.reports = GOOD;
+    leader.start('mno', '9');
+    expect(leader.after(2 * RETIREMENT_S)).toBe('done 100');
+    expect(leader.listServing()).toBe('mno');
+    leader.stop('mno');
+    expect(leader.listServing()).toBe('abcde');
+  });
+
+  test('ends once the version has had no instance for its whole duration', () => {
+    const leader = startRollout('z', BAD);
+    const redeployAfter = (seconds: number): string => {
+      leader.advance(3);
+      leader.stop('z');
+      leader.advance(seconds);
+      leader.put('z', '8');
+      return leader.listServing();
+    };
+    const pauses = [RETIREMENT_S - 5, RETIREMENT_S - 5, RETIREMENT_S + 5];
+    expect(pauses.map(redeployAfter)).toEqual(['abcde', 'abcde', 'abcdez']);
+  });
+});
+
+test('a service that requires rollouts records a shortage when it is deployed without one', () => {
+  const leader = new Leader();
+  leader.write(withFields(leader.settings, { [REQUIRE_ROLLOUT_FIELD]: 'version=7' }));
+  leader.put('ab', '8');
+  expect(leader.listServing()).toBe('cde');
+  expect(leader.settings.fields[SHORTAGE_FIELD]).toBeUndefined();
+  leader.advance(1_000);
+  leader.put('c', '8');
+  leader.advance(2);
+  leader.restart();
+  expect(leader.listServing()).toBe('de');
+  expect(leader.settings.fields[SHORTAGE_FIELD]).toBe('5');
+  leader.start('');
+  expect(leader.after(30)).toBe('done 100');
+  leader.put('n', '9');
+  expect(leader.listServing()).toBe('abc');
+  expect(leader.settings.fields[SHORTAGE_FIELD]).toBeUndefined();
+});
