@@ -6,7 +6,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
-import { createProgram } from '../../../src/cli/program.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { CONTAINER_IDLE_MS } from '../../../src/server/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';

@@ -171,15 +171,13 @@ describe('rollout verdict by latency and 4xx rate', () => {
         { old: OLD_VERSION_CALLS, new: calls(600) },
         { old: badCalls(2_000), new: badCalls(600) },
       ];
-      // Failed calls are no evidence for a promotion, even if the old version fails them too.
-      const expected = badCalls(1).failures > 0 ? 'undecided' : 'healthy';
-      expect(evaluateVerdict(previousStep)).toBe(expected);
+      expect(evaluateVerdict(previousStep)).toBe('healthy');
       const usual = updateBaseline(baseline(0), toSplitReports(previousStep), 2);
       const finalStep = (first: VersionCallResults['new']) => [
         { old: NO_CALLS, new: first },
         { old: NO_CALLS, new: badCalls(600) },
       ];
-      expect(evaluateVerdict(finalStep(calls(600)), { usual })).toBe(expected);
+      expect(evaluateVerdict(finalStep(calls(600)), { usual })).toBe('healthy');
       expect(evaluateVerdict(finalStep(badCalls(600)), { usual })).toBe('failing');
     },
   );
@@ -234,14 +232,16 @@ describe.each([
       { old: calls(1e9, { ms: 1 }), new: calls(1e9) },
       ...repeatReports(3, () => ({ old: badCalls(400), new: badCalls(300) })),
     ];
-    expect(evaluateVerdict(previousStep)).toBe('healthy');
+    // Failed calls are no evidence for a promotion, even if the old version fails them too.
+    const expected = badCalls(1).failures > 0 ? 'undecided' : 'healthy';
+    expect(evaluateVerdict(previousStep)).toBe(expected);
     const usual = updateBaseline(baseline(0), toSplitReports(previousStep), 4);
     expect(
       evaluateVerdict(
         repeatReports(8, () => ({ old: NO_CALLS, new: badCalls(300) })).with(0, healthyReport),
         { usual },
       ),
-    ).toBe('healthy');
+    ).toBe(expected);
   });
 });
 

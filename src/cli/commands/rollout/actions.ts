@@ -125,7 +125,7 @@ function checkSameVersion(service: string, { split }: Rollout, version: string):
  */
 function createInitialSplit(snapshot: ServiceSnapshot, { version, steps }: RolloutPlan): Split {
   const previous = parseSplit(snapshot.settings);
-  const split = setVersionWeight(version, 0)(snapshot, previous)!;
+  const split = setVersionWeight(version, steps[0]!)(snapshot, previous)!;
   checkVersionIsUp(snapshot, split);
   if (listOldInstances(snapshot, split).length === 0)
     throw new Failure(
@@ -133,7 +133,7 @@ function createInitialSplit(snapshot: ServiceSnapshot, { version, steps }: Rollo
       'start a rollout of the next version while instances of the old version are still running',
     );
   if (previous?.seed !== split.seed || previous.weight === 0)
-    return { ...split, seed: generateSeed() };
+    return { ...split, weight: 0, seed: generateSeed() };
   if (previous.weight <= steps[0]!) return { ...split, weight: previous.weight };
   const message = `${previous.weight} % of the users are already on ${version}`;
   throw new Failure(message, `start with a step of at least ${previous.weight}`);

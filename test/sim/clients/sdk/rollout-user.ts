@@ -10,6 +10,7 @@ import { initialBaseline, RESPONSES_MIN } from '../../../../src/catalog/rollout-
 import { getStageKey } from '../../../../src/catalog/traffic-split.js';
 import { watchRollout } from '../../../../src/cli/commands/rollout/progress.js';
 import type { Discovery } from '../../../../src/client/index.js';
+import { RollcallError } from '../../../../src/model/errors.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
@@ -64,7 +65,7 @@ export class RolloutUser implements Workload {
   }
 
   drain(): void {
-    this.#abortController.abort();
+    this.#abortController.abort(new RollcallError('ABORTED', 'the run has ended'));
   }
 
   getViolations(): readonly string[] {
