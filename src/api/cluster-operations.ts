@@ -62,8 +62,9 @@ function truncateToPageSize(
   entries: readonly DisplayedAuditEntry[],
 ): readonly DisplayedAuditEntry[] {
   let bytes = 0;
-  const firstExcludedIndex = entries.findIndex(({ subject, actor, reason }, i) => {
-    bytes += UTF8_BYTES_PER_CHAR_MAX * (subject.length + actor.length + reason.length);
+  const firstExcludedIndex = entries.findIndex(({ subject, actor, reason, changes = '' }, i) => {
+    bytes +=
+      UTF8_BYTES_PER_CHAR_MAX * (subject.length + actor.length + reason.length + changes.length);
     return i > 0 && bytes > AUDIT_PAGE_BYTES;
   });
   return firstExcludedIndex < 0 ? entries : entries.slice(0, firstExcludedIndex);

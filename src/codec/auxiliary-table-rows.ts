@@ -15,7 +15,7 @@ import {
 import { asMemberId, type Revision } from '../model/id-types.js';
 import type { LeaveReason, SuspectSource } from '../model/instance.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
-import { TEXT_BYTES_MAX } from '../model/limits.js';
+import { AUDIT_CHANGES_BYTES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
 import type { AclEntry, InstanceOverride, Override, QuotaLimits } from '../model/node.js';
 import { validateName } from '../model/path.js';
@@ -237,6 +237,7 @@ const ROW_CODECS: {
       subject: ANY_TEXT,
       actor: text(AUDIT_ACTOR_BYTES_MAX),
       reason: TEXT,
+      changes: trailing(text(AUDIT_CHANGES_BYTES_MAX)),
     }),
   ],
   rule: [

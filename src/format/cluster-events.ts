@@ -373,9 +373,15 @@ export function describeSpan(ms: number): string {
 function describeAuditEvent({ entry }: AuditEvent): string {
   const actorText = entry.actor === '' ? 'by the cluster' : `by ${entry.actor}`;
   const reasonText = entry.reason === '' ? '' : `"${entry.reason}"`;
-  return [describeAuditSubject(entry), actorText, reasonText]
-    .filter((part) => part !== '')
-    .join(' ');
+  return withChanges(
+    [describeAuditSubject(entry), actorText, reasonText].filter((part) => part !== '').join(' '),
+    entry,
+  );
+}
+
+/** Appends the old and new values of an audit entry, if it has any. */
+export function withChanges(text: string, { changes }: AuditView): string {
+  return changes ? `${text}: ${changes}` : text;
 }
 
 /** Formats the subject of an audit entry as other commands display it. */

@@ -680,7 +680,7 @@ export interface InstanceChange {
   /**
    * LEAVE only. One of closed, disconnected, expired, deregistered, revoked or restored, or:
    * - filtered: the instance is still registered, but no longer matches the filter or belongs to
-   * the idle version of a split.
+   * a version that is retired, pending or idle in a split.
    * - unknown: the subscriber fell so far behind that the reason is no longer retained.
    */
   readonly reason: string;

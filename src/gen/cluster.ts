@@ -298,6 +298,11 @@ export interface AuditEntry {
   /** The actor. "as member:NAME" means that the named member performed the action automatically. */
   readonly actor: string;
   readonly reason: string;
+  /**
+   * For the action "settings": the old and new values, such as "policy: p2c → random", in at most
+   * 1,024 bytes. Empty if the client may not read the service, or if an ACL restricted reading it.
+   */
+  readonly changes: string;
 }
 
 export interface AuditResponse {

@@ -189,4 +189,6 @@ export interface AuditEntry extends ChangeAuthor {
    * access rule or a namespace.
    */
   readonly subject: string;
+  /** The old and new values of a change to settings, such as "policy: p2c → random". */
+  readonly changes?: string;
 }

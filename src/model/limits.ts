@@ -76,6 +76,8 @@ export const RULES_MAX = 10_000;
  * evict these entries.
  */
 export const AUDIT_ENTRIES_RESERVED = 3_000;
+/** Maximum size of the old and new values in an audit entry: 10 MB for a full audit log. */
+export const AUDIT_CHANGES_BYTES_MAX = 1_024;
 export const SETTINGS_FIELDS_MAX = 256;
 
 // Limits and defaults for sessions and their expiry.

@@ -39,6 +39,8 @@ export interface DepartureView extends wire.Departure {
 }
 
 /** An audit log entry: an operator action that was applied. */
-export interface AuditView extends wire.AuditEntry {
+export interface AuditView extends Omit<wire.AuditEntry, 'changes'> {
+  /** The old and new values of a change to settings, if the client may read them. */
+  readonly changes?: string | undefined;
   readonly action: AuditAction | ValueAction;
 }

@@ -293,7 +293,12 @@ export class ApplyContext {
    * Adds an audit log entry and marks this log entry as an operator action. If `target` is a path
    * or a service name, it must include the namespace root.
    */
-  audit(action: AuditAction, target: string, { actor: declaredName, reason }: ChangeAuthor): void {
+  audit(
+    action: AuditAction,
+    target: string,
+    { actor: declaredName, reason }: ChangeAuthor,
+    changes = '',
+  ): void {
     const { revision, time, envelope, root } = this;
     this.author = { actor: declaredName, reason };
     const subject = extractNamespaceRoot(target) === root ? target : qualifyName(root, target);
@@ -302,7 +307,15 @@ export class ApplyContext {
       envelope.identities,
       extractNamespaceRoot(subject),
     );
-    this.state.audit.add({ revision, time, action, subject, actor, reason });
+    this.state.audit.add({
+      revision,
+      time,
+      action,
+      subject,
+      actor,
+      reason,
+      ...(changes && { changes }),
+    });
   }
 
   create(parent: NodeRecord, newNode: NewNode, cause: Cause = 'client'): NodeStat {

@@ -169,6 +169,14 @@ function isRetained({ isRemoved }: AuditRecord): boolean {
   return !isRemoved;
 }
 
-function toAuditEntry({ revision, time, action, subject, actor, reason }: AuditRow): AuditEntry {
-  return { revision, time, action, subject, actor, reason };
+function toAuditEntry({
+  revision,
+  time,
+  action,
+  subject,
+  actor,
+  reason,
+  changes,
+}: AuditRow): AuditEntry {
+  return { revision, time, action, subject, actor, reason, ...(changes && { changes }) };
 }

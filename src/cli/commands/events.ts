@@ -77,7 +77,9 @@ export function addEvents(program: Command): void {
     .output('wide')
     .quickAction(async (client, { output, limit }: Flags) => {
       const entries = await takeFirst(client.admin.audit({ values: true }), limit);
-      await printRows(entries, output, { row: withIsoTime, columns: auditColumns(wallMs()) });
+      const hasChanges = entries.some(({ changes }) => changes);
+      const columns = [...auditColumns(wallMs()), ...(hasChanges ? [CHANGES_COLUMN] : [])];
+      await printRows(entries, output, { row: withIsoTime, columns });
     })
     .examples([
       [
@@ -106,6 +108,12 @@ export function addEvents(program: Command): void {
 }
 
 const AUDIT_LIMIT_DEFAULT = 50;
+
+const CHANGES_COLUMN: Column<AuditView> = {
+  title: 'CHANGES',
+  value: (row) => row.changes ?? '',
+  isText: true,
+};
 
 function auditColumns(now: number): readonly Column<AuditView>[] {
   return [

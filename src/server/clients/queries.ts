@@ -589,9 +589,10 @@ function listAuditEntries(
   const isVisible = (entry: AuditEntry) =>
     extractNamespaceRoot(entry.subject) === root && isCurrent(entry);
   const page = tree.audit({ ...request, isVisible });
-  const entries = page.entries.map((entry) => {
+  const entries = page.entries.map(({ changes, ...entry }) => {
     const toRelative = PATH_ACTIONS.has(entry.action) ? toClientPath : toClientName;
-    return { ...entry, subject: toRelative(entry.subject) };
+    const isReadable = changes && tree.canRead(servicePath(entry.subject), context.identities);
+    return { ...entry, subject: toRelative(entry.subject), ...(isReadable && { changes }) };
   });
   const auditPage = { entries, more: page.more };
   const combinedPage = withValues

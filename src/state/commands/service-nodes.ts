@@ -2,13 +2,19 @@
  * Creates the nodes of a service on demand, with its first instance or its first settings, and
  * applies settings changes.
  */
+
+import { describeSettingsChanges, listVersionChanges } from '../../catalog/settings-changes.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/service-settings.js';
+import { NO_AUTHOR } from '../../model/audit-records.js';
 import { ANY_VERSION, type SetSettings, type UpdateVersions } from '../../model/command.js';
 import type { DoneOutcome, RejectedOutcome, SetDataOutcome } from '../../model/command-outcome.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
-import { CREATE, WRITE } from '../../model/node.js';
+import { CREATE, READ, WRITE } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../model/settings.js';
+import { isAllowedByAcl } from '../acl.js';
 import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import { NO_DATA } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
@@ -86,7 +92,7 @@ export function applySettings(
       ? checkNewServiceSettings(body, path, context)
       : checkSettingsUpdate(body, node, context);
   if (rejection !== undefined) return rejection;
-  context.audit('settings', body.service, body);
+  context.audit('settings', body.service, body, describeChanges(node, body.data));
   if (node !== undefined) return { type: 'set', stat: context.setData(node, body.data) };
   return { type: 'set', stat: ensureService(body.service, context, body.data).stat };
 }
@@ -94,8 +100,21 @@ export function applySettings(
 /** Applies a decision of the leader. No ACL or quota applies, because neither may stop a rollback. */
 export function applyUpdateVersions(body: UpdateVersions, context: ApplyContext): DoneOutcome {
   const node = context.state.nodes.get(servicePath(body.service));
-  if (node?.stat.modifyRevision === body.revision) context.setData(node, body.data);
+  if (node?.stat.modifyRevision !== body.revision) return DONE;
+  if (listVersionChanges(toSettings(node.data), toSettings(body.data)).length > 0)
+    context.audit('settings', body.service, NO_AUTHOR, describeChanges(node, body.data));
+  context.setData(node, body.data);
   return DONE;
+}
+
+function toSettings(data: Uint8Array = NO_DATA): ServiceSettings {
+  return decodeSettings(data) ?? NO_SETTINGS;
+}
+
+/** Values that an ACL protects are not recorded, because the audit entry outlives that ACL. */
+function describeChanges(node: NodeRecord | undefined, data: Uint8Array): string {
+  if (node !== undefined && !isAllowedByAcl(node.access, READ, [])) return '';
+  return describeSettingsChanges(toSettings(node?.data), toSettings(data));
 }
 
 function checkNewServiceSettings(

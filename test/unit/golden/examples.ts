@@ -279,6 +279,16 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     actor: 'ann',
     reason: 'disk',
   },
+  'an audit entry with old and new values': {
+    table: 'audit',
+    revision: toRevision(62),
+    time: TIME,
+    action: 'settings',
+    subject: 'web',
+    actor: 'ann',
+    reason: '',
+    changes: 'policy: p2c → random',
+  },
   'the cluster version': { table: 'version', version: 11, isAuto: false },
   'a cluster version that rises by itself': { table: 'version', version: 12, isAuto: true },
   'a role': {

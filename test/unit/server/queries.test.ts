@@ -454,3 +454,25 @@ it('a page of services ends early while their instances have not been counted ye
   expect(list()).toMatchObject({ services: summaries.slice(0, 2), more: true });
   expect(list()).toMatchObject({ services: summaries, more: false });
 });
+
+it('the audit log hides the values of settings that an ACL protects, or has protected', () => {
+  const { driver, runQuery } = setUp();
+  const owner = { identities: ['ip:10.0.0.1'] };
+  const setPolicy = (policy: string) => {
+    const data = Buffer.from(JSON.stringify({ policy }));
+    driver.apply(
+      { kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' },
+      owner,
+    );
+  };
+  const readChanges = () =>
+    runQuery<'audit'>({ type: 'audit', before: rev(0), limit: 0, withValues: false }).entries.map(
+      ({ changes }) => changes,
+    );
+  setPolicy('p2c');
+  driver.apply(setAcl('/services/web', [{ scheme: 'ip', id: '10.0.0.1', permissions: 31 }]));
+  setPolicy('random');
+  expect(readChanges()).toEqual([undefined, undefined]);
+  driver.apply(remove('/services/web'), owner);
+  expect(readChanges()).toEqual([undefined, 'policy: unset → p2c']);
+});

@@ -5,7 +5,7 @@
 
 import { writeFile } from 'node:fs/promises';
 import { gzipSync } from 'node:zlib';
-import type { Client } from '../../../client/index.js';
+import type { AuditView, Client } from '../../../client/index.js';
 import type { MemberView } from '../../../format/member-health.js';
 import { describeSize } from '../../../format/units.js';
 import { VERSION } from '../../../gen/version.js';
@@ -136,11 +136,16 @@ async function buildSupportBundle(
   const { members, status, unhealthy, rollouts, now } = diagnostics;
   const [events, auditEntries, memberRows] = await Promise.all([
     readRecentEvents(client, now - EVENT_WINDOW_MS).then(
-      ({ events: recentEvents }) => recentEvents.map(toEventJson),
+      ({ events: recentEvents }) =>
+        recentEvents.map((event) =>
+          toEventJson(
+            event.type === 'audit' ? { ...event, entry: withoutValues(event.entry) } : event,
+          ),
+        ),
       toErrorMessage,
     ),
     takeFirst(client.admin.audit({ consistency: 'session' }), AUDIT_ENTRIES_MAX).then(
-      (entries) => entries.map(withIsoTime),
+      (entries) => entries.map(withoutValues).map(withIsoTime),
       toErrorMessage,
     ),
     Promise.all(members.map(toBundleMember)),
@@ -156,6 +161,11 @@ async function buildSupportBundle(
     events,
     audit: auditEntries,
   };
+}
+
+/** The values of settings are node data, which a bundle must not contain. */
+function withoutValues({ changes: _, ...entry }: AuditView): AuditView {
+  return entry;
 }
 
 async function toBundleMember({ member, view, ...otherFields }: DiagnosedMember): Promise<object> {

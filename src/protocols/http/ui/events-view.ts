@@ -8,6 +8,7 @@ import {
   getPrimaryEventKey,
   mergeEvents,
   type TimelineEvent,
+  withChanges,
 } from '../../../format/cluster-events.js';
 import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
 import { HOST_AUDIT_ACTIONS } from '../../../model/audit-records.js';
@@ -100,7 +101,10 @@ export function toEventRow(event: TimelineEvent): EventRow {
   const kind = getEventKind(event);
   const [actor, reason] =
     event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
-  const text = event.type === 'audit' ? describeAuditSubject(event.entry) : describeEvent(event);
+  const text =
+    event.type === 'audit'
+      ? withChanges(describeAuditSubject(event.entry), event.entry)
+      : describeEvent(event);
   const row = {
     id: getEventKey(event),
     time,
