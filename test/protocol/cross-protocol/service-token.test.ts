@@ -113,7 +113,7 @@ describe('a service token used through the SDK', () => {
       expect(await web.lock(path).run(async () => path)).toBe(path);
     expect(await web.semaphore('/locks/web/render', { limit: 2 }).run(async () => 1)).toBe(1);
     expect(await web.election('/elections/web/scheduler').run(async () => 2)).toBe(2);
-    for (const path of ['/locks/report', '/locks/db/report', '/locks/rollout-web'])
+    for (const path of ['/locks/report', '/locks/db/report', '/locks/report-web'])
       await expect(web.lock(path).acquire()).rejects.toEqual(DENIED);
   });
 
