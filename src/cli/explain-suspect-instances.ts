@@ -7,6 +7,7 @@ import { type SuspectPolicy, selectSuspects } from '../catalog/suspect-selection
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
+import { getInactiveStatus } from '../format/version-policy.js';
 import { isHealthy } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSnapshot } from './service-settings.js';
@@ -71,7 +72,7 @@ function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): s
   const { minimumHealthy } = settings;
   const versions = parseVersionPolicy(settings);
   if (isSelected(suspect, snapshot, { versions, minimumHealthy: 0 }))
-    return `${instances.some(isHealthy) ? 'its side of the split' : service} has no healthy instance`;
+    return `${instances.some(isHealthy) ? (versions?.split ? 'its side of the split' : 'its version') : service} has no healthy instance`;
   if (isSelected(suspect, snapshot, { versions, minimumHealthy }))
     return `fewer than ${minimumHealthy}% of the instances are healthy (--minimum-healthy)`;
   const holdDuration = `for ${describeDuration(suspect.timeoutMs)} at most`;
@@ -83,8 +84,10 @@ function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot)
   if (state !== 'UP') return `it is ${state}`;
   const healthyCount = snapshot.instances.filter(isHealthy).length;
   if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
-  if (isSelected(suspect, snapshot, { versions: undefined, minimumHealthy: 0 }))
-    return 'the split gives its side no traffic';
+  if (isSelected(suspect, snapshot, { versions: undefined, minimumHealthy: 0 })) {
+    const status = getInactiveStatus(suspect.instance, parseVersionPolicy(snapshot.settings));
+    if (status !== undefined) return status.cause;
+  }
   const window = describeDuration(SUSPECT_BURST_WINDOW_MS);
   return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other (see --minimum-healthy)`;
 }

@@ -37,6 +37,6 @@ function describe(exclusion: Exclusion): string {
     case 'no-port':
       return 'it has no such port';
     case 'duplicate':
-      return `they call ${exclusion.preferredId}, which has the same address and port`;
+      return `${exclusion.preferredId} has the same address and port, and takes precedence`;
   }
 }

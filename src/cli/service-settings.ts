@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { route } from '../catalog/routing.js';
 import { readSettingsView } from '../catalog/service-view.js';
+import { getNextOldValues, listOtherValuesInUse } from '../catalog/split-weight.js';
 import {
   formatVersionTag,
   getTagValue,
@@ -15,12 +16,7 @@ import {
   parseSplit,
   parseVersionTag,
 } from '../catalog/traffic-split.js';
-import {
-  findRetirement,
-  getTier,
-  parseVersionPolicy,
-  withSplit,
-} from '../catalog/version-policy.js';
+import { parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
 import type {
   Client,
   Instance,
@@ -31,7 +27,6 @@ import type {
 import { servicePath } from '../codec/instance.js';
 import { countSuspectsIfNoneHealthy } from '../format/traffic-split.js';
 import { count } from '../format/units.js';
-import { groupBy } from '../lib/collections/group-by.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
@@ -168,13 +163,10 @@ export async function changeSplit(
 export function setVersionWeight(versionTag: string, weight: number): SplitUpdate {
   const version = parseVersionTag(versionTag);
   return (snapshot, currentSplit) => {
-    const inUse = listValuesInUse(snapshot, version.tag).filter((it) => it !== version.value);
-    if (currentSplit !== undefined && isSameVersion(currentSplit, version)) {
-      // Until the new version has users, whatever serves them is the old version.
-      const isStarting = currentSplit.weight === 0 && inUse.length > 0;
-      return { ...currentSplit, weight, ...(isStarting && { oldValues: inUse }) };
-    }
-    const split = { ...version, oldValues: inUse, weight, seed: generateSeed() };
+    if (currentSplit !== undefined && isSameVersion(currentSplit, version))
+      return { ...currentSplit, weight, oldValues: getNextOldValues(snapshot, currentSplit) };
+    const oldValues = listOtherValuesInUse(snapshot, version);
+    const split = { ...version, oldValues, weight, seed: generateSeed() };
     // A new version must have an instance that is UP, with two exceptions: weight 0, which
     // operators set before the first instance registers, and a version whose instances have all
     // timed out, which needs a confirmation instead (`describeSuspectRisk`).
@@ -183,20 +175,6 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
     if (currentSplit !== undefined) checkSplitCanEnd(snapshot, currentSplit, split);
     return split;
   };
-}
-
-/** Returns the tag's values on the instances that are meant to have traffic, most frequent first. */
-function listValuesInUse(
-  { instances, suspects, settings }: ServiceSnapshot,
-  tag: string,
-): string[] {
-  const policy = parseVersionPolicy(settings);
-  const routed = new Set(route(instances, policy).endpoints);
-  const inUse = [...instances, ...suspects.map(({ instance }) => instance)].filter(
-    (it) => getTier(it, policy) === 'active' || (routed.has(it) && !findRetirement(it, policy)),
-  );
-  const groups = [...groupBy(inUse, (instance) => getTagValue(instance, tag))];
-  return groups.sort(([, a], [, b]) => b.length - a.length).map(([value]) => value);
 }
 
 /** Returns the one version that receives a service's traffic, and throws if there is not just one. */

@@ -1,66 +1,77 @@
 /** Describes a traffic split and the risk of changing it, for the CLI and the web UI. */
-import { route } from '../catalog/routing.js';
-import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
-import { type Instance, isHealthy } from '../model/instance.js';
-import type { Split } from '../model/split.js';
-import { count } from './units.js';
 
-interface ServiceInstances {
+import { isRoutable, route } from '../catalog/routing.js';
+import type { ServiceVersions } from '../catalog/split-weight.js';
+import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
+import { getTier, parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
+import { type Instance, isHealthy } from '../model/instance.js';
+import type { Split, VersionPolicy } from '../model/split.js';
+import { count } from './units.js';
+import { getInactiveStatus, getPoolShares } from './version-policy.js';
+
+export interface ServiceInstances extends ServiceVersions {
   readonly service: string;
-  readonly instances: readonly Instance[];
-  /** The instances that timed out, whether or not they are also listed in `instances`. */
-  readonly suspects: readonly { readonly instance: Instance }[];
 }
 
-/**
- * Describes the split: each version's share of users, and the resulting share of calls per server.
- */
-export function describeSplit(
-  { service, instances }: ServiceInstances,
-  split: Split | undefined,
-): string[] {
-  if (split === undefined) return [`${service}: no split`];
-  const name = formatVersionTag(split);
-  const { weight } = split;
-  const { old: oldEndpoints, new: newEndpoints } = endpointsBySide(instances, split);
-  const weightText = `${name} gets ${weight} % of the users`;
-  if (newEndpoints.length + oldEndpoints.length === 0)
-    return [`${service}: no server is UP; ${weightText} once both versions have one`];
-  if (!instances.some(isHealthy) && (newEndpoints.length === 0 || oldEndpoints.length === 0))
-    return [
-      `${service}: no server is UP; until one is, ${countServers([...newEndpoints, ...oldEndpoints])} ${newEndpoints.length > 0 ? 'with' : 'without'} ${name} serve all users; then ${weightText}`,
-    ];
-  if (newEndpoints.length === 0)
-    return [
-      `${service}: no server with ${name} is UP; until one is, the others serve all users; then ${weightText}`,
-    ];
-  if (oldEndpoints.length === 0)
-    return [
-      `${service}: only servers with ${name} are UP; they serve all users until another server is UP; then ${weightText}`,
-      `\`rollcall split ${service} --end\` ends the split`,
-    ];
-  const describeLoad = (share: number, servers: readonly Instance[]): string =>
-    `${countServers(servers)}, ${servers.length > 1 ? 'each ' : ''}with ${Number((share / servers.length).toFixed(2))} % of the calls`;
+/** Describes the split, and the share of the calls that the servers of each version have. */
+export function describeSplit({ service, instances, settings }: ServiceInstances): string[] {
+  const policy = parseVersionPolicy(settings);
+  if (policy?.split === undefined)
+    return [`${service}: no split`, ...describePools(instances, policy)];
+  const { split } = policy;
+  const pools = describePools(instances, policy);
+  const deviation = describeDeviation(instances, policy, split);
+  const upInstances = instances.filter(isRoutable);
+  const canEnd =
+    upInstances.some(isHealthy) && upInstances.every((it) => getSide(it, split) === 'new');
   return [
-    `${service}: ${weightText}`,
-    `with ${name}: ${describeLoad(weight, newEndpoints)}`,
-    `others: ${describeLoad(100 - weight, oldEndpoints)}`,
+    `${service}: ${deviation ?? describeWeight(split)}`,
+    ...(deviation === undefined || pools.length > 1 ? pools : []),
+    ...(canEnd ? [`\`rollcall split ${service} --end\` ends the split`] : []),
   ];
 }
 
-/**
- * Returns the endpoints of each version. For a version with no traffic, returns those that it would
- * have if it had some.
- */
-function endpointsBySide(instances: readonly Instance[], split: Split) {
-  const { endpoints } = route(instances, { split });
-  const endpointsFor = (side: Side): readonly Instance[] => {
-    const isOnSide = (instance: Instance) => getSide(instance, split) === side;
-    return getSidePercent(split, side) === 0
-      ? route(instances.filter(isOnSide)).endpoints
-      : endpoints.filter(isOnSide);
-  };
-  return { old: endpointsFor('old'), new: endpointsFor('new') };
+function describeWeight(split: Split): string {
+  return `${formatVersionTag(split)} gets ${split.weight} % of the users`;
+}
+
+/** Says where the traffic goes if a version has no server, or the weight alone would mislead. */
+function describeDeviation(
+  instances: readonly Instance[],
+  policy: VersionPolicy,
+  split: Split,
+): string | undefined {
+  const [name, weightText] = [formatVersionTag(split), describeWeight(split)];
+  const { endpoints, sides, idle } = route(instances, policy);
+  if (sides !== undefined) return undefined;
+  if (endpoints.length === 0) return `no server is UP; ${weightText} once both versions have one`;
+  const newCount = endpoints.filter((it) => getSide(it, split) === 'new').length;
+  if (newCount > 0 && newCount < endpoints.length)
+    return `${name} has a weight of ${split.weight} %, but shares the users with a version that the split does not name`;
+  const unused = newCount === 0 ? 'new' : 'old';
+  const isUnusedUp = instances.some((it) => isRoutable(it) && getSide(it, split) === unused);
+  if (isUnusedUp && getSidePercent(split, unused) === 0) return undefined;
+  if (!instances.some(isHealthy))
+    return `no server is UP; until one is, ${countServers(endpoints)} ${newCount > 0 ? 'with' : 'without'} ${name} serve all users; then ${weightText}`;
+  if (newCount === 0)
+    return `no server with ${name} is UP; until one is, the others serve all users; then ${weightText}`;
+  return idle === undefined
+    ? `only servers with ${name} are UP; they serve all users until another server is UP; then ${weightText}`
+    : `servers with ${name} serve all users until another active server is UP; then ${weightText}`;
+}
+
+/** Returns one line for each pool that receives traffic or is held back. */
+function describePools(all: readonly Instance[], policy: VersionPolicy | undefined): string[] {
+  if (policy === undefined) return [];
+  const shares = getPoolShares(all.filter(isRoutable), policy);
+  return [...shares.values()].flatMap(({ versions, percent, instances, endpoints }) => {
+    const labels = new Set(instances.flatMap((it) => getInactiveStatus(it, policy)?.label ?? []));
+    const status = labels.size === 0 ? '' : ` (${[...labels].join(', ')})`;
+    const servers = endpoints.length === 0 && labels.size > 0 ? instances : endpoints;
+    if (servers.length === 0) return [];
+    const load = `${servers.length > 1 ? 'each ' : ''}with ${Number((percent / servers.length).toFixed(2))} % of the calls`;
+    return `with ${versions}: ${countServers(servers)}, ${load}${status}`;
+  });
 }
 
 /** Formats an endpoint count: "2 servers", "3 suspects" or "2 servers and 3 suspects". */
@@ -78,12 +89,16 @@ function countServers(endpoints: readonly Instance[]): string {
  * of a split (`side`), or 0 if that version has a healthy instance.
  */
 export function countSuspectsIfNoneHealthy(
-  { instances, suspects }: ServiceInstances,
+  { instances, suspects, settings }: ServiceInstances,
   split: Split,
   side: Side,
 ): number {
   const allInstances = [...instances, ...suspects.map(({ instance }) => instance)];
-  const sideInstances = allInstances.filter((instance) => getSide(instance, split) === side);
+  // At any weight between 0 and 100, the active instances are those that serve their side.
+  const policy = parseVersionPolicy(withSplit(settings, { ...split, weight: 50 }));
+  const sideInstances = allInstances.filter(
+    (it) => getSide(it, split) === side && getTier(it, policy) === 'active',
+  );
   if (sideInstances.some(isHealthy)) return 0;
   return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
 }
@@ -106,7 +121,7 @@ export function describeSuspectRisk(
     const gainsTraffic = isSame
       ? getSidePercent(newSplit, side) > getSidePercent(oldSplit, side)
       : getSidePercent(newSplit, side) > 0 &&
-        route(snapshot.instances, { split: oldSplit }).endpoints.some(
+        route(snapshot.instances, parseVersionPolicy(snapshot.settings)).endpoints.some(
           (instance) => getSide(instance, newSplit) !== side,
         );
     const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, newSplit, side) : 0;

@@ -3,8 +3,8 @@ import type { CallSummary, Rollout } from './rollout.js';
 import type { Split } from './split.js';
 
 export interface SplitSideView {
-  /** The values of the split's tag on this side, such as "version=7". At most five. */
-  readonly versions: readonly string[];
+  /** The versions that the split names for this side, such as "version=7". */
+  readonly versions: string;
   readonly instances: number;
   readonly up: number;
   /** The calls since the weight last changed. Undefined if the viewer may not see them. */
@@ -17,13 +17,21 @@ export interface RolloutView {
   readonly stored: Rollout;
   /** The status, in the words of `rollcall rollout status`. */
   readonly text: string;
+  /** Whether a healthy instance would take the traffic after a rollback. */
+  readonly hasRollbackTarget: boolean;
 }
 
 export interface SplitView {
   readonly split: Split;
+  /** False if the split is only the last one of a finished rollout. */
+  readonly isInForce: boolean;
+  /** The `oldValues` that the split has after a change of its weight. */
+  readonly nextOldValues: readonly string[];
+  /** A description of each retired version. */
+  readonly retired: readonly string[];
   readonly old: SplitSideView;
   readonly new: SplitSideView;
-  /** Where the traffic goes while a side that should receive some has no instance UP. */
+  /** Where the traffic goes, if the weight or the outcome of the rollout would mislead. */
   readonly notice: string | undefined;
   /** Undefined if the split was set manually. */
   readonly rollout: RolloutView | undefined;

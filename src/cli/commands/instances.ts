@@ -3,14 +3,15 @@
  * they joined.
  */
 
-import { route } from '../../catalog/routing.js';
-import { formatVersionTag, isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
+import { getNamedSide } from '../../catalog/traffic-split.js';
+import { getPool, getTier, parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, Instance } from '../../client/index.js';
 import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
 import { count } from '../../format/units.js';
+import { getInactiveStatus, getPoolShares } from '../../format/version-policy.js';
 import { getHostName } from '../../model/hosts.js';
-import type { Split } from '../../model/split.js';
+import type { VersionPolicy } from '../../model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
@@ -48,30 +49,23 @@ const LISTING: Listing<Instance> = {
   name: ({ id }) => id,
 };
 
-/**
- * Returns the percentage of traffic that the new version currently receives. If only one version
- * has endpoints, it receives all traffic.
- */
-function effectiveTrafficPercent(split: Split, instances: readonly Instance[]): number {
-  const { endpoints, sides } = route(instances, { split });
-  const [firstEndpoint] = endpoints;
-  if (sides !== undefined || firstEndpoint === undefined) return split.weight;
-  return isNewVersion(firstEndpoint, split) ? 100 : 0;
-}
-
-/**
- * Returns the listing with an extra USERS column, which shows each version's traffic share under
- * the split.
- */
-export function withSplitColumn(split: Split, instances: readonly Instance[]): Listing<Instance> {
-  const weight = effectiveTrafficPercent(split, instances);
-  const formatTrafficShare = (row: Instance): string =>
-    isNewVersion(row, split)
-      ? `${formatVersionTag(split)}: ${weight} %`
-      : `all others: ${Number((100 - weight).toFixed(2))} %`;
+/** Adds a USERS column, with the versions that share an instance's users, and their percentage. */
+export function withUsersColumn(
+  policy: VersionPolicy,
+  instances: readonly Instance[],
+): Listing<Instance> {
+  const shares = getPoolShares(instances, policy);
+  const routed = new Set([...shares.values()].flatMap(({ endpoints }) => endpoints));
+  const formatTrafficShare = (row: Instance): string => {
+    const { versions, percent } = shares.get(getPool(row, policy))!;
+    const status = getInactiveStatus(row, policy);
+    return `${versions}: ${percent} %${status === undefined ? '' : ` (${status.label})`}`;
+  };
   const toJsonRow = (instance: Instance) => ({
     ...toInstanceJson(instance),
-    side: isNewVersion(instance, split) ? 'new' : 'old',
+    ...(policy.split && { side: getNamedSide(instance, policy.split) ?? 'other' }),
+    tier: getTier(instance, policy),
+    receivesTraffic: routed.has(instance),
   });
   return {
     ...LISTING,
@@ -130,8 +124,8 @@ export async function listInstances(
     client.admin.suspects(service),
   ]);
   if (instances.length + suspects.length === 0) await warnIfUnknownService(client, service);
-  const split = parseSplit(settings);
-  const listing = split === undefined ? LISTING : withSplitColumn(split, instances);
+  const policy = parseVersionPolicy(settings);
+  const listing = policy === undefined ? LISTING : withUsersColumn(policy, instances);
   await printRows(
     instances,
     output,

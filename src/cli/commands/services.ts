@@ -4,14 +4,17 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { parseRollout } from '../../catalog/rollout.js';
+import { listOldVersions, parseRollout } from '../../catalog/rollout.js';
+import { listManagedChanges } from '../../catalog/settings-changes.js';
 import { formatVersionTag } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED_FIELD,
   FAIL_OPEN_FIELD,
   getExpectedCount,
   getSuspectTimeoutMs,
+  isManagedField,
   OFF,
   ON,
   SUSPECT_TIMEOUT_FIELD,
@@ -27,6 +30,11 @@ import {
   describeDuration,
   describeUntil,
 } from '../../format/units.js';
+import {
+  describeRetirement,
+  describeVersionNames,
+  getPoolShares,
+} from '../../format/version-policy.js';
 import { INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
@@ -339,7 +347,7 @@ function printOverview(
 ): void {
   const { service, settings, subscribers } = details;
   const { policy, minimumHealthy, fields, version, revision } = settings;
-  const rollout = parseRollout(settings);
+  const plainFields = Object.entries(fields).filter(([name]) => !isManagedField(name));
   const [expected, up] = [getExpectedCount(fields), countUp(instances)];
   const settingsVersion = revision === 0 ? 'never set' : `version ${version}, revision ${revision}`;
   const drainedHosts = [...new Set(instances.flatMap((it) => it.annotations?.drainedHost ?? []))];
@@ -352,14 +360,29 @@ function printOverview(
     ['minimum healthy', describeMinimum(minimumHealthy)],
     ['suspect timeout', describeSuspectTimeout(settings)],
     ['expected', expected === 0 ? describeExpected(0) : describeUp({ expected, up })],
-    ...(rollout === undefined ? [] : [['rollout', describeRollout(rollout)] as const]),
-    ['fields', describeTags(fields) || 'none'],
+    ...listVersionRows(settings, instances),
+    ['fields', describeTags(Object.fromEntries(plainFields)) || 'none'],
     ['departures', describeDepartures(departures, now)],
     ...(drainedHosts.length === 0 ? [] : [['drained hosts', drainedHosts.join(', ')] as const]),
   ]);
   if (overrides.length === 0) return;
   printLine('');
   printTable(overrideColumns(now), overrides);
+}
+
+function listVersionRows(settings: Settings, instances: readonly api.Instance[]) {
+  const [rollout, policy] = [parseRollout(settings), parseVersionPolicy(settings)];
+  const { split, retired } = policy ?? {};
+  const shares = policy === undefined ? [] : [...getPoolShares(instances, policy).values()];
+  const rows = {
+    rollout: rollout && describeRollout(rollout),
+    split:
+      split &&
+      `${formatVersionTag(split)} at ${split.weight} %; old version: ${describeVersionNames(listOldVersions(split)) || 'none'}`,
+    retired: retired?.map(describeRetirement).join(', '),
+    users: shares.map(({ versions, percent }) => `${versions}: ${percent} %`).join('; '),
+  };
+  return Object.entries(rows).flatMap(([name, text]) => (text ? [[name, text] as const] : []));
 }
 
 function overrideColumns(now: number): readonly Column<api.OverrideView>[] {
@@ -496,7 +519,7 @@ export function describeDifference(oldSettings: Settings, newSettings: Settings)
   keys.delete(EXPECTED_FIELD);
   keys.delete(SUSPECT_TIMEOUT_FIELD);
   keys.delete(FAIL_OPEN_FIELD);
-  for (const key of [...keys].sort()) {
+  for (const key of [...keys].filter((name) => !isManagedField(name)).sort()) {
     lines.push(
       diffLine(
         `field ${key}`,
@@ -505,6 +528,8 @@ export function describeDifference(oldSettings: Settings, newSettings: Settings)
       ),
     );
   }
+  for (const { name, from, to } of listManagedChanges(oldSettings, newSettings))
+    lines.push(diffLine(name, from, to));
   return lines.flat();
 }
 

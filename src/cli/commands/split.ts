@@ -4,7 +4,8 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { isNewVersion, parseSplit } from '../../catalog/traffic-split.js';
+import { route } from '../../catalog/routing.js';
+import { getNamedSide, type Side } from '../../catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client } from '../../client/index.js';
 import {
@@ -12,9 +13,12 @@ import {
   SPLIT_WEIGHT_REQUIREMENT,
   validateSettingsField,
 } from '../../codec/balancing-fields.js';
-import { describeSplit, describeSuspectRisk } from '../../format/traffic-split.js';
+import {
+  describeSplit,
+  describeSuspectRisk,
+  type ServiceInstances,
+} from '../../format/traffic-split.js';
 import { isHealthy } from '../../model/instance.js';
-import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { getInstancesUnderPolicy } from '../explain-suspect-instances.js';
@@ -26,7 +30,6 @@ import {
   changeSplit,
   endSplit,
   readServiceSnapshot,
-  type ServiceSnapshot,
   type Settings,
   type SplitUpdate,
   setVersionWeight,
@@ -73,7 +76,6 @@ async function runSplit(
     settings = flags.dryRun
       ? applySplitUpdate(serviceState, settings, splitUpdate)
       : await changeSplit(client, serviceState, { next: splitUpdate, reason: flags.reason });
-  const split = parseSplit(settings);
   // Recompute the instance list after a change, because the split determines which suspects
   // (timed-out instances) receive traffic.
   const { minimumHealthy } = settings;
@@ -83,11 +85,10 @@ async function runSplit(
         minimumHealthy,
       })
     : serviceState.instances;
-  const updatedSnapshot = { ...serviceState, instances };
-  if (isDataFormat(flags.output))
-    return printObject(toSplitJson(updatedSnapshot, split), flags.output);
+  const updatedSnapshot = { ...serviceState, instances, settings };
+  if (isDataFormat(flags.output)) return printObject(toSplitJson(updatedSnapshot), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
-  for (const line of describeSplit(updatedSnapshot, split)) printText(line);
+  for (const line of describeSplit(updatedSnapshot)) printText(line);
 }
 
 /**
@@ -132,13 +133,19 @@ function parseSplitChange(version: string | undefined, { weight, end: isEnd }: S
   return undefined;
 }
 
-/** Returns the JSON output: the split and the IDs of each version's healthy instances. */
-function toSplitJson({ service, instances }: ServiceSnapshot, split: Split | undefined): object {
-  if (split === undefined) return { service, split: null };
-  const healthyInstances = instances.filter(isHealthy);
-  const getInstanceIds = (isNew: boolean) =>
-    healthyInstances
-      .filter((instance) => isNewVersion(instance, split) === isNew)
-      .map(({ id }) => id);
-  return { service, split, new: getInstanceIds(true), old: getInstanceIds(false) };
+/**
+ * Returns the JSON output: the split, and the IDs of healthy instances. `new`, `old` and `other` group
+ * them by version, and `idle` lists those that receive no traffic.
+ */
+function toSplitJson({ service, instances, settings }: ServiceInstances): object {
+  const policy = parseVersionPolicy(settings);
+  if (policy === undefined) return { service, split: null };
+  const { split } = policy;
+  const routed = new Set(route(instances, policy).endpoints);
+  const healthy = instances.filter(isHealthy);
+  const idle = healthy.filter((it) => !routed.has(it)).map(({ id }) => id);
+  if (split === undefined) return { service, split: null, idle };
+  const listIds = (side?: Side) =>
+    healthy.filter((it) => getNamedSide(it, split) === side).map(({ id }) => id);
+  return { service, split, new: listIds('new'), old: listIds('old'), other: listIds(), idle };
 }

@@ -3,6 +3,7 @@
  * cluster's record of recent deregistrations.
  */
 
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type {
   AuditView,
   BulkChangeEvent,
@@ -36,6 +37,7 @@ import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
 import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
+import type { VersionPolicy } from '../../model/split.js';
 import { callEachMember } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -63,6 +65,7 @@ import {
   explainServicePrimary,
 } from '../explain-primary.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
+import { explainServiceVersions, explainVersion } from '../explain-versions.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
 import {
@@ -129,6 +132,7 @@ async function explainService(client: Client, service: string, output: Output): 
   const lines = [
     ...describeDeparted(serviceState, wallMs()),
     ...explainServiceHealth(instances),
+    ...explainServiceVersions(instances, parseVersionPolicy(await readSettings(client, service))),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
     ...explainXdsExclusions(service, instances),
@@ -207,6 +211,9 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     describePresence(details, now),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current === undefined ? [] : explainPrimary(current.instance)),
+    ...(current === undefined
+      ? []
+      : explainVersion(current.instance, current.serviceInstances ?? [], current.versions)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...explainXdsExclusion(current?.serviceInstances ?? [], details.id),
@@ -512,6 +519,7 @@ interface CurrentInstance {
   readonly instance: Instance;
   /** All instances of the service, including this one. */
   readonly serviceInstances?: readonly Instance[];
+  readonly versions?: VersionPolicy | undefined;
   /** The other services at its address and port. Set only if it has probes. */
   readonly endpointSharers?: readonly string[];
   /** When the instance registered, in Unix milliseconds by the leader's clock. */
@@ -621,6 +629,7 @@ async function fetchCurrentInstance(
   return {
     instance,
     serviceInstances: instances,
+    versions: parseVersionPolicy(await readSettings(client, instance.service)),
     endpointSharers: await fetchEndpointSharers(client, instance),
     joinedTime: createTime,
     changedTime: modifyTime,

@@ -1,9 +1,11 @@
 /** Tests the graphs of the web UI, with real members and with an hour of sample data. */
+
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { toRolloutFields } from '../../../src/catalog/rollout.js';
+import { withRollout } from '../../../src/catalog/rollout.js';
 import { connect } from '../../../src/client/index.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import {
   findAccessibilityViolations,
@@ -34,8 +36,8 @@ test('the graphs say that there were no calls, then show calls, a deploy, a drai
   await page.getByRole('img', { name: /^Error rate .* to 100\.0/ }).waitFor();
 
   expect(await processes.run('drain', 'web/a', '--reason', 'new disk')).toMatchObject({ code: 0 });
-  const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
-  const fields = toRolloutFields({ ...INITIAL_ROLLOUT, split, since: Date.now() });
+  const split = { tag: 'version', value: '8', weight: 5, seed: 'x', oldValues: ['7'] };
+  const { fields } = withRollout(NO_SETTINGS, { ...INITIAL_ROLLOUT, split, since: Date.now() });
   await fetch(new URL('/api/v1/services/web/settings', page.url()), {
     method: 'PUT',
     headers: { 'content-type': 'application/json' },

@@ -4,12 +4,9 @@
  */
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { parseRollout, rolloutLockPath } from '../../../src/catalog/rollout.js';
+import { parseRollout } from '../../../src/catalog/rollout.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import {
-  startRollout,
-  updateRollout,
-} from '../../../src/cli/commands/rollout/rollout-controller.js';
+import { startRollout, undoRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { readSettings } from '../../../src/cli/service-settings.js';
 import { connect } from '../../../src/client/index.js';
 import {
@@ -22,18 +19,32 @@ import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 
-async function startCanary(service: string) {
-  const { client } = uiFixture();
-  for (const [i, version] of ['7', '7', '8'].entries()) {
-    const options = { id: `host${i}`, tags: { version } };
-    await client.register(service, { port: 80, address: `10.0.0.${i + 1}` }, options);
-  }
-  const plan = { version: 'version=8', steps: [1, 25, 50, 100], everyMs: 600_000 };
-  await startRollout(client, service, plan);
-  await updateRollout(client, service, (rollout) => {
-    return { ...rollout, split: { ...rollout.split, weight: 25 } };
+let lastHost = 0;
+
+function register(service: string, id: string, version: string) {
+  const endpoint = { port: 80, address: `10.0.1.${++lastHost}` };
+  return uiFixture().client.register(service, endpoint, { id, tags: { version } });
+}
+
+async function drain(name: string): Promise<void> {
+  expect(await uiFixture().processes.run('drain', name, '--reason', 'test')).toMatchObject({
+    code: 0,
   });
-  return () => readSettings(client, service);
+}
+
+/** Starts a rollout, and waits for the leader's first step. */
+async function startCanary(
+  service: string,
+  overrides: Partial<Parameters<typeof startRollout>[2]> = {},
+) {
+  const { client } = uiFixture();
+  for (const [i, version] of ['7', '7', '8'].entries())
+    await register(service, `host${i}`, version);
+  const plan = { version: 'version=8', steps: [25, 50, 100], everyMs: 600_000, ...overrides };
+  await startRollout(client, service, plan);
+  const settings = () => readSettings(client, service);
+  await expect.poll(async () => parseSplit(await settings())?.weight, { timeout: 30_000 }).toBe(25);
+  return settings;
 }
 
 const button = (page: Page, name: string) =>
@@ -54,21 +65,24 @@ async function expectAccessible(page: Page): Promise<void> {
   ] as const) {
     await page.setViewportSize(viewport);
     await page.emulateMedia({ colorScheme });
+    // The sticky header would count as obscuring whatever is scrolled beneath it.
+    await page.evaluate('scrollTo(0, 0)');
     expect(await findAccessibilityViolations(page)).toEqual([]);
     expect(await measureHorizontalOverflow(page)).toBe(0);
   }
 }
 
 test('a failing canary is listed, compared with the old version, paused, resumed and rolled back', async () => {
-  const { client, cluster, open } = uiFixture();
+  const { cluster, open } = uiFixture();
   const settings = await startCanary('web');
   // A follower may still serve the previous weight, whose calls do not count for this step.
   const { clientAddress } = cluster.member(await cluster.untilLeader());
   const caller = connect(clientAddress, { tls: false, learnMembers: false });
   const web = await caller.discover('web').ready({ min: 3 });
-  for (let i = 0; i < 400; i++) {
+  // One failure is too little for the leader to roll back.
+  for (let i = 0, canaryCalls = 0; i < 80; i++) {
     const call = web.acquire();
-    call.report(call.instance.id === 'host2' && i % 8 === 0 ? 'error' : 'ok');
+    call.report(call.instance.id === 'host2' && canaryCalls++ === 0 ? 'error' : 'ok');
   }
   await caller.close();
   const { page, browserErrors } = await open('services');
@@ -76,7 +90,6 @@ test('a failing canary is listed, compared with the old version, paused, resumed
   await page.getByRole('link', { name: 'Overview' }).click();
   await page.locator('.most-failures').getByRole('link', { name: /^web / }).click();
   const panel = page.locator('.split');
-  await panel.getByText('No process drives this rollout').waitFor();
   expect(await panel.locator('[aria-current=step]').innerText()).toContain('25 %');
   const failedCells = panel.getByRole('row', { name: /^Failed/ }).getByRole('cell');
   await failedCells.first().waitFor();
@@ -86,18 +99,23 @@ test('a failing canary is listed, compared with the old version, paused, resumed
   ]);
   await expectAccessible(page);
 
-  await client.lock(rolloutLockPath('web')).acquire();
-  await panel.getByText('No process drives this rollout').waitFor({ state: 'detached' });
   await confirm(page, 'Pause');
-  await panel.getByRole('listitem').getByText('the rollout is paused').waitFor();
+  await panel.getByRole('heading', { name: 'Rollout paused' }).waitFor();
   expect(parseRollout(await settings())?.state).toBe('paused');
   await confirm(page, 'Resume');
   await panel.getByText('Rollout in progress').waitFor();
   expect(parseRollout(await settings())?.state).toBe('running');
   await confirm(page, 'Roll back');
   await panel.getByRole('heading', { name: 'Rolled back' }).waitFor();
-  expect(parseRollout(await settings())).toMatchObject({ state: 'returned', split: { weight: 0 } });
-  expect(await button(page, 'Roll back').count()).toBe(0);
+  expect(parseRollout(await settings())).toMatchObject({
+    state: 'rolled_back',
+    split: { weight: 0 },
+  });
+  expect(await panel.getByRole('button').count()).toBe(0);
+  await page
+    .getByText('It is retired: version=8 was rolled back. It receives no traffic.')
+    .waitFor();
+  await expectAccessible(page);
   expect(browserErrors).toEqual([]);
 });
 
@@ -105,17 +123,57 @@ test('a dialog changes nothing if the rollout ended while it was open', async ()
   const settings = await startCanary('cart');
   const { page } = await uiFixture().open('services/cart');
   await button(page, 'Pause').click();
-  await updateRollout(uiFixture().client, 'cart', (rollout) => {
-    return { ...rollout, state: 'done', split: { ...rollout.split, weight: 100 } };
-  });
+  await undoRollout(uiFixture().client, 'cart', {});
   const finished = await settings();
-  await page.getByText('Rollout done').waitFor();
+  await page.getByRole('heading', { name: 'Rolled back' }).waitFor();
   await submitDialog(page);
   await page.getByRole('alert').getByText('changed after this dialog opened').waitFor();
   expect(await settings()).toEqual(finished);
   await expectAccessible(page);
   await page.getByRole('button', { name: 'Cancel' }).click();
   expect(await button(page, 'Pause').count()).toBe(0);
+});
+
+test('a held rollout shows its cause, and a dialog outlasts a change of that cause', async () => {
+  const settings = await startCanary('feed', { everyMs: 100, progressDeadlineMs: 100 });
+  const { page } = await uiFixture().open('services/feed');
+  await page.getByRole('heading', { name: 'Rollout held' }).waitFor();
+  await expectAccessible(page);
+  await button(page, 'Pause').click();
+  await drain('feed/host2');
+  await page.getByText('is held: no instance of the new version is UP').waitFor();
+  await submitDialog(page);
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  expect(parseRollout(await settings())?.state).toBe('paused');
+});
+
+test('a rollback must be forced if the old version is gone, even since the dialog opened', async () => {
+  const settings = await startCanary('ads');
+  const { page } = await uiFixture().open('services/ads');
+  await button(page, 'Roll back').click();
+  for (const id of ['host0', 'host1']) await drain(`ads/${id}`);
+  await page.locator('.split').getByText('0 of 2 UP').waitFor();
+  await submitDialog(page);
+  await page.getByRole('alert').getByText('changed after this dialog opened').waitFor();
+  await page.getByRole('button', { name: 'Cancel' }).click();
+  await button(page, 'Roll back').click();
+  expect(await page.getByRole('button', { name: 'Force the rollback' }).isDisabled()).toBe(true);
+  expect(parseRollout(await settings())?.state).toBe('running');
+  await page.getByRole('dialog').getByLabel(/ads/).fill('ads');
+  await submitDialog(page);
+  await page.getByRole('heading', { name: 'Rolled back' }).waitFor();
+});
+
+test('the first weight above 0 makes the versions in use the old ones', async () => {
+  const { client, processes, open } = uiFixture();
+  await register('blog', 'a', '6');
+  await processes.run('split', 'blog', 'version=8', '--weight', '0');
+  for (const version of ['7', '8']) await register('blog', version, version);
+  const { page } = await open('services/blog');
+  await page.getByText('It is pending').waitFor();
+  await page.getByLabel('Weight of the new version').fill('100');
+  await confirm(page, 'Set weight');
+  expect(parseSplit(await readSettings(client, 'blog'))?.oldValues).toEqual(['6', '7']);
 });
 
 test('setting a weight ends the rollout and keeps users on their version', async () => {
@@ -139,6 +197,7 @@ test('the settings form rejects invalid values, and saves its edits without losi
   const { page, browserErrors } = await open('services/mail?tab=settings');
   await page.getByLabel('policy').selectOption('round-robin');
   await page.getByLabel('expected').fill('');
+  await page.getByLabel('requireRollout').fill('version=7');
   await page.getByText('Retries', { exact: true }).click();
   await page.getByLabel('retry.maxAttempts').fill('11');
   await page.getByRole('alert').getByText('retry.maxAttempts').waitFor();
@@ -149,11 +208,15 @@ test('the settings form rejects invalid values, and saves its edits without losi
   await expect
     .poll(() => page.getByLabel('minimumHealthy').inputValue(), { timeout: 30_000 })
     .toBe('40');
-  await confirm(page, 'Review and save');
+  await button(page, 'Review and save').click();
+  await client.admin.setService('mail', { ...initial, minimumHealthy: 50 });
+  await submitDialog(page);
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
   const { policy, minimumHealthy, fields } = await readSettings(client, 'mail');
-  expect([policy, minimumHealthy]).toEqual(['round-robin', 40]);
-  expect(fields).toEqual({ 'x-team': 'a', 'retry.maxAttempts': '2' });
-  expect(browserErrors).toEqual([]);
+  expect([policy, minimumHealthy]).toEqual(['round-robin', 50]);
+  expect(fields).toEqual({ 'x-team': 'a', 'retry.maxAttempts': '2', requireRollout: 'version=7' });
+  // The browser logs the conflict after which the write was repeated.
+  expect(browserErrors).toEqual([expect.stringContaining('412')]);
 });
 
 test('a dialog does not stay open when Back leads to another namespace', async () => {

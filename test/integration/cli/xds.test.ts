@@ -92,9 +92,9 @@ describe('rollcall why', () => {
   afterAll(() => cluster.close());
 
   test.each([
-    ['web', [/web\/named: .*host name/, /web\/old: they call new/]],
+    ['web', [/web\/named: .*host name/, /web\/old: new has the same address/]],
     ['web/named', [/host name/]],
-    ['web/old', [/they call new/]],
+    ['web/old', [/new has the same address/]],
     ['web/new', [/"grpc".*no such port/]],
     ['web/complete', []],
   ])('%s reports each exclusion from xDS with its reason', async (target, patterns) => {

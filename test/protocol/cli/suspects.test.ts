@@ -174,7 +174,7 @@ describe('split, when the old version has only unlisted suspects', () => {
 
   it('`rollcall split --dry-run` warns about a version whose instances have all timed out, and shows that they would get traffic', async () => {
     expect(await rollcall('split web version=8 --weight 0 --dry-run')).toEqual(
-      mentioning('needs --yes', 'others: 3 suspects, each with 33.33 %'),
+      mentioning('needs --yes', 'with version=7: 3 suspects, each with 33.33 %'),
     );
     expect(await weight()).toBe('100');
   });

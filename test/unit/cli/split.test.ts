@@ -2,10 +2,12 @@
  * Tests `rollcall split`: a split that would have unintended effects is rejected, and its effect is
  * described in percentages.
  */
+
 import { describe, expect, test, vi } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { listInstances, withSplitColumn } from '../../../src/cli/commands/instances.js';
+import { withSplit } from '../../../src/catalog/version-policy.js';
+import { listInstances, withUsersColumn } from '../../../src/cli/commands/instances.js';
 import {
   applySplitUpdate,
   endSplit,
@@ -17,6 +19,7 @@ import {
 import type { Client } from '../../../src/client/index.js';
 import { describeSplit } from '../../../src/format/traffic-split.js';
 import type { Instance } from '../../../src/model/instance.js';
+import type { Split } from '../../../src/model/split.js';
 import { instance } from '../../support/builders/instance.js';
 
 function makeService(
@@ -31,6 +34,9 @@ function makeService(
   return { service: 'web', settings: UNSET_SETTINGS, instances, suspects: [] };
 }
 
+const describeUnder = (service: ServiceSnapshot, split: Split | undefined) =>
+  describeSplit({ ...service, settings: withSplit(service.settings, split) });
+
 const twoVersionService = makeService({ 7: 18, 8: 2 });
 const applySplitSteps = (service: ServiceSnapshot, ...steps: readonly SplitUpdate[]) =>
   steps.reduce((settings, next) => applySplitUpdate(service, settings, next), {
@@ -43,7 +49,12 @@ test('a traffic split keeps the hash seed that assigns users when its weight cha
   const fivePercentSplit = parseSplit(
     applySplitSteps(twoVersionService, setVersionWeight('version=8', 5)),
   )!;
-  expect(fivePercentSplit).toMatchObject({ tag: 'version', value: '8', weight: 5 });
+  expect(fivePercentSplit).toMatchObject({
+    tag: 'version',
+    value: '8',
+    oldValues: ['7'],
+    weight: 5,
+  });
   const steps = [() => fivePercentSplit, setVersionWeight('version=8', 25)];
   expect(parseSplit(applySplitSteps(twoVersionService, ...steps))).toEqual({
     ...fivePercentSplit,
@@ -148,18 +159,18 @@ test('the error for an unknown service explains that a service exists once its f
 });
 
 test("`rollcall split` shows each server's share of the calls, or explains why one version gets none", () => {
-  const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
-  expect(describeSplit(twoVersionService, split)).toMatchInlineSnapshot(`
+  const split = { tag: 'version', value: '8', oldValues: ['7'], weight: 5, seed: 's' };
+  expect(describeUnder(twoVersionService, split)).toMatchInlineSnapshot(`
     [
       "web: version=8 gets 5 % of the users",
       "with version=8: 2 servers, each with 2.5 % of the calls",
-      "others: 18 servers, each with 5.28 % of the calls",
+      "with version=7: 18 servers, each with 5.28 % of the calls",
     ]
   `);
-  expect(describeSplit(makeService({ 7: 1, 8: 1 }), split)[1]).toMatchInlineSnapshot(
+  expect(describeUnder(makeService({ 7: 1, 8: 1 }), split)[1]).toMatchInlineSnapshot(
     `"with version=8: 1 server, with 5 % of the calls"`,
   );
-  expect(describeSplit(makeService({ 7: 1 }), split)).toMatchInlineSnapshot(`
+  expect(describeUnder(makeService({ 7: 1 }), split)).toMatchInlineSnapshot(`
     [
       "web: no server with version=8 is UP; until one is, the others serve all users; then version=8 gets 5 % of the users",
     ]
@@ -167,21 +178,21 @@ test("`rollcall split` shows each server's share of the calls, or explains why o
   const zeroWeightSplit = parseSplit(
     applySplitSteps(makeService({ 7: 1 }), setVersionWeight('version=8', 0)),
   );
-  expect(describeSplit(makeService({ 7: 1 }), zeroWeightSplit)[0]).toMatchInlineSnapshot(
+  expect(describeUnder(makeService({ 7: 1 }), zeroWeightSplit)[0]).toMatchInlineSnapshot(
     `"web: no server with version=8 is UP; until one is, the others serve all users; then version=8 gets 0 % of the users"`,
   );
-  expect(describeSplit(makeService({ 8: 1 }), zeroWeightSplit)).toMatchInlineSnapshot(`
+  expect(describeUnder(makeService({ 8: 1 }), zeroWeightSplit)).toMatchInlineSnapshot(`
     [
       "web: only servers with version=8 are UP; they serve all users until another server is UP; then version=8 gets 0 % of the users",
       "\`rollcall split web --end\` ends the split",
     ]
   `);
-  expect(describeSplit(makeService({}), split)).toMatchInlineSnapshot(`
+  expect(describeUnder(makeService({}), split)).toMatchInlineSnapshot(`
     [
       "web: no server is UP; version=8 gets 5 % of the users once both versions have one",
     ]
   `);
-  expect(describeSplit(twoVersionService, undefined)).toMatchInlineSnapshot(`
+  expect(describeUnder(twoVersionService, undefined)).toMatchInlineSnapshot(`
     [
       "web: no split",
     ]
@@ -193,16 +204,16 @@ test('a version whose instances all have weight 0 is not described as receiving 
     ...makeService({ 7: 2 }).instances,
     ...makeService({ 8: 1 }, { weight: 0 }).instances,
   ];
-  const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
-  expect(describeSplit({ ...twoVersionService, instances }, split)).toEqual([
+  const split = { tag: 'version', value: '8', oldValues: ['7'], weight: 5, seed: 's' };
+  expect(describeUnder({ ...twoVersionService, instances }, split)).toEqual([
     expect.stringContaining('the others serve all users'),
   ]);
 });
 
 test("under a traffic split, the instance list shows whether each instance runs the old or new version, and that version's share of users", () => {
   const { instances } = makeService({ 7: 1, 8: 1 });
-  const split = { tag: 'version', value: '8', weight: 0.07, seed: 's' };
-  const { columns, row } = withSplitColumn(split, instances);
+  const split = { tag: 'version', value: '8', oldValues: ['7'], weight: 0.07, seed: 's' };
+  const { columns, row } = withUsersColumn({ split }, instances);
   const cells = instances.map((item) => [
     columns.at(-1)!.value(item),
     (row(item) as { side: string }).side,
@@ -210,7 +221,7 @@ test("under a traffic split, the instance list shows whether each instance runs 
   expect(cells).toMatchInlineSnapshot(`
     [
       [
-        "all others: 99.93 %",
+        "version=7: 99.93 %",
         "old",
       ],
       [
@@ -222,15 +233,15 @@ test("under a traffic split, the instance list shows whether each instance runs 
 });
 
 test.for([
-  { version: 7, weight: 100, shown: 'all others: 100 %' },
-  { version: 7, weight: 50, shown: 'all others: 100 %' },
-  { version: 8, weight: 0, shown: 'version=8: 100 %' },
+  { version: 7, weight: 100, shown: 'version=7: 100 % (replaced)' },
+  { version: 7, weight: 50, shown: 'version=7: 100 %' },
+  { version: 8, weight: 0, shown: 'version=8: 100 % (pending)' },
 ])(
   'the instance list shows 100% for version $version when it is the only one, under a split at $weight percent',
   ({ version, weight, shown }) => {
     const { instances } = makeService({ [version]: 1 });
-    const { columns } = withSplitColumn(
-      { tag: 'version', value: '8', weight, seed: 's' },
+    const { columns } = withUsersColumn(
+      { split: { tag: 'version', value: '8', oldValues: ['7'], weight, seed: 's' } },
       instances,
     );
     expect(instances.map((item) => columns.at(-1)!.value(item))).toEqual([shown]);
@@ -252,4 +263,25 @@ test('listing instances queries only one member, so an unresponsive member canno
   } finally {
     stdoutSpy.mockRestore();
   }
+});
+
+test('a third version shares the users of the old one, and at 100 % those of the new one', () => {
+  const service = makeService({ 7: 1, 8: 1, 9: 1 });
+  const split = { tag: 'version', value: '8', oldValues: ['7'], seed: 's' };
+  expect(
+    [10, 100].map((weight) => describeUnder(service, { ...split, weight })),
+  ).toMatchInlineSnapshot(`
+    [
+      [
+        "web: version=8 gets 10 % of the users",
+        "with version=8: 1 server, with 10 % of the calls",
+        "with version=7, version=9: 2 servers, each with 45 % of the calls",
+      ],
+      [
+        "web: version=8 has a weight of 100 %, but shares the users with a version that the split does not name",
+        "with version=8, version=9: 2 servers, each with 50 % of the calls",
+        "with version=7: 1 server, with 0 % of the calls (replaced)",
+      ],
+    ]
+  `);
 });

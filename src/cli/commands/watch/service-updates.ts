@@ -19,13 +19,13 @@ export type ServiceEvent =
   | InstanceChange
   /** The whole list. `resync` is set unless it is the first, since changes may have been missed. */
   | { readonly type: 'snapshot'; readonly resync: boolean }
-  /** Only the traffic split has changed. */
+  /** Only the version policy has changed: the split, or a retired or approved version. */
   | { readonly type: 'split' };
 
 export interface ServiceUpdate extends InstanceList {
   /** The events that led to this list. There is at least one. */
   readonly events: readonly ServiceEvent[];
-  /** The service's traffic split, or undefined if it has none. */
+  /** The service's version policy, or undefined if it has none. */
   readonly versions: VersionPolicy | undefined;
   /** When the update was received, in Unix milliseconds. */
   readonly time: number;

@@ -1,6 +1,8 @@
 /** Builds the web UI's view of one service: its instances, recent departures and callers. */
 
 import { validateServiceName } from '../../../api/catalog-operations.js';
+import { route } from '../../../catalog/routing.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import { getExpectedCount } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
 import { getDisplayState } from '../../../format/addresses-and-ids.js';
@@ -9,6 +11,7 @@ import {
   shorten,
   summarizeHealth,
 } from '../../../format/instance-health.js';
+import { describeInactive } from '../../../format/version-policy.js';
 import { RollcallError } from '../../../model/errors.js';
 import { getHostName } from '../../../model/hosts.js';
 import type { Instance } from '../../../model/instance.js';
@@ -50,12 +53,16 @@ export async function buildServiceView(
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields } = service.settings;
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
+  const versions = parseVersionPolicy(service.settings);
+  const routed = new Set(versions && route(serviceState.instances, versions).endpoints);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
   const since = failingSince.get(name) ?? (service.counts.since || (departures[0]?.time ?? 0));
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
-    instances: await toInstanceRows(source, page, calls),
+    instances: await toInstanceRows(source, page, calls, (instance) =>
+      describeInactive(instance, versions, routed.has(instance)),
+    ),
     matching: matchingInstances.length,
     callsUnreachableMembers: allCalls.unreachableMembers,
     departures,
@@ -99,6 +106,7 @@ async function toInstanceRows(
   source: ViewDataSource,
   instances: readonly Instance[],
   { byName }: RecentCallStats,
+  describeVersion: (instance: Instance) => string | undefined,
 ): Promise<InstanceRow[]> {
   const queries = instances.map(({ service, id }) => {
     return { type: 'stat', path: instancePath(service, id) } as const;
@@ -109,6 +117,7 @@ async function toInstanceRows(
     const stat = result?.type === 'stat' ? result.stat : undefined;
     const { id, state, address, port, url, zone, weight, tags, override } = instance;
     const calls = byName.get(id);
+    const inactive = describeVersion(instance);
     return {
       id,
       state,
@@ -125,6 +134,7 @@ async function toInstanceRows(
       host: getHostName(instance),
       ...(override && { override: toOverrideRow(override) }),
       ...(instance.annotations?.primary && { primary: instance.annotations.primary }),
+      ...(inactive && { inactive }),
       ...toHealthFields(instance),
       ...(calls && { calls }),
     };

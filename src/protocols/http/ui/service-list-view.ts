@@ -83,7 +83,12 @@ export function toHealthIssue(row: ServiceRow): HealthIssue {
  */
 function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'> {
   const { name, reason, instances, expected, up, suspect, lost } = row;
-  if (reason === 'calls_failing' || reason === 'no_primary' || reason === 'primary_conflict')
+  if (
+    reason === 'calls_failing' ||
+    reason === 'no_primary' ||
+    reason === 'primary_conflict' ||
+    reason === 'version_shortage'
+  )
     return { cause: toServiceRoute(name), causeText: 'View instances' };
   const isCauseStillRegistered =
     instances > 0 && lost === 0 && (instances >= expected || instances > up + suspect);

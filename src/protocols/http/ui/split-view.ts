@@ -1,72 +1,110 @@
 /** Builds the web UI's view of a traffic split and its rollout. */
-import { parseRollout } from '../../../catalog/rollout.js';
+
+import {
+  isRollbackTarget,
+  listOldVersions,
+  parseRollout,
+  summarizeRollout,
+} from '../../../catalog/rollout.js';
 import { sumReports } from '../../../catalog/rollout-baseline.js';
+import { route } from '../../../catalog/routing.js';
 import { readSettingsView } from '../../../catalog/service-view.js';
+import { getNextOldValues } from '../../../catalog/split-weight.js';
 import {
   formatVersionTag,
-  getSide,
+  getNamedSide,
   getStageKey,
-  parseSplit,
   type Side,
 } from '../../../catalog/traffic-split.js';
+import {
+  findRetirement,
+  listRetired,
+  parseVersionPolicy,
+} from '../../../catalog/version-policy.js';
 import { servicePath } from '../../../codec/instance.js';
 import { describeRollout } from '../../../format/instance-counts.js';
-import { describeSplit, describeSuspectRisk } from '../../../format/traffic-split.js';
+import {
+  describeSplit,
+  describeSuspectRisk,
+  type ServiceInstances,
+} from '../../../format/traffic-split.js';
+import { describeRetirement, describeVersionNames } from '../../../format/version-policy.js';
 import type { SplitReport } from '../../../model/call-stats.js';
 import { type Instance, isHealthy, type RememberedSuspect } from '../../../model/instance.js';
-import type { RolloutState } from '../../../model/rollout.js';
 import type { ServiceSettings } from '../../../model/settings.js';
-import type { Split } from '../../../model/split.js';
+import type { Split, VersionPolicy } from '../../../model/split.js';
 import type { SplitSideView, SplitView } from '../../../model/ui-split-view.js';
 import type { ServiceRow } from '../../../model/ui-views.js';
 import { fromSplitCallsMessage } from '../../../rpc/proto-conversions.js';
 import type { ViewDataSource } from './data-source.js';
 
-const LISTED_VERSIONS_MAX = 5;
+/** How long the outcome of a rollout is shown, unless a version is still retired. */
+const OUTCOME_SHOWN_MS = 3_600_000;
 
-/** Returns the view of a service's traffic split, or undefined if it has none. */
+/** Returns the view of a service's traffic split or recent rollout, or undefined if it has none. */
 export async function buildSplitView(
   source: ViewDataSource,
   service: string,
   settings: ServiceSettings,
   instances: readonly Instance[],
 ): Promise<SplitView | undefined> {
-  const split = parseSplit(settings) ?? parseRollout(settings)?.split;
+  const [policy, rollout] = [parseVersionPolicy(settings), parseRollout(settings)];
+  const retired = listRetired(settings).map(describeRetirement);
+  const isRecent =
+    rollout && (retired.length > 0 || source.time < rollout.since + OUTCOME_SHOWN_MS);
+  const split = policy?.split ?? (isRecent ? rollout.split : undefined);
   if (split === undefined) return undefined;
+  const isInForce = policy?.split !== undefined;
   const [reports, suspects] = await Promise.all([
-    getReports(source, service, split),
+    isInForce ? getReports(source, service, split) : undefined,
     listSuspects(source, service),
   ]);
-  const snapshot = { service, instances, suspects };
+  const snapshot = { service, settings, instances, suspects };
   const toSideView = (side: Side, fullWeight: number): SplitSideView => {
-    const sideInstances = instances.filter((instance) => getSide(instance, split) === side);
+    const sideInstances = instances.filter(
+      (it) => getNamedSide(it, split) === side && !(isInForce && findRetirement(it, policy)),
+    );
     return {
-      versions: side === 'new' ? [formatVersionTag(split)] : listVersions(sideInstances, split),
+      versions: describeVersionNames(side === 'new' ? [split] : listOldVersions(split)),
       instances: sideInstances.length,
       up: sideInstances.filter(isHealthy).length,
       calls: reports && sumReports(reports)[side],
       suspectRisk: describeSuspectRisk(snapshot, split, { ...split, weight: fullWeight }),
     };
   };
-  const [oldSide, newSide] = [toSideView('old', 0), toSideView('new', 100)];
-  const isDiverted =
-    (oldSide.up === 0 && split.weight < 100) || (newSide.up === 0 && split.weight > 0);
-  const rollout = parseRollout(settings);
   return {
     split,
-    old: oldSide,
-    new: newSide,
-    notice: isDiverted ? describeSplit(snapshot, split)[0] : undefined,
-    rollout: rollout && { stored: rollout, text: describeRollout(rollout) },
+    isInForce,
+    nextOldValues: getNextOldValues(snapshot, split),
+    retired,
+    old: toSideView('old', 0),
+    new: toSideView('new', 100),
+    notice: policy && describeDiversion(snapshot, policy),
+    rollout: rollout && {
+      stored: rollout,
+      text: describeRollout(rollout),
+      hasRollbackTarget: instances.some(
+        (it) => isHealthy(it) && isRollbackTarget(it, settings, rollout),
+      ),
+    },
   };
 }
 
-function listVersions(instances: readonly Instance[], split: Split): string[] {
-  const values = new Set(instances.flatMap(({ tags }) => tags[split.tag] ?? []));
-  return [...values]
-    .sort()
-    .slice(0, LISTED_VERSIONS_MAX)
-    .map((value) => formatVersionTag({ ...split, value }));
+/** Returns undefined if the traffic goes to healthy instances of the intended versions only. */
+function describeDiversion(snapshot: ServiceInstances, policy: VersionPolicy): string | undefined {
+  const { split } = policy;
+  const { endpoints } = route(snapshot.instances, policy);
+  if (endpoints.some((instance) => findRetirement(instance, policy)))
+    return 'Retired instances receive the traffic, because no active instance is UP';
+  if (split === undefined) return undefined;
+  const sides = new Set(endpoints.filter(isHealthy).map((it) => getNamedSide(it, split)));
+  const isDiverted =
+    sides.has(undefined) ||
+    (!sides.has('old') && split.weight < 100) ||
+    (!sides.has('new') && split.weight > 0);
+  if (!isDiverted) return undefined;
+  const lines = describeSplit(snapshot);
+  return sides.has(undefined) ? lines.join('; ') : lines[0];
 }
 
 /** Returns the reports for the split's current weight, or undefined if they are hidden. */
@@ -93,12 +131,15 @@ async function listSuspects(source: ViewDataSource, service: string) {
   }
 }
 
-const STATE_LABELS: Readonly<Record<RolloutState, string>> = {
-  running: 'rolling out',
-  paused: 'rollout paused',
-  done: 'rollout done',
-  rolled_back: 'rolled back',
-};
+/** A finished rollout is mentioned only through the split or the retirement that it has left. */
+function summarizeVersions(settings: ServiceSettings): string | undefined {
+  const { split, retired = [] } = parseVersionPolicy(settings) ?? {};
+  if (split === undefined)
+    return retired.length === 0 ? undefined : `retired: ${describeVersionNames(retired)}`;
+  const phase = summarizeRollout(parseRollout(settings))?.phase;
+  const label = phase === 'running' ? 'rolling out' : phase ? `rollout ${phase}` : 'split';
+  return `${label}: ${formatVersionTag(split)} at ${split.weight} %`;
+}
 
 /** Adds a summary of its traffic split to each row of one page of the service list. */
 export async function withSplitSummaries(
@@ -110,10 +151,7 @@ export async function withSplitSummaries(
   return rows.map((row, i) => {
     const result = results[i];
     const settings = readSettingsView(result?.type === 'node' ? result.node : undefined);
-    const split = parseSplit(settings) ?? parseRollout(settings)?.split;
-    if (split === undefined) return row;
-    const rollout = parseRollout(settings);
-    const label = rollout === undefined ? 'split' : STATE_LABELS[rollout.state];
-    return { ...row, split: `${label}: ${formatVersionTag(split)} at ${split.weight} %` };
+    const split = summarizeVersions(settings);
+    return split === undefined ? row : { ...row, split };
   });
 }

@@ -235,14 +235,7 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
             <Icon name="next" />
           </button>
           {row.override && <OverrideNote override={row.override} />}
-          {row.primary && !isRemoved && (
-            <p class="health-note">It {describePrimaryStatus(row.primary)}.</p>
-          )}
-          {row.health && !isRemoved && (
-            <p class="health-note">
-              <bdi>{row.health}</bdi>
-            </p>
-          )}
+          {!isRemoved && <StatusNotes row={row} />}
         </th>
         <td class="wide code">{`${address}:${port}`}</td>
         <td class="wide">{zone}</td>
@@ -402,5 +395,23 @@ function DetailItem({ name, text, canCopy = false }: DetailItemProps) {
         {canCopy && <CopyButton text={text} description={name} />}
       </dd>
     </div>
+  );
+}
+
+function StatusNotes({ row: { primary, inactive, health } }: { readonly row: InstanceRow }) {
+  return (
+    <>
+      {primary && <p class="health-note">It {describePrimaryStatus(primary)}.</p>}
+      {inactive && (
+        <p class="health-note">
+          <bdi>{inactive}</bdi>
+        </p>
+      )}
+      {health && (
+        <p class="health-note">
+          <bdi>{health}</bdi>
+        </p>
+      )}
+    </>
   );
 }

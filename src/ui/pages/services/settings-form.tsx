@@ -12,7 +12,7 @@ import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';
 import { canAct } from '../../data/view-feed.js';
-import { writeSettings } from './settings-write.js';
+import { updateSettings } from './settings-write.js';
 
 /** Texts by setting name, including the policy and the minimum healthy share. Empty is unset. */
 type Texts = Readonly<Record<string, string>>;
@@ -39,6 +39,7 @@ const DESCRIPTIONS: Texts = {
   expected: 'instances that should be UP; ',
   suspectTimeoutMs: 'how long a timed-out instance stays a suspect; ',
   failOpen: 'serve instances that fail their checks while too few are healthy; ',
+  requireRollout: 'give other versions no traffic until their rollout; ',
 };
 
 const BASIC_CONTROLS: readonly Control[] = [
@@ -194,6 +195,7 @@ function Setting({ control, current, edits }: SettingProps) {
 function toFlags([name, text]: readonly [string, string]): string[] {
   if (name === 'policy') return ['--policy', text];
   if (name === 'minimumHealthy') return ['--minimum-healthy', text || '0'];
+  if (name === 'requireRollout') return ['--require-rollout', text || 'off'];
   return text === '' ? ['--unset', name] : ['--field', `${name}=${text}`];
 }
 
@@ -217,7 +219,11 @@ function confirmChanges(view: ServicePageView, changes: Texts, onSaved: () => vo
       formatCommand(['services', 'set', name, ...entries.flatMap(toFlags)], { reason }),
     button: 'Save',
     execute: async ({ reason }) => {
-      await writeSettings(view, applyChanges(view.settings, changes), reason);
+      await updateSettings(view, {
+        select: (settings) => entries.map(([setting]) => toTexts(settings)[setting]),
+        change: (settings) => applyChanges(settings, changes),
+        reason,
+      });
       onSaved();
       return { text: `The settings of ${name} were saved.` };
     },

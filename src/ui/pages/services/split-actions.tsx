@@ -3,19 +3,21 @@
 import {
   isRolloutFinished,
   MANUAL_ROLLBACK_REASON,
+  parseRollout,
   rollBack,
   withRollout,
   withState,
 } from '../../../catalog/rollout.js';
-import { formatVersionTag } from '../../../catalog/traffic-split.js';
+import { formatVersionTag, parseSplit } from '../../../catalog/traffic-split.js';
 import { withSplit } from '../../../catalog/version-policy.js';
+import type { ServiceSettings } from '../../../model/settings.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
 import type { ServicePageView } from '../../../model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';
 import { memberClock } from '../../format/time-format.js';
-import { writeSettings } from './settings-write.js';
+import { createChangedError, updateSettings } from './settings-write.js';
 
 export function Warning({ text }: { readonly text: string | undefined }) {
   if (text === undefined) return null;
@@ -25,6 +27,24 @@ export function Warning({ text }: { readonly text: string | undefined }) {
       <span>{text}.</span>
     </p>
   );
+}
+
+/** A dialog must not act on a split or a rollout that has advanced, ended or been replaced. */
+function selectStep(settings: ServiceSettings) {
+  const rollout = parseRollout(settings);
+  const split = parseSplit(settings) ?? rollout?.split;
+  return split && [formatVersionTag(split), split.seed, split.weight, rollout?.state];
+}
+
+function setState(view: ServicePageView, state: 'running' | 'paused', reason: string) {
+  const change = (settings: ServiceSettings) =>
+    withRollout(settings, withState(parseRollout(settings)!, state));
+  return updateSettings(view, { select: selectStep, change, reason });
+}
+
+/** Follows the page while a dialog is open, because instances may start or stop meanwhile. */
+export interface LatestSplitView {
+  readonly current: SplitView;
 }
 
 export function confirmPause(view: ServicePageView, { stored }: RolloutView): void {
@@ -40,8 +60,7 @@ export function confirmPause(view: ServicePageView, { stored }: RolloutView): vo
     command: () => formatCommand(['rollout', 'pause', name]),
     button: 'Pause',
     execute: async ({ reason }) => {
-      const settings = withRollout(view.settings, withState(stored, 'paused'));
-      await writeSettings(view, settings, reason || 'rollout paused');
+      await setState(view, 'paused', reason || 'rollout paused');
       return { text: `The rollout of ${name} is paused.`, dedupeKey: name };
     },
   });
@@ -60,8 +79,7 @@ export function confirmResume(view: ServicePageView, rollout: RolloutView): void
     command: () => formatCommand(['rollout', 'resume', name]),
     button: 'Resume',
     execute: async ({ reason }) => {
-      const settings = withRollout(view.settings, withState(stored, 'running'));
-      await writeSettings(view, settings, reason || 'rollout resumed');
+      await setState(view, 'running', reason || 'rollout resumed');
       return { text: `The rollout of ${name} is no longer paused.`, dedupeKey: name };
     },
   });
@@ -75,38 +93,50 @@ function describeRisk({ suspectRisk, up }: SplitSideView, label: string): string
 
 export function confirmRollBack(
   view: ServicePageView,
-  { old }: SplitView,
-  rollout: RolloutView,
+  latest: LatestSplitView,
+  { stored, hasRollbackTarget }: RolloutView,
 ): void {
   const { name } = view.service;
-  const version = formatVersionTag(rollout.stored.split);
+  const { old } = latest.current;
+  const version = formatVersionTag(stored.split);
+  const args = ['rollout', 'undo', name, ...(hasRollbackTarget ? [] : ['--force'])];
+  const risk = `No instance with ${old.versions} is healthy: start one first. After a forced rollback, ${version} keeps the traffic until another version is healthy`;
   showConfirmDialog({
     title: `Roll back ${version} of ${name} in ${view.frame.cluster}?`,
     body: (
       <>
         <p>
-          {version} goes from {rollout.stored.split.weight} % of the users to 0 %, and the rollout
-          ends. Its instances keep running.{' '}
+          {version} is retired, and its users return to the old version. Its instances keep running.{' '}
           <b>
             The old version has {old.up} of {old.instances} UP.
           </b>
         </p>
-        <Warning text={describeRisk(old, 'old')} />
+        {!hasRollbackTarget && <Warning text={risk} />}
       </>
     ),
-    command: ({ reason }) => formatCommand(['rollout', 'undo', name], { reason }),
-    button: 'Roll back',
+    ...(!hasRollbackTarget && { confirmText: name }),
+    command: ({ reason }) => formatCommand(args, { reason }),
+    button: hasRollbackTarget ? 'Roll back' : 'Force the rollback',
     isDestructive: true,
     execute: async ({ reason }) => {
+      if (hasRollbackTarget && latest.current.rollout?.hasRollbackTarget === false)
+        throw createChangedError('The health of the old version');
       const now = Math.round(memberClock.peek());
       const outcome = { reason: reason || MANUAL_ROLLBACK_REASON, now };
-      await writeSettings(view, rollBack(view.settings, rollout.stored, outcome), outcome.reason);
+      const change = (settings: ServiceSettings) =>
+        rollBack(settings, parseRollout(settings)!, outcome);
+      await updateSettings(view, { select: selectStep, change, reason: outcome.reason });
       return { text: `${version} of ${name} was rolled back.`, dedupeKey: name };
     },
   });
 }
 
-export function confirmWeight(view: ServicePageView, splitView: SplitView, weight: number): void {
+export function confirmWeight(
+  view: ServicePageView,
+  latest: LatestSplitView,
+  weight: number,
+): void {
+  const splitView = latest.current;
   const { name } = view.service;
   const { split, rollout } = splitView;
   const version = formatVersionTag(split);
@@ -130,7 +160,10 @@ export function confirmWeight(view: ServicePageView, splitView: SplitView, weigh
     command: ({ reason }) => formatCommand(args, { weight: String(weight), reason }),
     button: `Set to ${weight} %`,
     execute: async ({ reason }) => {
-      await writeSettings(view, withSplit(view.settings, { ...split, weight }), reason);
+      const oldValues = latest.current.nextOldValues;
+      const change = (settings: ServiceSettings) =>
+        withSplit(settings, { ...parseSplit(settings)!, weight, oldValues });
+      await updateSettings(view, { select: selectStep, change, reason });
       return { text: `${version} of ${name} has a weight of ${weight} %.`, dedupeKey: name };
     },
   });

@@ -1,11 +1,12 @@
 /** The panel of a traffic split or rollout: both versions side by side, and the controls. */
 import './split-panel.css';
 import { useSignal } from '@preact/signals';
-import { isRolloutFinished } from '../../../catalog/rollout.js';
+import { useRef } from 'preact/hooks';
+import { getRolloutPhase, isRolloutFinished } from '../../../catalog/rollout.js';
 import { clientErrorShare } from '../../../catalog/rollout-baseline.js';
 import { formatVersionTag } from '../../../catalog/traffic-split.js';
 import { describeLatency } from '../../../format/units.js';
-import type { CallSummary, Rollout, RolloutState } from '../../../model/rollout.js';
+import type { CallSummary, Rollout, RolloutPhase } from '../../../model/rollout.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
 import type { ServicePageView } from '../../../model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
@@ -19,6 +20,7 @@ import {
   confirmResume,
   confirmRollBack,
   confirmWeight,
+  type LatestSplitView,
   Warning,
 } from './split-actions.js';
 
@@ -27,40 +29,63 @@ interface PanelProps {
   readonly splitView: SplitView;
 }
 
-const TITLES: Readonly<Record<RolloutState, string>> = {
+interface ActionProps {
+  readonly view: ServicePageView;
+  readonly latest: LatestSplitView;
+}
+
+const TITLES: Readonly<Record<RolloutPhase, string>> = {
   running: 'Rollout in progress',
+  waiting: 'Rollout waiting',
+  held: 'Rollout held',
   paused: 'Rollout paused',
   done: 'Rollout done',
   rolled_back: 'Rolled back',
 };
 
 export function SplitPanel({ view, splitView }: PanelProps) {
-  const { split, rollout, notice } = splitView;
+  const { split, rollout, notice, retired, isInForce } = splitView;
+  const phase = rollout && getRolloutPhase(rollout.stored);
+  const latest = useRef(splitView);
+  latest.current = splitView;
   const mayOperate = view.frame.may.operate;
   return (
     <section class="card split" aria-labelledby="split-title">
       <div class="head">
-        <h2 id="split-title">{rollout ? TITLES[rollout.stored.state] : 'Traffic split'}</h2>
-        {rollout && <Since at={rollout.stored.since} />}
-        {rollout && mayOperate && (
-          <RolloutButtons view={view} splitView={splitView} rollout={rollout} />
+        <h2 id="split-title">{phase ? TITLES[phase] : 'Traffic split'}</h2>
+        {rollout && (
+          <span class="faint">
+            {!isRolloutFinished(rollout.stored) && 'at this step '}
+            <Since at={rollout.stored.since} />
+          </span>
         )}
+        {rollout && mayOperate && <RolloutButtons view={view} latest={latest} rollout={rollout} />}
       </div>
-      <p role="status">
-        {rollout?.text ?? `${formatVersionTag(split)} gets ${split.weight} % of the users`}
+      <p role="status" class={phase === 'held' ? 'error' : undefined}>
+        {phase === 'held' && <Icon name="risk" />}
+        <span>
+          {rollout?.text ?? `${formatVersionTag(split)} gets ${split.weight} % of the users`}
+        </span>
       </p>
-      {rollout && rollout.stored.state !== 'rolled_back' && <Steps rollout={rollout.stored} />}
+      {rollout && isInForce && <Steps rollout={rollout.stored} />}
+      {retired.length > 0 && (
+        <p>
+          Retired: <bdi>{retired.join(', ')}</bdi>
+        </p>
+      )}
       <Warning text={notice} />
-      <div class="split-columns">
-        <Comparison splitView={splitView} />
-        <div>{mayOperate && <WeightForm view={view} splitView={splitView} />}</div>
-      </div>
+      {isInForce && (
+        <div class="split-columns">
+          <Comparison splitView={splitView} />
+          <div>{mayOperate && <WeightForm view={view} latest={latest} />}</div>
+        </div>
+      )}
     </section>
   );
 }
 
 /** Each button is keyed, so that the focus never passes from one action to another. */
-function RolloutButtons({ view, splitView, rollout }: PanelProps & { rollout: RolloutView }) {
+function RolloutButtons({ view, latest, rollout }: ActionProps & { rollout: RolloutView }) {
   const { state } = rollout.stored;
   return (
     <span class="buttons right">
@@ -75,7 +100,7 @@ function RolloutButtons({ view, splitView, rollout }: PanelProps & { rollout: Ro
         </ActionButton>
       )}
       {state !== 'rolled_back' && (
-        <ActionButton key="undo" onClick={() => confirmRollBack(view, splitView, rollout)}>
+        <ActionButton key="undo" onClick={() => confirmRollBack(view, latest, rollout)}>
           Roll back
         </ActionButton>
       )}
@@ -163,17 +188,17 @@ function Comparison({ splitView }: Pick<PanelProps, 'splitView'>) {
 function SideHeading({ label, side }: { readonly label: string; readonly side: SplitSideView }) {
   return (
     <th scope="col">
-      {label} <bdi>{side.versions.join(', ')}</bdi>
+      {label} <bdi>{side.versions}</bdi>
     </th>
   );
 }
 
-function WeightForm({ view, splitView }: PanelProps) {
+function WeightForm({ view, latest }: ActionProps) {
   const text = useSignal('');
-  const { split } = splitView;
+  const { split } = latest.current;
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    confirmWeight(view, splitView, Number(text.value));
+    confirmWeight(view, latest, Number(text.value));
   };
   return (
     <form class="split-weight" onSubmit={submit}>

@@ -2,8 +2,11 @@
  * Tests that each web UI view returns correct data, in the same wording as the CLI, to clients that
  * may read it.
  */
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { toRolloutFields } from '../../../../src/catalog/rollout.js';
+import { rollBack, withRollout } from '../../../../src/catalog/rollout.js';
+import { withRetired } from '../../../../src/catalog/version-policy.js';
+import { NO_SETTINGS } from '../../../../src/model/settings.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { mentioning } from '../../../support/assertions/errors.js';
@@ -79,16 +82,21 @@ describe('the service view', () => {
 
 test('the service view reports the progress of a rollout', async () => {
   await register('rolled/a', { version: '8' });
-  const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
-  const fields = toRolloutFields({ ...INITIAL_ROLLOUT, split, steps: [5, 100], since: 4_711 });
+  const split = { tag: 'version', value: '8', weight: 5, seed: 'x', oldValues: ['7'] };
+  const { fields } = withRollout(NO_SETTINGS, {
+    ...INITIAL_ROLLOUT,
+    split,
+    steps: [5, 100],
+    since: 4_711,
+  });
   await send('PUT', 'services/rolled/settings', { fields });
   const view = (await fetchView('service', 'name=rolled')).split!;
   const { rollout } = view;
   expect(view).toMatchObject({
-    old: { instances: 0, up: 0 },
-    new: { versions: ['version=8'], up: 1, calls: { requests: 0 } },
+    old: { versions: 'version=7', instances: 0, up: 0 },
+    new: { versions: 'version=8', up: 1, calls: { requests: 0 } },
     notice: mentioning('version=8', 'all users'),
-    rollout: { stored: { since: 4_711 }, blockers: [mentioning('report')], isUndriven: true },
+    rollout: { stored: { since: 4_711 }, hasRollbackTarget: false },
   });
   expect((await fetchView('services', 'find=rolled')).rows).toMatchObject([
     { split: mentioning('version=8', '5 %') },
@@ -96,6 +104,21 @@ test('the service view reports the progress of a rollout', async () => {
   expect(rollout!.text).toMatchInlineSnapshot(
     `"version=8 receives 5 % of the traffic; then 100 %"`,
   );
+});
+
+test('an old rollout leaves no label and no panel once nothing is retired', async () => {
+  await register('undone/a', { version: '8' });
+  const settings = rollBack(NO_SETTINGS, INITIAL_ROLLOUT, { reason: 'slow', now: 4_711 });
+  await send('PUT', 'services/undone/settings', settings);
+  await send('PUT', 'services/settled/settings', withRetired(settings, []));
+  expect(await fetchView('service', 'name=undone')).toMatchObject({
+    split: { isInForce: false, retired: [mentioning('version=8')], notice: mentioning('Retired') },
+    instances: [{ inactive: mentioning('retired', 'no active instance') }],
+  });
+  expect((await fetchView('services', 'find=undone')).rows[0]!.split).toBe('retired: version=8');
+  expect((await fetchView('services', 'find=settled')).rows[0]!.split).toBeUndefined();
+  expect((await fetchView('service', 'name=settled')).split).toBeUndefined();
+  await send('PUT', 'services/undone/settings', {});
 });
 
 test('the overview reports a service with no instances as broken until the service is deleted', async () => {

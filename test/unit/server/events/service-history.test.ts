@@ -1,7 +1,7 @@
 /** Tests a member's history of each service, and the graph points and markers derived from it. */
 import { expect, test } from 'vitest';
 import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
-import { toRolloutFields } from '../../../../src/catalog/rollout.js';
+import { withRollout } from '../../../../src/catalog/rollout.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import { encodeSettings } from '../../../../src/codec/service-settings.js';
 import type { CallsRow } from '../../../../src/gen/index.js';
@@ -40,9 +40,9 @@ class Fixture {
   }
 
   setRollout(weight: number, state: Rollout['state'] = 'running', reason = ''): void {
-    const split = { tag: 'version', value: '2', weight, seed: 'x' };
+    const split = { tag: 'version', value: '2', weight, seed: 'x', oldValues: ['7'] };
     const rollout = { ...INITIAL_ROLLOUT, split, state, steps: [5, 100], since: START, reason };
-    const data = encodeSettings({ ...NO_SETTINGS, fields: toRolloutFields(rollout) });
+    const data = encodeSettings(withRollout(NO_SETTINGS, rollout));
     this.apply({ kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' });
   }
 
@@ -142,7 +142,7 @@ test('a rollout step with a long reason counts as several rows', () => {
   const fixture = new Fixture();
   fixture.setRollout(5);
   for (fixture.minute = 1; fixture.minute <= 10; fixture.minute++)
-    for (let i = 0; i < 8; i++) fixture.setRollout(i, 'returned', 'x'.repeat(60_000));
+    for (let i = 0; i < 8; i++) fixture.setRollout(i, 'rolled_back', 'x'.repeat(60_000));
   const { since, minutes } = fixture.histories.read('web', () => true);
   const steps = minutes.flatMap(({ rolloutSteps }) => rolloutSteps);
   expect(steps.length).toBeGreaterThan(0);

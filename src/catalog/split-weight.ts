@@ -1,0 +1,40 @@
+/** Determines the old version of a traffic split, for the CLI and the web UI alike. Pure. */
+import { groupBy } from '../lib/collections/group-by.js';
+import type { Instance } from '../model/instance.js';
+import type { ServiceSettings } from '../model/settings.js';
+import type { Split, Version } from '../model/split.js';
+import { route } from './routing.js';
+import { getTagValue } from './traffic-split.js';
+import { findRetirement, getTier, parseVersionPolicy } from './version-policy.js';
+
+export interface ServiceVersions {
+  readonly settings: ServiceSettings;
+  readonly instances: readonly Instance[];
+  /** The instances that timed out, whether or not they are also listed in `instances`. */
+  readonly suspects: readonly { readonly instance: Instance }[];
+}
+
+/** Returns the tag's other values on the instances meant to have traffic, most frequent first. */
+export function listOtherValuesInUse(
+  { instances, suspects, settings }: ServiceVersions,
+  { tag, value }: Version,
+): string[] {
+  const policy = parseVersionPolicy(settings);
+  const routed = new Set(route(instances, policy).endpoints);
+  const inUse = [...instances, ...suspects.map(({ instance }) => instance)].filter(
+    (it) => getTier(it, policy) === 'active' || (routed.has(it) && !findRetirement(it, policy)),
+  );
+  const groups = [...groupBy(inUse, (instance) => getTagValue(instance, tag))];
+  return groups
+    .sort(([, a], [, b]) => b.length - a.length)
+    .flatMap(([other]) => (other === value ? [] : other));
+}
+
+/**
+ * Returns the `oldValues` of a split after a change of its weight. Until the new version has users,
+ * whatever serves them is the old version.
+ */
+export function getNextOldValues(service: ServiceVersions, split: Split): readonly string[] {
+  const inUse = split.weight === 0 ? listOtherValuesInUse(service, split) : [];
+  return inUse.length > 0 ? inUse : split.oldValues;
+}

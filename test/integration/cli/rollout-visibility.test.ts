@@ -1,0 +1,137 @@
+/** Tests what operators see of the rollouts and versions that a real leader maintains. */
+
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
+import { takeFirst } from '../../../src/cli/paginated-listing.js';
+import { services } from '../../../src/rpc/service-definitions.js';
+import { runInProcess } from '../../support/cli/run-in-process.js';
+import { connect } from '../../support/client/connect.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
+
+const { Catalog } = services;
+const START =
+  'rollout start web version=8 --steps 30,100 --every 1s --progress-deadline 1s --detach';
+let harness: Harness;
+
+const rollcall = (line: string) => runInProcess(harness.address, line);
+
+async function register(id: string, version: number): Promise<void> {
+  const instance = { id, address: '10.0.0.1', port: version, tags: { version: String(version) } };
+  await harness.call(Catalog.Register, { ...instance, service: 'web', static: true });
+}
+
+function advanceUntilHeld(): Promise<void> {
+  return harness.advanceUntil(async () => {
+    const [web] = (await harness.call(Catalog.Services, {})).services;
+    return web?.rollout?.phase === 'held';
+  });
+}
+
+beforeEach(async () => {
+  harness = await Harness.start();
+  await register('a', 7);
+  await register('b', 8);
+});
+afterEach(() => harness.stop());
+
+test('the status and the metrics list a rollout until it ends', async () => {
+  const scrape = async () =>
+    (await harness.member.metrics.registry.metrics()).match(/^rollcall_rollout.*/gm);
+  const readStatus = async () => JSON.parse(await rollcall('status -o json'));
+  await rollcall(START);
+  await advanceUntilHeld();
+  const reason = expect.stringContaining('--verify');
+  const held = { service: 'web', version: 'version=8', weight: 30, phase: 'held', reason };
+  expect((await readStatus()).rollouts).toEqual([held]);
+  expect(await scrape()).toEqual([
+    'rollcall_rollout{service="web",version="version=8",phase="held"} 1',
+  ]);
+  expect(await rollcall('status')).toContain('rollouts    web: version=8 is held at 30 %: ');
+  await rollcall('rollout pause web');
+  expect((await readStatus()).rollouts).toEqual([{ ...held, phase: 'paused', reason: '' }]);
+  await rollcall('rollout undo web');
+  expect([(await readStatus()).rollouts, await scrape()]).toEqual([[], null]);
+});
+
+test('the audit log has the steps of the leader, with old and new values', async () => {
+  await rollcall(START);
+  await advanceUntilHeld();
+  await rollcall('rollout undo web --reason slow');
+  const entries: { changes: string }[] = JSON.parse(await rollcall('events audit -o json'));
+  expect(entries.map(({ changes }) => changes).reverse()).toMatchInlineSnapshot(`
+    [
+      "rollout version=8: none → running; split version=8: none → 0 %; old version: none → version=7; steps: none → 30, 100 %",
+      "split version=8: 0 % → 30 %",
+      "rollout version=8: running → held (no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot); wait, or use \`rollcall rollout resume\` with --verify)",
+      "rollout version=8: held → rolled back (slow); split version=8: 30 % → none; retirement version=8: none → rolled back",
+    ]
+  `);
+  expect(await rollcall('events')).toContain('web by the cluster: split version=8: 0 % → 30 %');
+});
+
+test('the commands show retired and pending instances, and when they receive traffic', async () => {
+  await rollcall('services set web --require-rollout version=7');
+  await rollcall(START);
+  await rollcall('rollout undo web');
+  await register('c', 9);
+  expect(await rollcall('instances web')).toMatchInlineSnapshot(`
+    "ID  ADDRESS     PROTOCOL  WEIGHT  ZONE  STATE  USERS
+    a   10.0.0.1:7  http         100  -     UP     version=7: 100 %
+    b   10.0.0.1:8  http         100  -     UP     version=8: 0 % (retired)
+    c   10.0.0.1:9  http         100  -     UP     version=9: 0 % (pending)
+    "
+  `);
+  expect(await rollcall('split web')).toMatchInlineSnapshot(`
+    "web: no split
+    with version=7: 1 server, with 100 % of the calls
+    with version=9: 1 server, with 0 % of the calls (pending)
+    with version=8: 1 server, with 0 % of the calls (retired)
+    "
+  `);
+  expect(await rollcall('why web')).toMatchInlineSnapshot(`
+    "3 instances of web are registered; no instance has left recently.
+    1 instance is retired, because version=8 was rolled back: b.
+    1 instance is pending, because only instances with version=7 need no rollout: c.
+    "
+  `);
+  expect(
+    (await rollcall('services show web')).match(/^(rollout|retired|users|fields) .*/gm),
+  ).toMatchInlineSnapshot(`
+    [
+      "rollout          version=8 was rolled back: it was undone manually",
+      "retired          version=8 (rolled back)",
+      "users            version=7: 100 %; version=9: 0 %; version=8: 0 %",
+      "fields           requireRollout=version=7",
+    ]
+  `);
+  expect(await rollcall('services set web --unset versions.retired --dry-run')).toContain(
+    'retirement version=8: rolled back -> none\n',
+  );
+  await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
+  expect(await rollcall('why web/b')).toContain('was rolled back. It receives no traffic.');
+  expect(await rollcall('why web/c')).toContain('only because no active instance is UP');
+  expect(JSON.parse(await rollcall('instances web -o json'))).toMatchObject([
+    { id: 'b', tier: 'rolled_back', receivesTraffic: false },
+    { id: 'c', tier: 'pending', receivesTraffic: true },
+  ]);
+});
+
+test('a rollout and its audit entries appear only in their namespace', async () => {
+  await using root = connect(harness.address);
+  await root.admin.createNamespace('shop');
+  await using shop = connect(harness.address, { namespace: 'shop' });
+  for (const version of ['7', '8'])
+    await shop.register(
+      'web',
+      { address: '10.0.0.2', port: 80, tags: { version } },
+      { id: version },
+    );
+  await startRollout(shop, 'web', { version: 'version=8', steps: [30, 100], everyMs: 600_000 });
+  await harness.advanceUntil(async () => (await shop.services())[0]!.rollout?.weight === 30);
+  expect(await takeFirst(shop.admin.audit(), 1)).toMatchObject([
+    { subject: 'web', changes: 'split version=8: 0 % → 30 %' },
+  ]);
+  expect(await rollcall('events audit')).not.toContain('version=8');
+  expect(await rollcall('status')).not.toContain('version=8');
+  expect(await harness.member.metrics.registry.metrics()).not.toContain('version=8');
+});
