@@ -20,7 +20,13 @@ import {
 import { SETTINGS_BYTES_MAX } from './limits.js';
 import { asString, parseObject, parseRecord } from './untrusted-json.js';
 import { formatTooLarge } from './validation-error.js';
-import { decodeRollout, ROLLOUT_FIELD, SHORTAGE_FIELD } from './version-fields.js';
+import {
+  decodeRollout,
+  REQUIRE_ROLLOUT_FIELD,
+  RETIRED_FIELD,
+  ROLLOUT_FIELD,
+  SHORTAGE_FIELD,
+} from './version-fields.js';
 
 const PERCENT_MAX = 100;
 const UTF8_ENCODER = new TextEncoder();
@@ -73,7 +79,26 @@ export function validateSettings(settings: ServiceSettings): string | undefined 
   const isTooLarge = encodeSettings(settings).length > SETTINGS_BYTES_MAX;
   return isTooLarge
     ? formatTooLarge(`settings exceed ${SETTINGS_BYTES_MAX} bytes as JSON`)
-    : validateRolloutReserve(settings);
+    : (validateRolloutReserve(settings) ?? validateShortageReserve(settings));
+}
+
+/** Returns whether `decodeSettings` reads all of these settings back. */
+export function isWithinLimits(settings: ServiceSettings): boolean {
+  return (
+    Object.keys(settings.fields).length <= SETTINGS_FIELDS_MAX &&
+    encodeSettings(settings).length <= SETTINGS_BYTES_MAX
+  );
+}
+
+/** The leader must find space to record a shortage wherever a version can be idle. */
+function validateShortageReserve(settings: ServiceSettings): string | undefined {
+  const policyFields = [...SPLIT_FIELD_NAMES, RETIRED_FIELD, REQUIRE_ROLLOUT_FIELD];
+  if (!policyFields.some((name) => name in settings.fields)) return undefined;
+  const largest = withFields(settings, { [SHORTAGE_FIELD]: String(Number.MAX_SAFE_INTEGER) });
+  if (isWithinLimits(largest)) return undefined;
+  return formatTooLarge(
+    `settings leave no space for the field ${SHORTAGE_FIELD}, which the cluster writes: remove a custom field`,
+  );
 }
 
 /** The leader adds a baseline, reasons and retired instances to a rollout, and must find space. */

@@ -8,8 +8,7 @@ import { promote, rollBack, withRollout } from '../../catalog/rollout.js';
 import { decideStep } from '../../catalog/rollout-step.js';
 import { withRetired } from '../../catalog/version-policy.js';
 import { servicePath } from '../../codec/instance.js';
-import { SETTINGS_BYTES_MAX } from '../../codec/limits.js';
-import { encodeSettings } from '../../codec/service-settings.js';
+import { encodeSettings, isWithinLimits } from '../../codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Clock } from '../../lib/environment.js';
 import type { MemberId, Revision, Term } from '../../model/id-types.js';
@@ -158,9 +157,9 @@ export class RolloutController {
     const run = this.#getRun(leader, service, nowMs);
     const next = run === undefined ? maintained : this.#advance(run, service, maintained, nowMs);
     if (hasSameFields(settings, next)) return;
-    const data = encodeSettings(next);
     // Only a plain node write can take the space that `validateSettings` reserves.
-    if (data.length > SETTINGS_BYTES_MAX) return;
+    if (!isWithinLimits(next)) return;
+    const data = encodeSettings(next);
     leader.proposed.set(service, revision);
     this.#deps.leaderDuties.propose({ kind: 'updateVersions', service: name, revision, data });
   }

@@ -7,7 +7,7 @@ import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Clock } from '../../lib/environment.js';
 import type { TreeEvent } from '../../model/event.js';
 import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
-import { lastPathSegment, parentPath } from '../../model/path.js';
+import { lastPathSegment, parentPath, validateName } from '../../model/path.js';
 import type { ServiceRollout } from '../../model/rollout.js';
 import { NO_SETTINGS } from '../../model/settings.js';
 import type { State } from '../../state/state-machine.js';
@@ -60,6 +60,8 @@ export class VersionTracker {
   }
 
   #readSettings(path: string): void {
+    // A node can have a longer name than a service, and no command could carry it.
+    if (validateName(lastPathSegment(path)) !== undefined) return;
     const { tree } = this.#state;
     const node = tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;

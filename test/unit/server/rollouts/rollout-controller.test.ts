@@ -6,19 +6,28 @@ import { route } from '../../../../src/catalog/routing.js';
 import { getStageKey } from '../../../../src/catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/service-settings.js';
+import { encodeSettings, validateSettings } from '../../../../src/codec/service-settings.js';
 import { REQUIRE_ROLLOUT_FIELD, SHORTAGE_FIELD } from '../../../../src/codec/version-fields.js';
 import type { CommandBody } from '../../../../src/model/command.js';
 import { asMemberId, asTerm, type MemberId } from '../../../../src/model/id-types.js';
 import type { Instance } from '../../../../src/model/instance.js';
+import { NAME_BYTES_MAX, SETTINGS_FIELDS_MAX } from '../../../../src/model/limits.js';
 import type { PeerMessage } from '../../../../src/model/peer-messages.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
-import { type ServiceSettings, withFields } from '../../../../src/model/settings.js';
+import { NO_SETTINGS, type ServiceSettings, withFields } from '../../../../src/model/settings.js';
 import { RolloutController } from '../../../../src/server/rollouts/rollout-controller.js';
 import { VersionTracker } from '../../../../src/server/rollouts/version-tracker.js';
 import { spec } from '../../../support/builders/instance.js';
 import { calls, INITIAL_ROLLOUT, toSplitReports } from '../../../support/builders/rollouts.js';
-import { Driver, MEMBER, register, remove, set, setQuota } from '../../../support/state/driver.js';
+import {
+  create,
+  Driver,
+  MEMBER,
+  register,
+  remove,
+  set,
+  setQuota,
+} from '../../../support/state/driver.js';
 
 const PEER = asMemberId('00000000000000bb');
 const [EVERY_S, DEADLINE_S, RETIREMENT_S] = [10, 60, 100];
@@ -299,4 +308,29 @@ test('a service that requires rollouts records a shortage when it is deployed wi
   leader.put('n', '9');
   expect(leader.listServing()).toBe('abc');
   expect(leader.settings.fields[SHORTAGE_FIELD]).toBeUndefined();
+});
+
+describe('the leader proposes nothing', () => {
+  const listProposals = (leader: Leader) =>
+    [1, 2, 3, 4].flatMap(() => {
+      leader.advance(TICK_MS / 1_000);
+      return leader.proposals.splice(0).map(({ kind }) => kind);
+    });
+
+  test('for a node whose name is too long for a service', () => {
+    const leader = new Leader();
+    const data = encodeSettings(withFields(NO_SETTINGS, { [SHORTAGE_FIELD]: '1' }));
+    leader.apply(create(`/services/${'x'.repeat(2 * NAME_BYTES_MAX)}`, { data }));
+    expect(listProposals(leader)).toEqual([]);
+  });
+
+  test('for settings without room for a shortage, which only a node write can store', () => {
+    const leader = new Leader();
+    const custom = Array.from({ length: SETTINGS_FIELDS_MAX - 1 }, (_, i) => [`x-${i}`, '']);
+    const fields = { ...Object.fromEntries(custom), [REQUIRE_ROLLOUT_FIELD]: 'version=6' };
+    leader.write(withFields(NO_SETTINGS, fields));
+    leader.advance(10);
+    expect(listProposals(leader)).toEqual([]);
+    expect(validateSettings(leader.settings)).toMatch(/^too large/);
+  });
 });
