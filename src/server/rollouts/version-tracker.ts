@@ -73,8 +73,9 @@ export class VersionTracker {
     service.setSettings(settings, node!.stat.modifyRevision);
     if (known !== undefined) return;
     this.services.set(path, service);
-    const nowMs = this.#clock.nowMs();
-    for (const child of tree.children(path, ALL_NODES)!.nodes) service.setInstance(child, nowMs);
-    service.sample(nowMs);
+    // These instances joined at an unknown, earlier time.
+    for (const child of tree.children(path, ALL_NODES)!.nodes)
+      service.setInstance(child, Number.NEGATIVE_INFINITY);
+    service.sample(this.#clock.nowMs());
   }
 }

@@ -30,6 +30,8 @@ import type { ServiceSettings } from '../../model/settings.js';
 import type { Retirement } from '../../model/split.js';
 
 const NEVER = Number.NEGATIVE_INFINITY;
+/** A replacement can register this long before the cluster detects the crash that caused it. */
+const REPLACEMENT_LEAD_MS = 60_000;
 
 interface ObservedInstance extends VersionedInstance {
   /** An `excused` instance is drained or in maintenance mode. */
@@ -39,6 +41,8 @@ interface ObservedInstance extends VersionedInstance {
   readonly owner: SessionId;
   /** When it last failed or recovered from a failure. A first start is not a recovery. */
   failedAtMs: number;
+  /** When it joined its version, if that was during the rollout. */
+  joinedAtMs: number;
 }
 
 interface Census {
@@ -78,7 +82,8 @@ export class VersionedService {
     const rollout = recorded && !isRolloutFinished(recorded) ? recorded : undefined;
     if (rollout?.split.seed !== this.rollout?.split.seed) {
       for (const lost of Object.values(this.#lost)) lost.clear();
-      for (const instance of this.#instances.values()) instance.failedAtMs = NEVER;
+      for (const instance of this.#instances.values())
+        Object.assign(instance, { failedAtMs: NEVER, joinedAtMs: NEVER });
     }
     this.settings = settings;
     this.revision = revision;
@@ -105,12 +110,16 @@ export class VersionedService {
       hasWeight: weight > 0,
       owner: node.stat.owner,
       failedAtMs: NEVER,
+      joinedAtMs: nowMs,
     };
     const side = this.#getSide(instance);
     const previous = this.#instances.get(id);
-    if (previous !== undefined && this.#getSide(previous) === side)
+    if (previous !== undefined && this.#getSide(previous) === side) {
+      instance.joinedAtMs = previous.joinedAtMs;
       instance.failedAtMs = isFailureOrRecovery(previous, instance) ? nowMs : previous.failedAtMs;
-    else if (side !== undefined && this.#replaceLost(side, id)) instance.failedAtMs = nowMs;
+    } else if (side !== undefined && this.#replaceLost(side, id)) instance.failedAtMs = nowMs;
+    // An old instance that returns with another version was upgraded, and excuses no failure.
+    this.#lost.old.delete(id);
     this.#instances.set(id, instance);
     this.#census = undefined;
     this.#recordStop(id, (retirement) => !hasVersion(instance, retirement));
@@ -128,8 +137,10 @@ export class VersionedService {
       this.#recordStop(id, () => true);
     const side = this.#getSide(instance);
     if (side === undefined || instance.condition === 'excused' || cause === 'operator') return;
-    if (isLoss({ reason }) || instance.condition === 'failing')
-      this.#lost[side].set(id, { ...instance, condition: 'failing', failedAtMs: nowMs });
+    if (!isLoss({ reason }) && instance.condition !== 'failing') return;
+    const replacement = side === 'new' && this.#findEarlyReplacement(instance, nowMs);
+    if (replacement) replacement.failedAtMs = nowMs;
+    else this.#lost[side].set(id, { ...instance, condition: 'failing', failedAtMs: nowMs });
   }
 
   /** Returns the registered instances, and those that were lost during the rollout. */
@@ -181,6 +192,19 @@ export class VersionedService {
 
   #getSide(instance: VersionedInstance): Side | undefined {
     return this.rollout && getNamedSide(instance, this.rollout.split);
+  }
+
+  /**
+   * Finds the instance that joined in place of a new one before that was removed. Instances that
+   * started at about the same time do not replace each other.
+   */
+  #findEarlyReplacement(lost: ObservedInstance, nowMs: number): ObservedInstance | undefined {
+    const sinceMs = (lost.condition === 'healthy' ? nowMs : lost.failedAtMs) - REPLACEMENT_LEAD_MS;
+    if (lost.joinedAtMs >= sinceMs) return undefined;
+    for (const it of this.#instances.values())
+      if (it.joinedAtMs >= sinceMs && it.failedAtMs === NEVER && this.#getSide(it) === 'new')
+        return it;
+    return undefined;
   }
 
   #replaceLost(side: Side, id: string): boolean {

@@ -180,6 +180,32 @@ describe('the instances of the new version', () => {
     expect(leader.rollout.state).toBe('rolled_back');
   });
 
+  test('only delay it if one crashes and is replaced before it has timed out', () => {
+    const leader = startRollout();
+    leader.put('n', '8');
+    leader.advance(5);
+    leader.put('v', '8', 'DOWN');
+    leader.stop('v');
+    expect(leader.after(25)).toBe('running 20 unhealthy');
+    expect(leader.after(2 * DEADLINE_S)).toBe('done 100');
+  });
+
+  test('roll it back if some of those that started together crash', () => {
+    const leader = startRollout('z');
+    leader.put('vwxy', '8');
+    leader.put('vw', '8', 'DOWN');
+    leader.stop('vw');
+    expect(leader.after(2 * DEADLINE_S)).toBe('rolled_back 0');
+  });
+
+  test('are not excused by old ones that were killed to be upgraded under the same ID', () => {
+    const leader = startRollout('z');
+    leader.put('abcd', '7', 'DOWN');
+    leader.stop('abcd');
+    leader.put('abcd', '8', 'DOWN');
+    expect(leader.after(2 * DEADLINE_S)).toBe('rolled_back 0');
+  });
+
   test('only delay it if a failure ends before the deadline', () => {
     const leader = startRollout();
     leader.put('vw', '8', 'DOWN');
