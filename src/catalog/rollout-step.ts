@@ -34,6 +34,8 @@ export interface VersionCounts {
   readonly total: number;
   /** The healthy instances that would share the version's traffic. */
   readonly serving: number;
+  /** True if none of them has a positive weight. */
+  readonly isWeightless?: boolean;
   /** The instances that are not healthy, have crashed, or have failed recently. */
   readonly unhealthy: number;
 }
@@ -130,7 +132,8 @@ function decideProgress(step: Step): StepDecision {
     isHeld: step.isOverdue || wait?.isHeld === true,
   });
   const weight = steps.find((other) => other > split.weight);
-  const instanceBlocker = checkHealth(step) ?? checkCapacity(step, weight ?? split.weight);
+  const instanceBlocker =
+    checkHealth(step) ?? checkCapacity(step, weight ?? split.weight) ?? checkWeights(step);
   if (instanceBlocker !== undefined) return update(step, { wait: toWait(instanceBlocker) });
   if (step.elapsedMs < getStepMs(rollout))
     return update(step, wait?.cause === 'shared_failure' ? {} : { wait: undefined });
@@ -176,6 +179,15 @@ function checkCapacity({ rollout, instances }: Step, weight: number): Blocker | 
   if (needed === 1) return block('capacity', 'no instance of the new version is UP');
   const limit = `at most ${rollout.limits.loadRatio} times the load of one of the ${rollout.oldCount} old ones`;
   const text = `${weight} % needs ${needed} healthy instances of the new version, so that each has ${limit}; it has ${serving}`;
+  return block('capacity', text);
+}
+
+/** Below 100 %, a version whose instances all have weight 0 loses its share to the other one. */
+function checkWeights({ rollout, instances }: Step): Blocker | undefined {
+  const { isWeightless, serving } = instances.old;
+  if (rollout.split.weight === 100 || serving === 0 || isWeightless === instances.new.isWeightless)
+    return undefined;
+  const text = `all healthy instances of the ${isWeightless ? 'old' : 'new'} version have weight 0, so the versions cannot share the traffic; give them a positive weight`;
   return block('capacity', text);
 }
 

@@ -157,6 +157,7 @@ export class VersionedService {
     return {
       total: instances.length,
       serving: healthy.filter(({ hasWeight }) => hasWeight).length || healthy.length,
+      isWeightless: !healthy.some(({ hasWeight }) => hasWeight),
       unhealthy: instances.length - healthy.filter((it) => it.failedAtMs < sinceMs).length,
     };
   }

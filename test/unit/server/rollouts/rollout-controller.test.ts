@@ -98,9 +98,9 @@ class Leader {
     }
   }
 
-  put(ids: string, version: string, state: Instance['state'] = 'UP'): void {
+  put(ids: string, version: string, state: Instance['state'] = 'UP', weight = 100): void {
     for (const id of ids) {
-      const data = encodeInstance(spec({ service: 'web', id, tags: { version }, state }));
+      const data = encodeInstance(spec({ service: 'web', id, tags: { version }, state, weight }));
       this.apply(register('web', id, { data, isStatic: true, takeover: true }));
     }
   }
@@ -359,4 +359,18 @@ describe('the leader proposes nothing', () => {
     expect(listProposals(leader)).toEqual([]);
     expect(validateSettings(leader.settings)).toMatch(/^too large/);
   });
+});
+
+test.each([
+  ['new', 'vwxyz', '8'],
+  ['old', 'abcde', '7'],
+])('a rollout takes no step while the whole %s version has weight 0', (_, ids, version) => {
+  const leader = new Leader();
+  leader.put('vwxyz', '8');
+  leader.put(ids, version, 'UP', 0);
+  leader.start('');
+  expect(leader.listServing()).toBe('abcde');
+  expect(leader.after(DEADLINE_S)).toBe('running 0 capacity held');
+  leader.put(ids, version);
+  expect(leader.after(30)).toBe('done 100');
 });
