@@ -15,6 +15,7 @@ import {
   getNamedSide,
   getStageKey,
   hasVersion,
+  isSameVersion,
   parseSplit,
   withoutSplit,
 } from './traffic-split.js';
@@ -119,10 +120,11 @@ export function rollBack(
 ): ServiceSettings {
   const { split } = rollout;
   const oldVersions = listOldVersions(split);
-  const reverted =
-    rollout.state === 'done'
-      ? approve(reinstate(settings, oldVersions), oldVersions[0]!)
-      : settings;
+  const reinstated = rollout.state === 'done' ? reinstate(settings, oldVersions) : settings;
+  // An operator may have approved a later version since the promotion.
+  const approved = parseVersionPolicy(settings)?.approved;
+  const isApproved = approved !== undefined && isSameVersion(approved, split);
+  const reverted = isApproved ? approve(reinstated, oldVersions[0]!) : reinstated;
   const outcome = { state: 'rolled_back', since: now, reason } as const;
   const finished = toFinished(rollout, { ...outcome, split: { ...split, weight: 0 } });
   return retire(withoutSplit(withRollout(reverted, finished)), [

@@ -51,8 +51,11 @@ export function getTier(instance: VersionedInstance, policy?: VersionPolicy): Ve
   if (retirement !== undefined) return retirement.cause;
   const side = split && getNamedSide(instance, split);
   if (side === 'new') return split!.weight === 0 ? 'pending' : 'active';
-  if (side === 'old') return split!.weight === 100 ? 'replaced' : 'active';
-  return approved === undefined || hasVersion(instance, approved) ? 'active' : 'pending';
+  const isApproved = approved === undefined || hasVersion(instance, approved);
+  // The old side of a split by another tag can include versions that await their rollout.
+  if (side === 'old' && (isApproved || approved.tag === split!.tag))
+    return split!.weight === 100 ? 'replaced' : 'active';
+  return isApproved ? 'active' : 'pending';
 }
 
 /** Returns whether both versions of a split have a share of the traffic. */

@@ -4,7 +4,7 @@ import { decodeInstances } from '../../../../src/catalog/instance-filter.js';
 import { parseRollout, rollBack, withRollout, withState } from '../../../../src/catalog/rollout.js';
 import { route } from '../../../../src/catalog/routing.js';
 import { getStageKey } from '../../../../src/catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
+import { parseVersionPolicy, withSplit } from '../../../../src/catalog/version-policy.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import { encodeSettings, validateSettings } from '../../../../src/codec/service-settings.js';
 import { REQUIRE_ROLLOUT_FIELD, SHORTAGE_FIELD } from '../../../../src/codec/version-fields.js';
@@ -373,4 +373,27 @@ test.each([
   expect(leader.after(DEADLINE_S)).toBe('running 0 capacity held');
   leader.put(ids, version);
   expect(leader.after(30)).toBe('done 100');
+});
+
+describe('in a service that requires rollouts', () => {
+  const approve = (leader: Leader, version: string) =>
+    leader.write(withFields(leader.settings, { [REQUIRE_ROLLOUT_FIELD]: version }));
+
+  test('`undo` keeps the approval of a later version', () => {
+    const leader = startRollout();
+    expect(leader.after(30)).toBe('done 100');
+    leader.put('mno', '9');
+    approve(leader, 'version=9');
+    leader.write(rollBack(leader.settings, leader.rollout, { reason: 'undo', now: 0 }));
+    expect(leader.listServing()).toBe('mno');
+  });
+
+  test('a split by another tag gives no traffic to a version that awaits its rollout', () => {
+    const leader = new Leader();
+    approve(leader, 'version=7');
+    leader.put('n', '9');
+    const split = { tag: 'canary', value: 'yes', oldValues: [''], weight: 0, seed: 's' };
+    leader.write(withSplit(leader.settings, split));
+    expect(leader.listServing()).toBe('abcde');
+  });
 });
