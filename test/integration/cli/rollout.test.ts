@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { withState } from '../../../src/catalog/rollout.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
+import { withRetired } from '../../../src/catalog/version-policy.js';
 import {
   requireRollout,
   startRollout,
@@ -93,6 +94,16 @@ test('`undo` needs --force if the old version has no healthy instance', async ()
   expect(await undoRollout(client, service, { force: true })).toMatchObject({ hasTarget: false });
   await using discovery = await client.discover(service).ready();
   expect(discovery.pick().id).toBe('8');
+});
+
+test('a second `undo` fails if the version has since been deployed again', async () => {
+  await startRollout(client, service, PLAN);
+  await undoRollout(client, service, {});
+  await undoRollout(client, service, {});
+  await client.admin.setService(service, withRetired(await readSettings(), []));
+  expect(await getRejectionMessage(undoRollout(client, service, {}))).toMatchInlineSnapshot(
+    `"the rollout of version=8 was already rolled back, but its retirement has ended, and it receives traffic again"`,
+  );
 });
 
 test('any client can pause, resume and roll back a rollout, and the command that waits for it ends', async () => {

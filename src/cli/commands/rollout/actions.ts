@@ -188,7 +188,10 @@ export async function undoRollout(client: Client, service: string, { reason, for
     hasTarget = snapshot.instances.some(
       (instance) => isHealthy(instance) && isRollbackTarget(instance, settings, rollout),
     );
-    if (rollout.state === 'rolled_back') return settings;
+    if (rollout.state === 'rolled_back') {
+      checkNotRedeployed(snapshot, settings, split);
+      return settings;
+    }
     if (!hasTarget && !force)
       throw new Failure(
         `cannot roll back ${service}: no instance of ${listOldVersions(split).map(formatVersionTag).join(' or ')} is healthy`,
@@ -198,6 +201,23 @@ export async function undoRollout(client: Client, service: string, { reason, for
   };
   const { after } = await changeSettings(client, snapshot, { change, reason });
   return { rollout: parseRollout(after)!, hasTarget };
+}
+
+/** The record of a rollback outlives its retirement, and then says nothing about the traffic. */
+function checkNotRedeployed(
+  { service, instances }: ServiceSnapshot,
+  settings: Settings,
+  split: Split,
+): void {
+  const policy = parseVersionPolicy(settings);
+  const { endpoints } = route(instances, policy);
+  if (!endpoints.some((it) => getNamedSide(it, split) === 'new' && !findRetirement(it, policy)))
+    return;
+  const version = formatVersionTag(split);
+  throw new Failure(
+    `the rollout of ${version} was already rolled back, but its retirement has ended, and it receives traffic again`,
+    `run \`rollcall split ${service} ${version} --weight 0\` to move the traffic to another version`,
+  );
 }
 
 export function requireRollout(service: string, settings: Settings): Rollout {
