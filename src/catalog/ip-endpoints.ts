@@ -5,8 +5,9 @@
  */
 import { formatHostPort, isPort, parseIp } from '../lib/net/address.js';
 import { type Instance, isHealthy } from '../model/instance.js';
-import type { VersionPolicy } from '../model/split.js';
+import { VERSION_TIERS, type VersionPolicy } from '../model/split.js';
 import { effectiveEndpoints, isRoutable, route } from './routing.js';
+import { getTier } from './version-policy.js';
 
 export type Exclusion =
   | { readonly reason: 'host-name' | 'no-port' }
@@ -25,7 +26,11 @@ const IPV4_BYTES = 4;
  * Divides the UP instances into those that an IP-only client can use and those that it cannot.
  * `portName` selects a named port instead of the main one.
  */
-export function partitionByIpAddress(instances: readonly Instance[], portName?: string): Partition {
+export function partitionByIpAddress(
+  instances: readonly Instance[],
+  versions: VersionPolicy | undefined,
+  portName?: string,
+): Partition {
   const excluded = new Map<string, Exclusion>();
   const candidates: { readonly key: string; readonly instance: Instance }[] = [];
   const preferred = new Map<string, Instance>();
@@ -42,7 +47,8 @@ export function partitionByIpAddress(instances: readonly Instance[], portName?: 
     const instance = isUnchanged ? registered : { ...registered, address, port };
     const key = formatHostPort(dotted, port);
     const rival = preferred.get(key);
-    if (rival === undefined || rank(instance) >= rank(rival)) preferred.set(key, instance);
+    if (rival === undefined || rank(instance, versions) >= rank(rival, versions))
+      preferred.set(key, instance);
     candidates.push({ key, instance });
   }
   const usable: Instance[] = [];
@@ -55,11 +61,12 @@ export function partitionByIpAddress(instances: readonly Instance[], portName?: 
 }
 
 /**
- * Ranks instances with the same address. Among equals the newest is used, since it most likely
- * describes the process that listens there now.
+ * Ranks instances with the same address, first by their tier as `route` does. Among equals the
+ * newest is used, since it most likely describes the process that listens there now.
  */
-function rank(instance: Instance): number {
-  return (isHealthy(instance) ? 2 : 0) + (instance.weight > 0 ? 1 : 0);
+function rank(instance: Instance, versions: VersionPolicy | undefined): number {
+  const tier = VERSION_TIERS.indexOf(getTier(instance, versions));
+  return (isHealthy(instance) ? 2 : 0) + (instance.weight > 0 ? 1 : 0) - 4 * tier;
 }
 
 interface IpRoute {
@@ -74,7 +81,7 @@ export function routeByIpAddress(
   versions: VersionPolicy | undefined,
   portName?: string,
 ): IpRoute {
-  const { usable } = partitionByIpAddress(instances, portName);
+  const { usable } = partitionByIpAddress(instances, versions, portName);
   const isSplit = route(usable, versions).sides !== undefined;
   return { endpoints: effectiveEndpoints(usable, versions), isSplit };
 }

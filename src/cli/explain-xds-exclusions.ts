@@ -2,26 +2,35 @@
 import { type Exclusion, partitionByIpAddress } from '../catalog/ip-endpoints.js';
 import type { Instance } from '../client/index.js';
 import { count } from '../format/units.js';
+import type { VersionPolicy } from '../model/split.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of instances, or of named ports, to list individually. */
 const LISTED_MAX = 10;
 
 /** Explains the instance's exclusion from the service, or else from any of its named ports. */
-export function explainXdsExclusion(instances: readonly Instance[], id: string): string[] {
-  const exclusion = partitionByIpAddress(instances).excluded.get(id);
+export function explainXdsExclusion(
+  instances: readonly Instance[],
+  versions: VersionPolicy | undefined,
+  id: string,
+): string[] {
+  const exclusion = partitionByIpAddress(instances, versions).excluded.get(id);
   if (exclusion !== undefined) return [`xDS clients do not call it: ${describe(exclusion)}.`];
   const portNames = new Set(instances.flatMap(({ ports }) => Object.keys(ports)));
   return [...portNames].slice(0, LISTED_MAX).flatMap((name) => {
-    const portExclusion = partitionByIpAddress(instances, name).excluded.get(id);
+    const portExclusion = partitionByIpAddress(instances, versions, name).excluded.get(id);
     if (portExclusion === undefined) return [];
     return [`xDS clients of the port "${name}" do not call it: ${describe(portExclusion)}.`];
   });
 }
 
 /** Lists the instances whose main port xDS clients do not call. */
-export function explainXdsExclusions(service: string, instances: readonly Instance[]): string[] {
-  const excluded = [...partitionByIpAddress(instances).excluded];
+export function explainXdsExclusions(
+  service: string,
+  instances: readonly Instance[],
+  versions: VersionPolicy | undefined,
+): string[] {
+  const excluded = [...partitionByIpAddress(instances, versions).excluded];
   const lines = excluded.slice(0, LISTED_MAX).map(([id, exclusion]) => {
     const name = describeInstanceName({ service, id });
     return `xDS clients do not call ${name}: ${describe(exclusion)}.`;

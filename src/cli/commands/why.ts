@@ -129,13 +129,14 @@ async function explainService(client: Client, service: string, output: Output): 
   if (isEmpty && !(await client.admin.service(service)).exists)
     throw await serviceNotFoundError(client, service);
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
+  const versions = parseVersionPolicy(await readSettings(client, service));
   const lines = [
     ...describeDeparted(serviceState, wallMs()),
     ...explainServiceHealth(instances),
-    ...explainServiceVersions(instances, parseVersionPolicy(await readSettings(client, service))),
+    ...explainServiceVersions(instances, versions),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
-    ...explainXdsExclusions(service, instances),
+    ...explainXdsExclusions(service, instances, versions),
   ];
   for (const line of lines) printText(line);
 }
@@ -216,7 +217,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
       : explainVersion(current.instance, current.serviceInstances ?? [], current.versions)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
-    ...explainXdsExclusion(current?.serviceInstances ?? [], details.id),
+    ...explainXdsExclusion(current?.serviceInstances ?? [], current?.versions, details.id),
     ...describeEndpointSharers(current?.endpointSharers),
     ...(current === undefined ? [] : describeRestored(current, now)),
     // Say here whether the instance is a suspect (timed out, but possibly alive), unless it has

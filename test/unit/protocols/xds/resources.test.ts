@@ -88,6 +88,11 @@ describe('an assignment', () => {
     expect(endpoints).toMatchObject([{ id, address: '10.0.0.1' }]);
   });
 
+  it('keeps an active instance that shares its address with an idle version', () => {
+    const rows = [{}, { address: '10.0.0.1', tags: NEW }, { tags: NEW }];
+    expect(assign(rows, { fields: splitAt(0) })).toMatchObject([{ id: 'a' }]);
+  });
+
   it('keeps the shares of a split when it leaves out host names and duplicates', () => {
     const rows = [{}, { address: 'web.example' }, { address: '10.0.0.1' }, { tags: NEW }];
     const [old, canary, ...others] = assign(rows, { fields: splitAt(10) });
