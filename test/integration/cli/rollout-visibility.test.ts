@@ -1,11 +1,15 @@
 /** Tests what operators see of the rollouts and versions that a real leader maintains. */
 
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { takeFirst } from '../../../src/cli/paginated-listing.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
+import { createCacheDir } from '../../support/client/disk-cache-setup.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog } = services;
@@ -134,4 +138,16 @@ test('a rollout and its audit entries appear only in their namespace', async () 
   expect(await rollcall('events audit')).not.toContain('version=8');
   expect(await rollcall('status')).not.toContain('version=8');
   expect(await harness.member.metrics.registry.metrics()).not.toContain('version=8');
+});
+
+test('the support bundle has the audit entries of settings, but not their values', async () => {
+  await rollcall('services set web --field x-owner=private-value --reason handover');
+  expect(await rollcall('events')).toContain('private-value');
+  const file = join(createCacheDir(), 'bundle.json.gz');
+  // The command exits with an error if it has findings, such as a cluster of one member.
+  await rollcall(`doctor --bundle ${file}`).catch(() => undefined);
+  const text = gunzipSync(await readFile(file)).toString();
+  const { events, audit } = JSON.parse(text);
+  for (const part of [events, audit]) expect(JSON.stringify(part)).toContain('handover');
+  expect(text).not.toContain('private-value');
 });
