@@ -517,7 +517,7 @@ function toStatsRow(name: string, { times, callers }: StatsAggregate): CallStats
 }
 
 function hasNewVersionFailures({ instances }: ServiceReport): boolean {
-  return instances.some(({ isNew, times }) => isNew && times!.failures > 0);
+  return instances.some(({ isNew, times }) => isNew && (times!.failures || times!.untimedFailures));
 }
 
 /**

@@ -232,6 +232,15 @@ test('call stats reports about a failing canary version get an extra burst of ei
   expect(fixture.calls.totals.get('web')?.count).toBeLessThanOrEqual(4 + 8 + (3 * 610) / 10);
 });
 
+test('reports of untimed failures of a canary version get the extra burst too', () => {
+  const fixture = new Fixture('web/a');
+  const agent = fixture.caller();
+  const times = { ...histogramRow(), untimedCalls: 1, untimedFailures: 1 };
+  for (let second = 0; second < 10; second++, fixture.nowMs += 1_000)
+    agent({ service: 'web', instances: [{ id: 'a', times, isNew: true }] });
+  expect(fixture.calls.totals.get('web')?.untimedFailures).toBe(10);
+});
+
 test('one caller cannot exhaust the call stats memory limit, and other callers are still counted', () => {
   const names = Array.from({ length: 6_000 }, (_, i) => `instance-${i}`);
   const fixture = new Fixture(...names.map((id) => `web/${id}`), 'api/x');
