@@ -15,6 +15,7 @@ import {
 } from './canary-analysis.js';
 import {
   clientErrorShare,
+  countTimed,
   FAILURE_RATIO_MAX,
   failsMore,
   RESPONSES_MIN,
@@ -28,6 +29,8 @@ import type { Side } from './traffic-split.js';
 const UNHEALTHY_SHARE_MAX = 0.1;
 /** The share at which a rollout whose only step is 100 % compares both versions. */
 const COMPARISON_WEIGHT = 50;
+/** The timed requests that a step needs. A median takes far fewer than a failure rate. */
+const TIMED_REQUESTS_MIN = 30;
 
 /** The instances of one version, without those that are drained or were stopped on purpose. */
 export interface VersionCounts {
@@ -221,7 +224,7 @@ function checkEvidence(step: Step): Blocker | undefined {
   }
   const awaitsReports = block('reports', 'the reports of callers have not all arrived');
   if (!step.areReportsComplete) return awaitsReports;
-  if (verdict === 'healthy') return undefined;
+  if (verdict === 'healthy') return requiresVerify ? undefined : checkLatencyEvidence(step);
   if (identities > 0 && step.elapsedMs < ALL_REPORTED_MS) return awaitsReports;
   if (requiresVerify) return undefined;
   const shortage =
@@ -229,6 +232,17 @@ function checkEvidence(step: Step): Blocker | undefined {
       ? 'no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot)'
       : `the new version has had fewer than ${RESPONSES_MIN} successful requests at this step`;
   return block('traffic', `${shortage}; wait, or use \`rollcall rollout resume\` with --verify`);
+}
+
+/** Untimed requests cannot show that the new version is within the latency limit. */
+function checkLatencyEvidence({ rollout, totals }: Step): Blocker | undefined {
+  if (rollout.limits.latencyRatio === 'off' || countTimed(totals.new) >= TIMED_REQUESTS_MIN)
+    return undefined;
+  const shortage = `xDS callers report no latency, and others have made fewer than ${TIMED_REQUESTS_MIN} requests to the new version`;
+  return block(
+    'traffic',
+    `${shortage}; test the latency with \`rollcall rollout resume\` and --verify`,
+  );
 }
 
 function describeUnhealthy({ instances }: Step): string {

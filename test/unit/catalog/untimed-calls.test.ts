@@ -11,6 +11,7 @@ import type { CallResults, VersionCallResults } from '../../../src/model/call-st
 import {
   baseline,
   calls,
+  decide,
   INITIAL_ROLLOUT,
   STEP_INTERVAL_MS,
   toRolloutFields,
@@ -72,4 +73,22 @@ test('untimed failures are compared with the failures and client errors of a tim
   expect(evaluate([{ old: calls(0), new: untimedCalls(1_000, 500) }], earlier)).toBe(
     'failing failures',
   );
+});
+
+test.each([
+  ['waits without timed ones', 0, {}, 1],
+  ['waits with too few timed ones', 29, {}, 1],
+  ['advances with enough timed ones', 30, {}, 5],
+  ['advances after --verify', 0, { requiresVerify: true, verification: 'passed' }, 5],
+  [
+    'advances without a latency limit',
+    0,
+    { limits: { ...DEFAULT_LIMITS, latencyRatio: 'off' } },
+    5,
+  ],
+] as const)('a step with many successful untimed calls %s', (_, timed, fields, weight) => {
+  const results = untimedCalls(10_000, 0, calls(timed));
+  const reports = toSplitReports([{ old: results, new: results }]);
+  const { split, wait } = decide({ ...INITIAL_ROLLOUT, ...fields }, { reports });
+  expect([split.weight, wait?.cause]).toEqual([weight, weight === 1 ? 'traffic' : undefined]);
 });
