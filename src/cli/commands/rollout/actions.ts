@@ -35,7 +35,7 @@ import {
 
 export const PROGRESS_DEADLINE_MS_DEFAULT = 600_000;
 
-export type RecentCalls = Awaited<ReturnType<Client['calls']>>;
+type RecentCalls = Awaited<ReturnType<Client['calls']>>;
 
 interface RolloutPlan {
   readonly version: string;

@@ -222,7 +222,7 @@ async function runStart(
     requiresVerify: verify !== undefined,
   });
   if (!isNew) note('this rollout is already in progress, and keeps its steps and limits');
-  for (const warning of listStartWarnings(service, rollout, calls)) note(warning);
+  for (const warning of listStartWarnings(service, rollout, calls.services[0])) note(warning);
   if (!flags.detach) return displayProgress(client, service, rollout, verify);
   printRollout(rollout);
   note(describeDetached(service, rollout));

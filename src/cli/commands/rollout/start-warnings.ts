@@ -1,23 +1,57 @@
 /** Names, when a rollout starts, what it will not be able to detect or to finish. */
 import { countNeededInstances } from '../../../catalog/rollout-step.js';
 import type { Rollout } from '../../../model/rollout.js';
-import type { RecentCalls } from './actions.js';
 
-export function listStartWarnings(service: string, rollout: Rollout, calls: RecentCalls): string[] {
-  const { requests = 0, untimed = 0 } = calls.services[0] ?? {};
-  const warnings: string[] = [];
-  if (requests === 0 && !rollout.requiresVerify)
-    warnings.push(
-      `no caller of ${service} has reported a completed request; TCP ports, DNS and the compatibility APIs cannot. Without reports, no step advances: add --verify COMMAND`,
-    );
-  if (untimed > 0)
-    warnings.push(
-      'xDS callers report only whether a call succeeded, so they cannot reveal a higher latency: test that with --verify COMMAND',
-    );
+/** The recent calls to a service. `requests` includes the untimed ones, but not the connects. */
+type ReportedCalls = Readonly<Record<'requests' | 'untimed' | 'connects', number>>;
+
+export function listStartWarnings(
+  service: string,
+  rollout: Rollout,
+  calls: ReportedCalls = { requests: 0, untimed: 0, connects: 0 },
+): string[] {
+  return [
+    describeMissingResults(service, rollout, calls),
+    describeMissingLatency(rollout, calls),
+    describeNeededInstances(rollout),
+  ].filter((warning) => warning !== undefined);
+}
+
+function describeMissingResults(
+  service: string,
+  { requiresVerify }: Rollout,
+  { requests, connects }: ReportedCalls,
+): string | undefined {
+  if (requiresVerify) return undefined;
+  const onlyConnects = `callers of ${service} report only connects, as TCP ports and CONNECT tunnels do`;
+  if (requests > 0)
+    return connects > 0
+      ? `some ${onlyConnects}, so a fault that only they see is not detected: test their requests with --verify COMMAND`
+      : undefined;
+  const cause =
+    connects > 0
+      ? `the ${onlyConnects}`
+      : `no caller of ${service} has reported a completed request; TCP ports, DNS and the compatibility APIs cannot`;
+  return `${cause}. Without completed requests, no step advances: add --verify COMMAND`;
+}
+
+/** Before the first report, any caller may turn out to use xDS. */
+function describeMissingLatency(
+  { limits, requiresVerify }: Rollout,
+  { requests, untimed }: ReportedCalls,
+): string | undefined {
+  if (limits.latencyRatio === 'off' || (requests > 0 && untimed === 0)) return undefined;
+  const cause = 'xDS callers report no latency';
+  if (requests > untimed)
+    return `${cause}, so it is compared only for the other callers: test theirs with --verify COMMAND`;
+  if (requiresVerify)
+    return `${untimed > 0 ? cause : 'no caller has reported a latency'}, so the --verify command must detect a slower version`;
+  const condition = untimed > 0 ? '' : ' if only they call the service';
+  return `${cause}, so no step advances${condition}: test the latency with --verify COMMAND, or ignore it with --max-latency-ratio off`;
+}
+
+function describeNeededInstances(rollout: Rollout): string | undefined {
   const needed = countNeededInstances(rollout, rollout.steps.at(-1)!);
-  if (needed > 1)
-    warnings.push(
-      `the last step needs ${needed} healthy instances of the new version (--max-load-ratio)`,
-    );
-  return warnings;
+  if (needed === 1) return undefined;
+  return `the last step needs ${needed} healthy instances of the new version (--max-load-ratio)`;
 }
