@@ -68,6 +68,7 @@ export const SLICES = {
     debian: ['iproute2', 'systemd', 'curl', 'prometheus', 'prometheus-alertmanager'],
   },
   'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'bind9-dnsutils'] },
+  'compat/rollouts': { debian: ['golang-go'] },
   'compat/secured': {
     debian: [
       'bind9-dnsutils',

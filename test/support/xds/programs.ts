@@ -20,7 +20,7 @@ export type Clients = Readonly<Record<Language, CommandOrReason>>;
 /** Installs the clients into `dir`. Each takes its target as the only argument. */
 export async function installClients(dir: string): Promise<Clients> {
   const [go, java, python, node] = await Promise.all([
-    buildGoClient(dir),
+    buildGoProgram(dir, 'client'),
     buildJavaClient(dir),
     tryInstall('python3', () => installPythonClient(dir)),
     installNodeClient(dir),
@@ -29,16 +29,16 @@ export async function installClients(dir: string): Promise<Clients> {
 }
 
 /** Only a missing toolchain or a failed download skips the client. A compile error throws. */
-async function buildGoClient(dir: string): Promise<CommandOrReason> {
+export async function buildGoProgram(dir: string, name: string): Promise<CommandOrReason> {
   if (!hasCommand('go')) return 'go is not installed';
   const cwd = join(SOURCES, 'go');
   try {
-    await run('go', ['list', '-deps', './client'], { cwd });
+    await run('go', ['list', '-deps', `./${name}`], { cwd });
   } catch (error) {
     return `go could not fetch the modules: ${String(error).trim().split('\n').at(-1)}`;
   }
-  const file = join(dir, 'go-client');
-  await run('go', ['build', '-o', file, './client'], { cwd });
+  const file = join(dir, `go-${name}`);
+  await run('go', ['build', '-o', file, `./${name}`], { cwd });
   return [file];
 }
 
