@@ -6,8 +6,8 @@
 import { InvalidArgumentError } from 'commander';
 import { listOldVersions, parseRollout } from '../../catalog/rollout.js';
 import { listManagedChanges } from '../../catalog/settings-changes.js';
-import { formatVersionTag } from '../../catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { formatVersionTag, parseVersionTag } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy, reinstate } from '../../catalog/version-policy.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED_FIELD,
@@ -446,15 +446,17 @@ interface SettingsFlags {
 }
 
 export function applySettingsFlags(currentSettings: Settings, flags: SettingsFlags): Settings {
-  const fields = { ...currentSettings.fields, ...flags.field };
+  const { requireRollout } = flags;
+  const isApproval = typeof requireRollout === 'string' && requireRollout !== OFF;
+  const approved = isApproval ? [parseVersionTag(requireRollout)] : [];
+  const fields = { ...reinstate(currentSettings, approved).fields, ...flags.field };
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
   if (flags.failOpen === OFF) delete fields[FAIL_OPEN_FIELD];
   else if (flags.failOpen === ON) fields[FAIL_OPEN_FIELD] = ON;
   if (flags.requireRollout === OFF) delete fields[REQUIRE_ROLLOUT_FIELD];
-  else if (typeof flags.requireRollout === 'string')
-    fields[REQUIRE_ROLLOUT_FIELD] = flags.requireRollout;
+  else if (isApproval) fields[REQUIRE_ROLLOUT_FIELD] = requireRollout;
   if (flags.suspectTimeout !== undefined)
     fields[SUSPECT_TIMEOUT_FIELD] = String(flags.suspectTimeout);
   return {

@@ -3,7 +3,9 @@
  * applies settings changes.
  */
 
+import { isRolloutFinished, parseRollout } from '../../catalog/rollout.js';
 import { describeSettingsChanges, listVersionChanges } from '../../catalog/settings-changes.js';
+import { listRetired } from '../../catalog/version-policy.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { NO_AUTHOR } from '../../model/audit-records.js';
@@ -134,5 +136,16 @@ function checkSettingsUpdate(
   const { path } = node;
   if (!context.hasPermission(WRITE, node)) return rejected('DENIED', path);
   if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
+  if (version === ANY_VERSION && dropsRolloutState(toSettings(node.data), toSettings(data))) {
+    const text = `${path} has a rollout in progress or a retired version, which this write would end: read the settings, and write them with their version`;
+    return rejected('BAD_VERSION', text);
+  }
   return context.checkQuota(path, data.length - node.dataLength);
+}
+
+/** A tool that applies settings from a file must not give a rolled-back version traffic. */
+function dropsRolloutState(stored: ServiceSettings, next: ServiceSettings): boolean {
+  const rollout = parseRollout(stored);
+  if (rollout && !isRolloutFinished(rollout) && parseRollout(next) === undefined) return true;
+  return listRetired(next).length < listRetired(stored).length;
 }

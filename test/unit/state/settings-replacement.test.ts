@@ -1,0 +1,36 @@
+/** Tests that a client which has not read a service's settings cannot undo what a rollout decided. */
+import { expect, test } from 'vitest';
+import { rollBack, withRollout } from '../../../src/catalog/rollout.js';
+import { listRetired } from '../../../src/catalog/version-policy.js';
+import { applySettingsFlags } from '../../../src/cli/commands/services.js';
+import { encodeSettings } from '../../../src/codec/service-settings.js';
+import { ANY_VERSION } from '../../../src/model/command.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
+import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
+import { Driver } from '../../support/state/driver.js';
+
+const RUNNING = withRollout(NO_SETTINGS, INITIAL_ROLLOUT);
+const ROLLED_BACK = rollBack(RUNNING, INITIAL_ROLLOUT, { reason: 'it fails', now: 0 });
+const DONE = withRollout(NO_SETTINGS, { ...INITIAL_ROLLOUT, state: 'done' });
+
+test.each([
+  ['a rollout in progress', 'BAD_VERSION', RUNNING],
+  ['a retired version', 'BAD_VERSION', ROLLED_BACK],
+  ['a finished rollout', 'set', DONE],
+])('a write without a version that drops %s results in %s', (_, code, stored) => {
+  const driver = new Driver();
+  const write = (settings: ServiceSettings, version = ANY_VERSION) => {
+    const body = { service: 'web', data: encodeSettings(settings), version, actor: '', reason: '' };
+    return driver.executeForCode({ kind: 'setSettings', ...body });
+  };
+  write(stored);
+  expect(write({ ...stored, policy: 'p2c' })).toBe('set');
+  expect(write({ ...NO_SETTINGS, policy: 'random' })).toBe(code);
+  expect(write(NO_SETTINGS, driver.tree.settings('web')!.version)).toBe('set');
+});
+
+test('approving a version with --require-rollout ends its retirement, and no other', () => {
+  const approve = (requireRollout: string) => applySettingsFlags(ROLLED_BACK, { requireRollout });
+  expect(listRetired(approve('version=7'))).toHaveLength(1);
+  expect(listRetired(approve('version=8'))).toEqual([]);
+});
