@@ -133,8 +133,9 @@ export class VersionedService {
     this.#census = undefined;
     const reason = LEAVE_REASONS[cause];
     // After a timeout, a restore or a revocation, the same process may register again.
-    if (reason === 'closed' || reason === 'deregistered' || reason === 'disconnected')
-      this.#recordStop(id, () => true);
+    const hasEnded = reason === 'closed' || reason === 'deregistered' || reason === 'disconnected';
+    // A takeover deletes only a suspect, which has timed out too.
+    if (hasEnded && cause !== 'takeover') this.#recordStop(id, () => true);
     const side = this.#getSide(instance);
     if (side === undefined || instance.condition === 'excused' || cause === 'operator') return;
     if (!isLoss({ reason }) && instance.condition !== 'failing') return;
