@@ -46,7 +46,7 @@ interface ObservedInstance extends VersionedInstance {
 }
 
 interface Census {
-  /** The healthy instances of the active tier, and those of all other tiers. */
+  /** The serving instances of the active tier, and the healthy ones of all other tiers. */
   readonly active: number;
   readonly idle: number;
   /** The number of instances that the service evidently runs with. */
@@ -157,8 +157,8 @@ export class VersionedService {
     const healthy = instances.filter(({ condition }) => condition === 'healthy');
     return {
       total: instances.length,
-      serving: healthy.filter(({ hasWeight }) => hasWeight).length || healthy.length,
       isWeightless: !healthy.some(({ hasWeight }) => hasWeight),
+      serving: countServing(healthy),
       unhealthy: instances.length - healthy.filter((it) => it.failedAtMs < sinceMs).length,
     };
   }
@@ -226,23 +226,32 @@ export class VersionedService {
   #getCensus(): Census {
     if (this.#census !== undefined) return this.#census;
     const policy = parseVersionPolicy(this.settings);
-    const census = { active: 0, idle: 0, size: 0, inUse: new Set<Retirement>() };
-    let replacedBySplit = 0;
+    const inUse = new Set<Retirement>();
+    const active: ObservedInstance[] = [];
+    const regular: ObservedInstance[] = [];
+    const replacedBySplit: ObservedInstance[] = [];
+    let idle = 0;
     for (const instance of this.#instances.values()) {
       const retirement = findRetirement(instance, policy);
-      if (retirement !== undefined) census.inUse.add(retirement);
+      if (retirement !== undefined) inUse.add(retirement);
       const pool = getPool(instance, policy);
-      if (instance.condition === 'healthy')
-        census[pool === 'active' || pool === 'canary' ? 'active' : 'idle']++;
-      else if (!instance.isRestored) continue;
+      if (instance.condition !== 'healthy' && !instance.isRestored) continue;
       // A canary is additional capacity, and the old version at 100 % had all traffic before.
-      if (pool === 'active') census.size++;
-      if (pool === 'replaced' && retirement === undefined) replacedBySplit++;
+      if (pool === 'active') regular.push(instance);
+      if (pool === 'replaced' && retirement === undefined) replacedBySplit.push(instance);
+      if (instance.condition !== 'healthy') continue;
+      if (pool === 'active' || pool === 'canary') active.push(instance);
+      else idle++;
     }
-    census.size = Math.max(census.size, replacedBySplit);
-    this.#census = census;
-    return census;
+    const size = Math.max(countServing(regular), countServing(replacedBySplit));
+    this.#census = { active: countServing(active), idle, size, inUse };
+    return this.#census;
   }
+}
+
+/** An instance with weight 0 receives traffic only if all have weight 0. */
+function countServing(instances: readonly ObservedInstance[]): number {
+  return instances.filter(({ hasWeight }) => hasWeight).length || instances.length;
 }
 
 function getKey({ tag, value, cause }: Retirement): string {
