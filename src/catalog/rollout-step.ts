@@ -139,7 +139,7 @@ function decideProgress(step: Step): StepDecision {
     checkHealth(step) ?? checkCapacity(step, weight ?? split.weight) ?? checkWeights(step);
   if (instanceBlocker !== undefined) return update(step, { wait: toWait(instanceBlocker) });
   if (step.elapsedMs < getStepMs(rollout))
-    return update(step, wait?.cause === 'shared_failure' ? {} : { wait: undefined });
+    return update(step, { wait: wait?.cause === 'shared_failure' ? toWait(wait) : undefined });
   if (split.weight > 0 && doBothFail(step)) {
     const text = 'calls to both versions have failed more often than before; the step is repeated';
     const blocker = { cause: 'shared_failure', text } as const;
