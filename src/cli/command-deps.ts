@@ -1,6 +1,6 @@
 /**
- * What a command needs from its process: the clock, a client and the output streams. The simulator
- * replaces them, to run several commands at once in virtual time.
+ * What a command needs from its process: the clock, a client, signals and the output streams. The
+ * simulator replaces them, to run several commands at once in virtual time.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Client, ClientOptions } from '../client/index.js';
@@ -14,6 +14,13 @@ export interface CommandDeps {
   /** Explains why no member responds at the endpoints, or returns undefined if one does. */
   diagnoseEndpoints(endpoints: readonly string[]): Promise<Exit | undefined>;
   write(stream: 'stdout' | 'stderr', text: string): void;
+  readonly signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
+  /** Returns a random seed for a traffic split. */
+  generateSeed(): string;
+  /** Runs a `--verify` command instead of the shell, and resolves with its exit code. */
+  readonly runHook?:
+    | ((command: string, input: { readonly variables: Record<string, string> }) => Promise<number>)
+    | undefined;
 }
 
 /** The SDK is loaded only when a command runs, so that help is instant. */
@@ -24,6 +31,8 @@ const SYSTEM_DEPS: CommandDeps = {
   diagnoseEndpoints: async (endpoints) =>
     (await import('./hints/connection-failure.js')).diagnoseEndpoints(endpoints),
   write: (stream, text) => void process[stream].write(text),
+  signals: process,
+  generateSeed: () => crypto.randomUUID().slice(0, 8),
 };
 
 /** Holds the dependencies of the commands that do not use those of the process. */

@@ -8,6 +8,7 @@ import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
+import { getCommandDeps } from '../command-deps.js';
 import { Exit } from '../errors.js';
 import { note } from '../output.js';
 
@@ -117,9 +118,10 @@ export function onSignals(
   signals: readonly SignalName[],
   handle: (signal: SignalName) => void,
 ): () => void {
-  for (const signal of signals) process.on(signal, handle);
+  const emitter = getCommandDeps().signals;
+  for (const signal of signals) emitter.on(signal, handle);
   return () => {
-    for (const signal of signals) process.off(signal, handle);
+    for (const signal of signals) emitter.off(signal, handle);
   };
 }
 

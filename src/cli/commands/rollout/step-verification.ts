@@ -8,6 +8,7 @@ import { describeDuration } from '../../../format/units.js';
 import type { Instance } from '../../../model/instance.js';
 import type { Rollout, Verification } from '../../../model/rollout.js';
 import type { Split } from '../../../model/split.js';
+import { getCommandDeps } from '../../command-deps.js';
 import { EXIT } from '../../errors.js';
 
 /** Verifies one rollout step, given the instances of the new version. Never rejects. */
@@ -19,7 +20,7 @@ export type Verify = (
 
 export function createCommandVerifier(service: string, command: string, timeoutMs: number): Verify {
   return async (split, instances, signal) => {
-    const { runHook } = await import('../watch/hooks.js');
+    const runHook = getCommandDeps().runHook ?? (await import('../watch/hooks.js')).runHook;
     const variables = {
       ROLLCALL_SERVICE: service,
       ROLLCALL_VERSION: formatVersionTag(split),
