@@ -3,8 +3,8 @@
  * compare-and-set, because other clients may change the settings concurrently.
  */
 
-import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { isRolloutFinished, parseRollout } from '../catalog/rollout.js';
 import { route } from '../catalog/routing.js';
 import { readSettingsView } from '../catalog/service-view.js';
 import { getNextOldValues, listOtherValuesInUse } from '../catalog/split-weight.js';
@@ -31,6 +31,7 @@ import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
 import type { Split, Version } from '../model/split.js';
+import { getCommandDeps } from './command-deps.js';
 import { Failure } from './errors.js';
 import { serviceNotFoundError } from './hints/not-found.js';
 
@@ -165,6 +166,7 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
   return (snapshot, currentSplit) => {
     if (currentSplit !== undefined && isSameVersion(currentSplit, version))
       return { ...currentSplit, weight, oldValues: getNextOldValues(snapshot, currentSplit) };
+    checkNoOtherRollout(snapshot, versionTag);
     const oldValues = listOtherValuesInUse(snapshot, version);
     const split = { ...version, oldValues, weight, seed: generateSeed() };
     // A new version must have an instance that is UP, with two exceptions: weight 0, which
@@ -175,6 +177,17 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
     if (currentSplit !== undefined) checkSplitCanEnd(snapshot, currentSplit, split);
     return split;
   };
+}
+
+/** Throws during the rollout of another version, which would keep its traffic without a verdict. */
+export function checkNoOtherRollout({ service, settings }: ServiceSnapshot, version: string): void {
+  const rollout = parseRollout(settings);
+  if (rollout === undefined || isRolloutFinished(rollout)) return;
+  const { split } = rollout;
+  if (formatVersionTag(split) === version) return;
+  const message = `${service} already has a rollout of ${formatVersionTag(split)} in progress, at ${split.weight} %`;
+  const hint = `wait for it to finish, or roll it back with \`rollcall rollout undo ${service}\``;
+  throw new Failure(message, hint);
 }
 
 /** Returns the one version that receives a service's traffic, and throws if there is not just one. */
@@ -190,7 +203,7 @@ export async function readCurrentVersion(client: Client, service: string): Promi
   );
 }
 
-export const generateSeed = (): string => randomUUID().slice(0, 8);
+export const generateSeed = (): string => getCommandDeps().generateSeed();
 
 const LISTED_TAGS_MAX = 5;
 

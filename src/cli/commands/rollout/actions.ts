@@ -24,6 +24,7 @@ import { wallMs } from '../../command-deps.js';
 import { Failure } from '../../errors.js';
 import {
   changeSettings,
+  checkNoOtherRollout,
   checkVersionIsUp,
   generateSeed,
   readServiceSnapshot,
@@ -59,7 +60,7 @@ export async function startRollout(client: Client, service: string, plan: Rollou
     isNew = current === undefined || isRolloutFinished(current);
     const latest = { ...snapshot, settings: { ...snapshot.settings, ...settings } };
     if (isNew) return withRollout(settings, createRollout(latest, calls, plan));
-    checkSameVersion(service, current!, plan.version);
+    checkNoOtherRollout(latest, plan.version);
     const requiresVerify = plan.requiresVerify || current!.requiresVerify;
     return withRollout(settings, { ...current!, requiresVerify });
   };
@@ -110,13 +111,6 @@ function toBaseline(
     recentCalls,
     reports.filter(({ old }) => old.requests > 0),
   );
-}
-
-function checkSameVersion(service: string, { split }: Rollout, version: string): void {
-  if (formatVersionTag(split) === version) return;
-  const message = `${service} already has a rollout of ${formatVersionTag(split)} in progress, at ${split.weight} %`;
-  const hint = `wait for it to finish, or roll it back with \`rollcall rollout undo ${service}\``;
-  throw new Failure(message, hint);
 }
 
 /**
