@@ -60,9 +60,8 @@ function drawDrainFlags(random: SeededRandom) {
   };
 }
 
-function deploy(plan: Plan): void {
+export function deploy(plan: Plan, service = plan.random.pick(plan.services)): void {
   const { random, add } = plan;
-  const service = random.pick(plan.services);
   const isInPlace = service === plan.database || random.below(2) === 0;
   for (const [i, { server, version = 1 }] of plan.listServers(service).slice(0, 3).entries()) {
     if (!isInPlace) plan.addServer(i * 3_000, service, { version: version + 1 });

@@ -2,6 +2,7 @@
  * The exceptions to the invariants, as predicates over the ground truth. Each is one row of the
  * table in docs/internals/guarantees.md, which gives its reason.
  */
+import type { Defect } from './scenario.js';
 import {
   DEREGISTER_AFTER_MS,
   getPeriod,
@@ -11,6 +12,7 @@ import {
 } from './truth/servers.js';
 import { SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
+import { hasThirdVersion, type Retirement, type Rollout, type Versions } from './truth/versions.js';
 
 const BURST_MIN = 3;
 const BURST_WINDOW_MS = 60_000;
@@ -124,4 +126,52 @@ export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: S
 /** Exception: another machine reports the same host name and the same instance IDs. */
 export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boolean {
   return host.agentName !== undefined && truth.getNamesakes(host).length > 0;
+}
+
+/** Exception: the server may be a suspect, and the healthy ones have never passed a rollout. */
+export function outranksPendingVersion(
+  truth: Truth,
+  server: Server,
+  healthy: readonly Server[],
+): boolean {
+  const versions = truth.getVersions(server.service);
+  const mayBeSuspect = getPeriod(server).condition !== 'failing' && !server.hasLeft;
+  const isProven = (other: Server) => versions.isIn(other, 'active', 'replaced');
+  const mayBePending = (other: Server) =>
+    !versions.isIn(other, 'active', 'replaced', 'rolled_back');
+  return mayBeSuspect && !healthy.some(isProven) && server.service.servers.some(mayBePending);
+}
+
+/** Exception: the cluster cannot tell a replaced server from one that was deployed again. */
+export function mayLookRedeployed(truth: Truth, server: Server): boolean {
+  if (!server.isRunning || server.isLeaving || hasNamesake(truth, server)) return true;
+  // The SDK closes a silent connection, and may not have another within the grace period.
+  if (server.kind.startsWith('session')) return !truth.reachesQuorum(server.host);
+  return server.kind === 'stream' && (server.isHung || !truth.isClusterSettled);
+}
+
+/** Exception: a blind `--verify` command has passed, or the old version was no better. */
+export function isDefectHidden(
+  truth: Truth,
+  service: Service,
+  rollout: Rollout,
+  defect: Defect,
+): boolean {
+  const versions = truth.getVersions(service);
+  const { mayLackReports, hasFaultyBaseline, outages } = versions.history!;
+  if (!rollout.requiresVerify) return hasFaultyBaseline && defect !== 'failing';
+  const lacksEvidence =
+    versions.loads.size === 0 || mayLackReports || hasFaultyBaseline || outages > 0;
+  // Callers that have ejected the new version can avoid it even at 100 %, if there is a third one.
+  const mayBeAvoided = service.servers.some((server) => hasThirdVersion(server, rollout));
+  return versions.hasBlindVerifier && (lacksEvidence || mayBeAvoided);
+}
+
+/** Exception: members count instances in memory, and only while the service routes by version. */
+export function mayForgetSize(truth: Truth, versions: Versions): boolean {
+  const isInForce = ({ mayHaveExpired, servers }: Retirement) =>
+    !mayHaveExpired && (servers === undefined || [...servers.values()].includes(true));
+  const hasPolicy =
+    versions.progress.split || versions.approved || [...versions.retired.values()].some(isInForce);
+  return !hasPolicy || !truth.hasAllMembers;
 }

@@ -1,6 +1,11 @@
-/** Generates the scenario of a seed: services and callers at time 0, then 20 to 50 operations. */
+/**
+ * Generates the scenario of a seed: services and callers at time 0, then 20 to 50 operations. In most
+ * seeds, one service has up to three releases beside them.
+ */
+
 import { SeededRandom, shuffled } from '../world.js';
 import { EPISODES, type Plan } from './episodes.js';
+import { planReleases, type Track } from './releases.js';
 import {
   AGENT_HOSTS,
   CALLER_HOSTS,
@@ -47,24 +52,45 @@ export function generateScenario(seed: number): Scenario {
   const plan = new ScenarioPlan(random, isSecured);
   for (const [i, service] of plan.services.entries())
     addService(plan, service, i === 0 && random.below(4) === 0);
-  const setUpCount = plan.steps.length;
+  const released = random.pick(plan.services.filter((service) => service !== DATABASE));
+  const releases = random.below(4) > 0 ? planReleases(plan, released) : undefined;
+  const episodeSteps: Step[] = [];
   // Swarm testing: a seed leaves out some episodes, so that it repeats the others.
   const episodes = EPISODES.filter(() => random.below(3) > 0).flatMap(([episode, weight]) =>
     Array<typeof episode>(weight).fill(episode),
   );
   const target = OPERATIONS_MIN + random.below(OPERATIONS_MAX - OPERATIONS_MIN + 1);
   plan.nowMs = SETTLE_MS + 3_000;
-  for (let i = 0; i < 2 * OPERATIONS_MAX && plan.steps.length - setUpCount < target; i++) {
+  const advanceReleases = createTrackRunner(plan, releases);
+  // In some seeds, the first rollout has the cluster to itself.
+  if (releases !== undefined) plan.nowMs += random.pick([0, 0, 20_000, 45_000]);
+  for (let i = 0; i < 2 * OPERATIONS_MAX && episodeSteps.length < target; i++) {
+    advanceReleases(plan.nowMs);
     const [episode] = random.pick(EPISODES);
     const count = plan.steps.length;
     (random.pick(episodes) ?? episode)(plan);
     if (plan.steps.length === count) continue;
+    episodeSteps.push(...plan.steps.slice(count));
     const isRestore = plan.steps.at(-1)!.do === 'restore';
     const gapsMs = isRestore ? [25_000, 95_000] : [0, 0, 1_000, 5_000, 20_000, 20_000, 25_000];
     plan.nowMs += random.pick(gapsMs);
   }
-  const steps = plan.steps.slice(0, setUpCount + OPERATIONS_MAX).sort((a, b) => a.atMs - b.atMs);
+  advanceReleases(Number.MAX_VALUE);
+  const excess = episodeSteps.slice(OPERATIONS_MAX);
+  const steps = plan.steps.filter((step) => !excess.includes(step)).sort((a, b) => a.atMs - b.atMs);
   return { seed, isSecured, steps };
+}
+
+/** Returns a function that adds the track's steps up to a time, and moves the plan to that time. */
+function createTrackRunner(plan: ScenarioPlan, track: Track | undefined) {
+  let nextAtMs = plan.nowMs;
+  return (untilMs: number): void => {
+    while (nextAtMs <= untilMs) {
+      plan.nowMs = nextAtMs;
+      nextAtMs += track?.next().value ?? Number.POSITIVE_INFINITY;
+    }
+    plan.nowMs = untilMs;
+  };
 }
 
 function addService(plan: ScenarioPlan, service: string, isLarge: boolean): void {

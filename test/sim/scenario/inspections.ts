@@ -1,17 +1,23 @@
 /**
- * The invariants that judge reports: F, and the part of E that concerns listings. They run at each
- * quiet point, when everything has settled. To add one, append it to `INSPECTION_RULES`.
+ * The invariants that judge reports: F, H, and the part of E that concerns listings. They run at
+ * each quiet point, when everything has settled. To add one, append it to `INSPECTION_RULES`.
  */
 import { readFileSync } from 'node:fs';
 import { METRIC_TABLE } from '../../../src/server/metrics/metric-definitions.js';
 import { createSnapshotReader } from '../../../src/server/metrics/scrape-snapshot.js';
 import { hasBeenHealthy, hasNamesake, isFaultHidden } from './exceptions.js';
-import { describeCaller, isCallerBound, isHealthy, type Violation } from './invariants.js';
+import {
+  describeCaller,
+  isCallerBound,
+  isHealthy,
+  isServing,
+  type Violation,
+} from './invariants.js';
 import { isEstablished } from './operations/claims.js';
 import { CALLER_HOSTS } from './scenario.js';
 import { serveConsul } from './system/consul.js';
 import type { System } from './system/system.js';
-import { getName, type Service } from './truth/servers.js';
+import { getEndpoint, getName, type Service } from './truth/servers.js';
 
 /** The path is relative to the repository, which is the working directory of all test tools. */
 const ALERT_RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
@@ -22,6 +28,8 @@ const ALERTED_REASONS = new Set(
   ),
 );
 
+const ALERTS_ON_HELD_ROLLOUT = ALERT_RULES.includes('rollcall:rollout{phase="held"}');
+
 /** An older observation is that of a caller which has stopped. */
 const OBSERVATION_AGE_MS_MAX = 2_000;
 
@@ -30,6 +38,8 @@ interface Reports {
   readonly unhealthy: readonly string[];
   /** The reason in the health metric, by service. */
   readonly reasons: ReadonlyMap<string, string>;
+  /** The phase of each service's rollout, in `rollcall status` and in the metric. */
+  readonly phases: Readonly<Record<'status' | 'metric', ReadonlyMap<string, string>>>;
   /** The names that `rollcall hosts` lists. */
   readonly hosts: readonly string[];
   readonly consulNodes: readonly { readonly Node: string; readonly Address: string }[];
@@ -44,6 +54,8 @@ const INSPECTION_RULES: readonly InspectionRule[] = [
   { invariant: 'E', rule: 'host-listed-twice', check: findDuplicateHost },
   { invariant: 'F', rule: 'unreported-outage', check: findUnreportedOutage },
   { invariant: 'F', rule: 'unreported-claim', check: findUnreportedClaim },
+  { invariant: 'F', rule: 'unreported-rollout', check: findUnreportedRollout },
+  { invariant: 'H', rule: 'unreported-shortage', check: findUnreportedShortage },
 ];
 
 /** The findings count only if `isUnchanged` still returns true when all reports have been read. */
@@ -72,10 +84,18 @@ async function readReports(system: System): Promise<Reports | undefined> {
     system.outsideTime(createSnapshotReader(member, world)),
   ]);
   // `status` fails while a member is down, but prints its report.
-  const unhealthy: { service: string }[] | null = JSON.parse(status.stdout || '{}').unhealthy;
+  const { unhealthy, rollouts }: Record<string, { service: string }[] | null> = JSON.parse(
+    status.stdout || '{}',
+  );
   if (!unhealthy || hosts.outcome !== 'ok') return undefined;
   const samples = METRIC_TABLE.service_health!.values(snapshot);
+  const toPhases = (rows: readonly Record<string, unknown>[]) =>
+    new Map(rows.map(({ service, phase }) => [String(service), String(phase)]));
   return {
+    phases: {
+      status: toPhases(rollouts ?? []),
+      metric: toPhases(METRIC_TABLE.rollout!.values(snapshot).map(({ labels }) => labels!)),
+    },
     unhealthy: unhealthy.map(({ service }) => service),
     reasons: new Map(
       samples.map(({ labels }) => [String(labels!.service), String(labels!.reason)]),
@@ -106,6 +126,12 @@ function findDuplicateHost({ truth }: System, { hosts, consulNodes }: Reports): 
   return undefined;
 }
 
+function listCurrentObservations({ truth, observations }: System) {
+  return [...observations.values()].filter(
+    (it) => it.atMs > truth.nowMs() - OBSERVATION_AGE_MS_MAX && isCallerBound(truth, it),
+  );
+}
+
 function findSilence({ name }: Service, { unhealthy, reasons }: Reports): string | undefined {
   if (!unhealthy.includes(name)) return `rollcall status does not list ${name}`;
   const reason = reasons.get(name) ?? 'none';
@@ -115,16 +141,12 @@ function findSilence({ name }: Service, { unhealthy, reasons }: Reports): string
 /**
  * A caller finds no server that responds. A filter is the caller's own matter, except `primary`.
  */
-function findUnreportedOutage(
-  { truth, observations }: System,
-  reports: Reports,
-): string | undefined {
-  for (const observation of observations.values()) {
-    const { caller, endpoints, atMs } = observation;
+function findUnreportedOutage(system: System, reports: Reports): string | undefined {
+  const { truth } = system;
+  for (const observation of listCurrentObservations(system)) {
+    const { caller, endpoints } = observation;
     const service = truth.getService(caller.service);
-    const isCurrent =
-      atMs > truth.nowMs() - OBSERVATION_AGE_MS_MAX && isCallerBound(truth, observation);
-    if (!isCurrent || caller.version !== undefined || caller.role === 'replica') continue;
+    if (caller.version !== undefined || caller.role === 'replica') continue;
     if (endpoints.some((endpoint) => truth.respond(endpoint, 'call') === 'ok')) continue;
     if (endpoints.length > 0 && (!observation.isComplete || service.servers.some(isFaultHidden)))
       continue;
@@ -148,6 +170,37 @@ function findUnreportedClaim({ truth }: System, reports: Reports): string | unde
     const silence = isClaiming.length > 1 && findSilence(service, reports);
     if (silence)
       return `${isClaiming.map(getName).join(' and ')} claim to be the primary, but ${silence}`;
+  }
+  return undefined;
+}
+
+function findUnreportedRollout({ truth }: System, { phases }: Reports): string | undefined {
+  for (const service of truth.services.values()) {
+    const rollout = truth.getVersions(service).rolloutInProgress;
+    const unheld = rollout?.state === 'running' && rollout.reason ? 'waiting' : rollout?.state;
+    const expected = rollout?.isHeld ? 'held' : unheld;
+    const subject = `the rollout of ${service.name} is ${expected ?? 'over'}`;
+    for (const [source, byService] of Object.entries(phases))
+      if (byService.get(service.name) !== expected)
+        return `${subject}, but the ${source} says ${byService.get(service.name) ?? 'nothing'}`;
+    if (expected === 'held' && !ALERTS_ON_HELD_ROLLOUT) return `${subject}, but no alert fires`;
+  }
+  return undefined;
+}
+
+/** A caller uses fewer than half of the earlier number of servers, and leaves out a healthy one. */
+function findUnreportedShortage(system: System, reports: Reports): string | undefined {
+  const { truth } = system;
+  for (const { caller, endpoints, isComplete } of listCurrentObservations(system)) {
+    const service = truth.getService(caller.service);
+    const { peak } = truth.getVersions(service);
+    if (!isComplete || caller.version || caller.role || 2 * endpoints.length >= peak) continue;
+    const idle = service.servers.find(
+      (server) => isServing(truth, server) && !endpoints.includes(getEndpoint(server)),
+    );
+    const silence = idle && findSilence(service, reports);
+    if (silence)
+      return `${endpoints.length} servers have the load of ${peak} while ${getName(idle)} is idle, but ${silence}`;
   }
   return undefined;
 }

@@ -1,7 +1,8 @@
 /**
- * The invariants that judge calls: A to D, and the part of E that concerns drains. Each rule
+ * The invariants that judge calls: A to D, and the part of E that concerns routing. Each rule
  * compares one observation of a caller with the ground truth. To add one, append it to `CALL_RULES`.
  */
+
 import {
   awaitsRestoredInstance,
   hasExpiredAsCritical,
@@ -11,6 +12,7 @@ import {
   isServedAsRestored,
   isUnservedSuspect,
   mayHaveHealthyInstance,
+  outranksPendingVersion,
   wasHealthy,
 } from './exceptions.js';
 import type { CallerSpec } from './scenario.js';
@@ -25,8 +27,9 @@ import {
 } from './truth/servers.js';
 import { PROPAGATION_MS, SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
+import type { Versions } from './truth/versions.js';
 
-export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F';
+export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F' | 'G' | 'H';
 
 export interface Violation {
   readonly invariant: Invariant;
@@ -53,6 +56,7 @@ export interface Observation {
 interface Call extends Observation {
   readonly truth: Truth;
   readonly service: Service;
+  readonly versions: Versions;
   /** The servers of the service that have, or last had, the endpoints. */
   readonly targets: readonly Server[];
   /** The servers that match the caller's filter, and that nothing allows the cluster to omit. */
@@ -91,6 +95,7 @@ const CALL_RULES: readonly CallRule[] = [
   { invariant: 'D', rule: 'displaced', after: 'cluster', check: findDisplacedPrimary },
   { invariant: 'E', rule: 'drain-ignored', after: 'cluster', check: findDrainedTarget },
   { invariant: 'E', rule: 'fail-open', after: 'service', check: findClosedFailOpen },
+  { invariant: 'E', rule: 'idle-version', after: 'cluster', check: findIdleTarget },
 ];
 
 export function checkObservation(truth: Truth, observation: Observation): Violation[] {
@@ -135,6 +140,22 @@ export function isRegistered(truth: Truth, server: Server): boolean {
   return !hasExpiredAsCritical(truth, server) && !hasNamesake(truth, server);
 }
 
+/** Returns whether the cluster is certain to list the running process as healthy, drains aside. */
+export function isListed(truth: Truth, server: Server): boolean {
+  const isPending = TRAITS[server.kind].reporter === 'none' && server.acknowledged === undefined;
+  return (
+    server.isRunning &&
+    !isPending &&
+    truth.hasBeen(server, 'passing') &&
+    isRegistered(truth, server)
+  );
+}
+
+/** Returns whether only its version can keep traffic from the server. */
+export function isServing(truth: Truth, server: Server): boolean {
+  return server.weight > 0 && isListed(truth, server) && isCandidate(truth, server);
+}
+
 export function isHealthy(server: Server): boolean {
   return getPeriod(server).condition === 'passing' && respondToCall(server) === 'ok';
 }
@@ -158,6 +179,7 @@ function toCall(truth: Truth, observation: Observation): Call {
     ...observation,
     truth,
     service,
+    versions: truth.getVersions(service),
     targets,
     candidates,
     eligible: candidates.filter(isHealthy),
@@ -169,15 +191,23 @@ function describeServer(server: Server): string {
   return `${getName(server)} (${server.kind} on ${server.host.name}, ${condition})`;
 }
 
-function findFailedTarget({ truth, service, targets, eligible }: Call): string | undefined {
+function findFailedTarget({
+  truth,
+  service,
+  versions,
+  targets,
+  eligible,
+}: Call): string | undefined {
   const healthy = service.servers.filter(
     (server) => isHealthy(server) && isCandidate(truth, server),
   );
-  if (eligible.length === 0 || isBelowMinimumHealthy(service, healthy.length)) return undefined;
+  const active = healthy.filter((server) => versions.isIn(server, 'active'));
+  if (eligible.length === 0 || isBelowMinimumHealthy(service, active.length)) return undefined;
   const hasFailed = (server: Server) =>
     respondToCall(server) !== 'ok' || getPeriod(server).condition === 'failing';
   const isExcused = (server: Server) =>
     isFaultHidden(server) ||
+    outranksPendingVersion(truth, server, healthy) ||
     isServedAsRestored(server, eligible.length) ||
     hasNamesake(truth, server);
   const target = targets.find((server) => hasFailed(server) && !isExcused(server));
@@ -189,6 +219,16 @@ function findDrainedTarget({ truth, targets }: Call): string | undefined {
     (server) => truth.drains.getServerState(server) === 'drained' && !hasNamesake(truth, server),
   );
   return target && `calls ${describeServer(target)}, which a command has reported as drained`;
+}
+
+function findIdleTarget({ truth, versions, targets, eligible }: Call): string | undefined {
+  const target = targets.find((server) => versions.isIdle(server) && isListed(truth, server));
+  const active =
+    target && eligible.find((server) => versions.isIn(server, 'active') && isListed(truth, server));
+  return (
+    active &&
+    `calls ${describeServer(target)} of the idle version ${target.version}, although ${getName(active)} is healthy`
+  );
 }
 
 function findOtherService({ truth, service, endpoints, targets }: Call): string | undefined {
@@ -211,17 +251,34 @@ function findLostService(call: Call): string | undefined {
 }
 
 /** A primary is never served as a suspect, because D outranks C. */
-function findLostSuspects({ truth, caller, endpoints, candidates }: Call): string | undefined {
+function findLostSuspects({
+  truth,
+  versions,
+  caller,
+  endpoints,
+  candidates,
+}: Call): string | undefined {
   if (endpoints.length > 0 || caller.role === 'primary') return undefined;
   const server = candidates.find(
-    (other) => respondToCall(other) === 'ok' && !isUnservedSuspect(truth, other),
+    (other) =>
+      respondToCall(other) === 'ok' &&
+      !isUnservedSuspect(truth, other) &&
+      (caller.version === undefined || versions.isIn(other, 'active')),
   );
   return server && `finds no instance, although ${describeServer(server)} has only timed out`;
 }
 
-function findMissingInstance({ caller, isComplete, targets, eligible }: Call): string | undefined {
+function findMissingInstance({
+  caller,
+  versions,
+  isComplete,
+  targets,
+  eligible,
+}: Call): string | undefined {
   if (!isComplete || targets.length === 0 || caller.role === 'primary') return undefined;
-  const server = eligible.find((other) => other.weight > 0 && !targets.includes(other));
+  const server = eligible.find(
+    (other) => other.weight > 0 && versions.isIn(other, 'active') && !targets.includes(other),
+  );
   return server && `does not find ${describeServer(server)}`;
 }
 

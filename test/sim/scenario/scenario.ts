@@ -20,6 +20,12 @@ export type Kind =
 
 export type Role = 'primary' | 'replica';
 
+/** A fault that only calls reveal: all fail, every second one hangs, or all are slow. */
+export type Defect = 'failing' | 'hanging' | 'slow';
+
+/** A `--verify` command. The smoke test reveals every defect, and `true` none. */
+type Verifier = 'smoke-test' | 'true';
+
 export interface ServerSpec {
   /** SERVICE/ID. */
   readonly server: string;
@@ -28,6 +34,7 @@ export interface ServerSpec {
   readonly kind: Kind;
   /** Default: 1. */
   readonly version?: number;
+  readonly defect?: Defect;
   /** A multiple of 100, which is the default. */
   readonly weight?: number;
   readonly role?: Role;
@@ -54,8 +61,8 @@ type DrainTarget = { readonly server: string } | { readonly host: string };
 export interface OperationArguments {
   start: ServerSpec;
   call: CallerSpec;
-  /** Deregisters and stops a server. With `forMs`, it starts again as the next version. */
-  stop: { server: string; forMs?: number };
+  /** Deregisters and stops a server. With `forMs`, it starts again as `version` or the next one. */
+  stop: { server: string; forMs?: number; version?: number };
   crash: { server: string; forMs?: number };
   hang: { server: string; forMs: number };
   fail: { server: string; forMs: number };
@@ -78,6 +85,22 @@ export interface OperationArguments {
   promote: { server: string };
   set: { service: string; settings: Partial<Settings> };
   rotate: { token: string; leaked: boolean };
+  load: { service: string; via: 'sdk' | 'proxy' };
+  /** All calls to the service fail, while its checks pass. */
+  outage: { service: string; forMs: number };
+  'require-rollout': { service: string; version: number };
+  /** Gives a version 0 % of the traffic. */
+  split: { service: string; version: number };
+  rollout: {
+    service: string;
+    version: number;
+    steps: readonly number[];
+    verify?: Verifier;
+    killAfterMs?: number;
+  };
+  pause: { service: string };
+  resume: { service: string; verify?: Verifier };
+  undo: { service: string; force?: boolean; ifHeld?: boolean };
 }
 
 export type OperationName = keyof OperationArguments;

@@ -1,6 +1,6 @@
 /**
  * Runs a scenario: production members, agents, servers, callers and commands in virtual time,
- * beside a ground truth. It checks that calls reach a server that can respond (invariants A to F in
+ * beside a ground truth. It checks that calls reach a server that can respond (invariants A to H in
  * docs/internals/guarantees.md).
  */
 import '../../../src/client/registration/periodic-checks.js';
@@ -16,6 +16,7 @@ import {
   SERVER_HOSTS,
 } from './scenario.js';
 import { trace } from './system/program.js';
+import { observeRollouts } from './system/rollout-observer.js';
 import { ADMIN_TOKEN, System } from './system/system.js';
 
 /** The time for the first election, and for the agents to connect. */
@@ -62,6 +63,7 @@ async function setUp(system: System, scenario: Scenario): Promise<void> {
   }
   for (const [i, name] of CALLER_HOSTS.entries())
     truth.addHost({ name, address: `${CALLER_NETWORK}.${i + 1}`, agentName: name, isClone: false });
+  observeRollouts(system);
   system.members.update();
   await system.sleep(STARTUP_MS);
   if (scenario.isSecured) await enforceAccessRules(system, scenario);
@@ -84,7 +86,8 @@ async function enforceAccessRules(
     steps.flatMap((step) => (step.do === 'start' ? getServiceName(step.server) : [])),
   ))
     tokens.set(service, await run(`token create --service ${service}`));
-  await run(`grant ip:${CALLER_NETWORK}.0/24 caller`);
+  await run('role reporter "read *" "report *"');
+  await run(`grant ip:${CALLER_NETWORK}.0/24 reporter`);
   await run('mode enforce --allow-unauthenticated-peers');
 }
 
@@ -104,17 +107,20 @@ async function runSteps(system: System, { steps }: Scenario): Promise<void> {
       };
       system.spawn(runOperation(system, step).then(end));
     });
+  const listVersions = () => [...truth.services.values()].map((it) => truth.getVersions(it));
+  const countChanges = () => listVersions().reduce((sum, { log }) => sum + log.length, changeCount);
   const isSettled = () =>
     truth.isClusterSettled &&
+    listVersions().every((versions) => versions.isSettled) &&
     !truth.drains.isAnyChanging &&
     [...truth.services.values()].every((service) => truth.isSettled(service));
   for (
     let inspectedAt = -1;
-    remaining > 0 || inspectedAt !== changeCount;
+    remaining > 0 || inspectedAt !== countChanges();
     await system.sleep(POLL_MS)
   ) {
-    const count = changeCount;
-    const isUnchanged = () => changeCount === count && isSettled();
+    const count = countChanges();
+    const isUnchanged = () => countChanges() === count && isSettled();
     if (inspectedAt === count || !isSettled()) continue;
     await system.sleep(QUIET_MS);
     if (!isUnchanged()) continue;

@@ -74,11 +74,14 @@ function changeCluster({ truth, members }: System, settleMs?: number): void {
   members.update();
 }
 
-/** Keeps a backup only if no command overlaps it, so that its content is known. */
+/** Keeps a backup only if no command or rollout step overlaps it, so that its content is known. */
 async function backUp(system: System): Promise<void> {
   const { truth, operator, tokens, world } = system;
   const member = truth.quorum.flatMap((name) => system.members.get(name).member ?? []).at(0);
   if (member === undefined || operator.runningCount > 0 || !truth.isClusterSettled) return;
+  const versions = [...truth.services.values()].map((service) => truth.getVersions(service));
+  if (!versions.every(({ isSettled }) => isSettled)) return;
+  const restoreVersions = versions.map((it) => it.backUp());
   const { startedCount } = operator;
   const savedTokens = [...tokens];
   const restoreDrains = truth.drains.backUp();
@@ -86,7 +89,8 @@ async function backUp(system: System): Promise<void> {
     [...truth.services.values()].map((service) => [service, backUpService(truth, service)]),
   );
   const blocks = await takeBackup(member);
-  if (operator.startedCount !== startedCount) return;
+  if (operator.startedCount !== startedCount || !versions.every(({ isSettled }) => isSettled))
+    return;
   system.restoreBackup = async () => {
     const restored = await system.outsideTime(() => restore(blocks, world));
     while (operator.runningCount > 0) await system.sleep(POLL_MS);
@@ -94,6 +98,8 @@ async function backUp(system: System): Promise<void> {
     system.cluster.replace('power', restored);
     truth.isAwaitingRestore = true;
     restoreDrains();
+    for (const run of restoreVersions) run();
+    for (const server of truth.servers) server.hasLeft = false;
     for (const [name, token] of savedTokens) tokens.set(name, token);
     changeCluster(system);
     await system.sleep(RESTORE_DOWNTIME_MS);

@@ -43,11 +43,7 @@ export const COMMAND_OPERATIONS: Definitions<
   },
 };
 
-function acceptsCommands(truth: Truth): boolean {
-  return truth.isClusterSettled && truth.quorum.length > 0;
-}
-
-function reportIfInvalid(system: System, { outcome, error }: CommandResult): void {
+export function reportIfInvalid(system: System, { outcome, error }: CommandResult): void {
   if (outcome === 'invalid') system.report({ invariant: 'E', rule: 'no-command', text: error });
 }
 
@@ -82,7 +78,7 @@ async function runDrain(system: System, operation: Operation<'drain'>): Promise<
   const inUse = covered.filter(
     (server) => truth.isSettled(server.service) && isHealthy(server) && isCandidate(truth, server),
   );
-  const [wasSettled, startedAtMs] = [acceptsCommands(truth), truth.nowMs()];
+  const [wasSettled, startedAtMs] = [truth.acceptsCommands, truth.nowMs()];
   const record = truth.drains.beginCommand(subject);
   const { outcome, error } = await system.operator.run(line);
   // The command also fails if its drain has expired before all callers were notified.
@@ -100,7 +96,7 @@ async function runDrain(system: System, operation: Operation<'drain'>): Promise<
     wasAlone &&
     !hasExpired &&
     wasSettled &&
-    acceptsCommands(truth)
+    truth.acceptsCommands
   )
     system.report({
       invariant: 'E',
@@ -143,13 +139,13 @@ async function runUndrain(system: System, operation: Operation<'undrain'>): Prom
   if (drain === undefined) return;
   const { subject, line } = drain;
   const before = truth.drains.get(subject);
-  const wasDrained = acceptsCommands(truth) && truth.drains.getState(subject) === 'drained';
+  const wasDrained = truth.acceptsCommands && truth.drains.getState(subject) === 'drained';
   const record = truth.drains.beginCommand(subject);
   const { outcome, error } = await system.operator.run(line);
   record(outcome === 'refused' ? undefined : { state: outcome === 'ok' ? 'undrained' : 'unknown' });
   const isStillDrained =
     truth.drains.get(subject) === before && truth.drains.getState(subject) === 'drained';
-  if (wasDrained && isStillDrained && acceptsCommands(truth))
+  if (wasDrained && isStillDrained && truth.acceptsCommands)
     system.report({
       invariant: 'E',
       rule: 'drain-not-found',

@@ -55,12 +55,21 @@ export const HOST_OPERATIONS: Definitions<'reboot' | 'stop-agent' | 'clone'> = {
       });
       const isCopied = (server: Server) =>
         server.isEnabled && TRAITS[server.kind].reporter === 'agent';
-      for (const { service, id, port, kind, version, weight, role } of listServers(
+      for (const { service, id, port, kind, version, weight, role, defect } of listServers(
         system,
         original,
       ).filter(isCopied)) {
         const server = `${service.name}/${keepsName ? id : `${id}-${as}`}`;
-        addServer(system, { server, host: as, port, kind, version, weight, ...(role && { role }) });
+        addServer(system, {
+          server,
+          host: as,
+          port,
+          kind,
+          version,
+          weight,
+          ...(role && { role }),
+          ...(defect && { defect }),
+        });
       }
       system.startAgent(clone);
       if (keepsName) forgetHistory(system, original);

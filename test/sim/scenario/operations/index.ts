@@ -2,12 +2,14 @@
  * All operations. To add one, add its arguments to `scenario.ts`, its definition to a file of this
  * directory, and an episode that uses it to `episodes.ts`.
  */
+
 import type { Operation, OperationName, Scenario } from '../scenario.js';
 import type { System } from '../system/system.js';
 import { CLUSTER_OPERATIONS } from './cluster.js';
 import { COMMAND_OPERATIONS } from './commands.js';
 import { type Definitions, formatSeconds } from './definition.js';
 import { HOST_OPERATIONS } from './hosts.js';
+import { ROLLOUT_OPERATIONS } from './rollouts.js';
 import { SERVER_OPERATIONS } from './servers.js';
 
 const OPERATIONS: Definitions<OperationName> = {
@@ -15,6 +17,7 @@ const OPERATIONS: Definitions<OperationName> = {
   ...HOST_OPERATIONS,
   ...CLUSTER_OPERATIONS,
   ...COMMAND_OPERATIONS,
+  ...ROLLOUT_OPERATIONS,
 };
 
 export async function runOperation<Name extends OperationName>(

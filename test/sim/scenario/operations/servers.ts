@@ -1,11 +1,13 @@
 /** The operations on servers and their callers. */
+
 import { hasBeenHealthy } from '../exceptions.js';
-import { describeCaller } from '../invariants.js';
+import { describeCaller, isListed } from '../invariants.js';
 import { getServiceName, type ServerSpec } from '../scenario.js';
 import { startCaller } from '../system/callers.js';
 import { createRegistrant } from '../system/registrants.js';
 import type { System } from '../system/system.js';
 import { getEndpoint, getPeriod, type Server, TRAITS } from '../truth/servers.js';
+import { NOTICE_MS } from '../truth/timing.js';
 import { claimByRegistering, claimByTag, isEstablished } from './claims.js';
 import { type Definitions, formatSeconds } from './definition.js';
 
@@ -16,10 +18,11 @@ export const SERVER_OPERATIONS: Definitions<
   'start' | 'call' | 'stop' | 'crash' | 'hang' | 'fail' | 'dependency' | 'tag'
 > = {
   start: {
-    describe: ({ server, host, port, kind, version, weight, role }) =>
+    describe: ({ server, host, port, kind, version, weight, role, defect }) =>
       [
         `start ${server} on ${host}:${port} (${kind}`,
         version && `version ${version}`,
+        defect,
         weight !== undefined && `weight ${weight}`,
         role && `role=${role}`,
       ]
@@ -32,18 +35,19 @@ export const SERVER_OPERATIONS: Definitions<
   },
   call: { describe: (caller) => `start ${describeCaller(caller)}`, run: startCaller },
   stop: {
-    describe: ({ server, forMs }) =>
-      `stop ${server}${forMs ? `, and start its next version after ${formatSeconds(forMs)}` : ''}`,
-    async run(system, { server: name, forMs }) {
+    describe: ({ server, forMs, version }) =>
+      `stop ${server}${forMs ? `, and start ${version ? `version ${version}` : 'its next version'} after ${formatSeconds(forMs)}` : ''}`,
+    async run(system, { server: name, forMs, version }) {
       const server = system.truth.findServer(name);
       if (server === undefined || server.isLeaving) return;
+      confirmDeparture(system, server);
       retire(system, server);
       system.registrants.get(server)!.leave();
       await system.sleep(SHUTDOWN_MS);
       exitProcess(system, server, 'exit');
       if (forMs === undefined) return;
       await system.sleep(forMs);
-      server.version++;
+      setVersion(server, version ?? server.version + 1);
       enable(system, server);
     },
   },
@@ -102,7 +106,7 @@ export const SERVER_OPERATIONS: Definitions<
 
 export function addServer(system: System, spec: ServerSpec): void {
   const { truth } = system;
-  const { port, kind, version = 1, weight = 100, role } = spec;
+  const { port, kind, version = 1, weight = 100, role, defect } = spec;
   const host = truth.hosts.get(spec.host)!;
   const earlier = truth.getServersAt(getEndpoint({ host, port }));
   const service = truth.getService(getServiceName(spec.server));
@@ -113,7 +117,7 @@ export function addServer(system: System, spec: ServerSpec): void {
   for (const other of earlier)
     other.reuse = isReuseNoticed(system, other, spec) ? 'noticed' : 'unnoticed';
   const id = spec.server.split('/')[1]!;
-  const server = truth.addServer({ service, id, host, port, kind, version, weight, role });
+  const server = truth.addServer({ service, id, host, port, kind, version, weight, role, defect });
   system.registrants.set(server, createRegistrant(system, server));
   startProcess(system, server);
   if (role === 'primary') claimByRegistering(system, server);
@@ -142,6 +146,28 @@ function isReuseNoticed({ truth }: System, server: Server, successor: ServerSpec
   return hasBeenHealthy(truth, server) && truth.hasBeen(server, 'gone');
 }
 
+/** Records that a server which begins to stop has left, if nothing disturbs its deregistration. */
+function confirmDeparture({ truth, world }: System, server: Server): void {
+  if (!truth.isClusterIntact || !isListed(truth, server) || server.isHung) return;
+  // To a rollout, a stream whose connection closes has crashed, and may return.
+  const looksCrashed = () =>
+    server.kind === 'stream' && truth.getVersions(server.service).rolloutInProgress;
+  if (looksCrashed()) return;
+  const { history, host } = server;
+  const { changedAtMs } = host;
+  world.schedule(NOTICE_MS, () => {
+    if (truth.isClusterIntact && host.changedAtMs === changedAtMs && server.history === history)
+      server.hasLeft = !looksCrashed();
+  });
+}
+
+function setVersion(server: Server, version: number): void {
+  if (version === server.version) return;
+  Object.assign(server, { version, defect: undefined });
+  server.versions.add(version);
+  if (server.acknowledged === 'registration') server.acknowledged = undefined;
+}
+
 /** Records that the server is going away on purpose. */
 export function retire({ truth }: System, server: Server): void {
   const primary = truth.getPrimary(server.service);
@@ -161,7 +187,13 @@ function enable(system: System, server: Server): void {
 export function startProcess(system: System, server: Server): void {
   if (!server.isEnabled || server.isRunning || !server.host.isUp) return;
   if (server.acknowledged === 'deregistration') server.acknowledged = undefined;
-  Object.assign(server, { isRunning: true, isLeaving: false, isRestored: false, history: [] });
+  Object.assign(server, {
+    isRunning: true,
+    isLeaving: false,
+    hasLeft: false,
+    isRestored: false,
+    history: [],
+  });
   system.truth.changeService(server.service);
   system.registrants.get(server)!.start();
 }

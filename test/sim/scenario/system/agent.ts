@@ -44,7 +44,7 @@ export class SimAgent {
   readonly #context: AgentContext;
   readonly #fixedPorts: FixedPorts;
   /** The functions that begin a call, by fixed port. */
-  readonly #ports = new Map<number, (handler: CallHandler) => Call>();
+  readonly #ports = new Map<number, (handler: CallHandler, connectOnly: boolean) => Call>();
   #registry: Registry | undefined;
   #lastReload: Promise<void> = Promise.resolve();
 
@@ -83,8 +83,8 @@ export class SimAgent {
   }
 
   /** Returns undefined if the port is not open. */
-  call(port: number, handler: CallHandler): Call | undefined {
-    return this.#ports.get(port)?.(handler);
+  call(port: number, protocol: 'tcp' | 'http', handler: CallHandler): Call | undefined {
+    return this.#ports.get(port)?.(handler, protocol === 'tcp');
   }
 
   async #applyFiles(): Promise<void> {
@@ -113,7 +113,10 @@ export class SimAgent {
         port = Number(address.split(':')[1]);
       },
       activate: ({ route }) =>
-        void this.#ports.set(port, (handler) => new Call(runtime, route!, handler)),
+        void this.#ports.set(
+          port,
+          (handler, connectOnly) => new Call(runtime, { ...route!, connectOnly }, handler),
+        ),
       closeDeselected: () => 0,
       close: async () => void this.#ports.delete(port),
     };

@@ -1,4 +1,5 @@
 /** The callers. Each makes calls at an interval, and has the invariants judge where they go. */
+
 import { decode, encode, type SrvAnswer } from 'dns-packet';
 import type { Call } from '../../../../src/agent/proxy/call.js';
 import { ProxyError } from '../../../../src/agent/proxy/proxy-error.js';
@@ -8,6 +9,7 @@ import type { DnsClient } from '../../../../src/protocols/dns/client-limiter.js'
 import { checkObservation, describeCaller, type Observation } from '../invariants.js';
 import type { CallerSpec } from '../scenario.js';
 import type { Host } from '../truth/servers.js';
+import { SLOW_LATENCY_MS } from '../truth/timing.js';
 import { serveConsul } from './consul.js';
 import { type Listeners, MemberChoice } from './members.js';
 import { createRefusal, waitForAbort } from './probes.js';
@@ -57,9 +59,9 @@ export function startCaller(system: System, caller: CallerSpec): void {
   system.spawn(run());
 }
 
-const toEndpoint = ({ address, port }: Instance): string => `${address}:${port}`;
+export const toEndpoint = ({ address, port }: Instance): string => `${address}:${port}`;
 
-function ignoreNoInstance(error: unknown): void {
+export function ignoreNoInstance(error: unknown): void {
   if (!isRollcallError(error, 'NO_INSTANCE') && !isRollcallError(error, 'OVERLOADED')) throw error;
 }
 
@@ -71,10 +73,11 @@ function createSdkSampler(system: System, caller: CallerSpec, host: Host): Sampl
   const filter = version === undefined ? undefined : { tags: { version: String(version) } };
   const discovery = client.discover(service, { filter });
   const send = async (instance: Instance, { signal }: { readonly signal: AbortSignal }) => {
-    const response = truth.respond(toEndpoint(instance), 'call');
+    const response = truth.serve(toEndpoint(instance), truth.getService(service));
+    if (response === 'slow') await system.sleep(SLOW_LATENCY_MS);
     if (response === 'timeout') return waitForAbort(signal);
     if (response === 'refused') throw createRefusal();
-    return { status: response === 'ok' ? 200 : 500 };
+    return { status: response === 'error' ? 500 : 200 };
   };
   return async () => {
     discovery
@@ -94,11 +97,16 @@ function createSdkSampler(system: System, caller: CallerSpec, host: Host): Sampl
   };
 }
 
+export function addFixedPort(system: System, host: Host, fields: object): number {
+  const listen = FIRST_FIXED_PORT + system.getDisk(host).serviceFiles.size;
+  system.setServiceFile(host, `port ${listen}`, { ...fields, listen });
+  return listen;
+}
+
 /** Opens TCP connections through a fixed port of the host's agent. */
 function createProxySampler(system: System, { service, role }: CallerSpec, host: Host): Sampler {
   const { truth } = system;
-  const listen = FIRST_FIXED_PORT + system.getDisk(host).serviceFiles.size;
-  system.setServiceFile(host, `port ${listen}`, { service, listen, select: role });
+  const listen = addFixedPort(system, host, { service, select: role });
   return async () => {
     const endpoints = new Set<string>();
     let isWaiting = false;
@@ -115,7 +123,9 @@ function createProxySampler(system: System, { service, role }: CallerSpec, host:
         call!.report('ok');
         end();
       };
-      const call: Call | undefined = system.agents.get(host)?.call(listen, { onPick, fail: end });
+      const call: Call | undefined = system.agents
+        .get(host)
+        ?.call(listen, 'tcp', { onPick, fail: end });
       call?.start();
       await Promise.resolve();
       isWaiting ||= !hasEnded;

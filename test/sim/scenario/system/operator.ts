@@ -1,4 +1,5 @@
 /** Runs the production CLI in virtual time, on a machine that always has a route to the members. */
+import { EventEmitter } from 'node:events';
 import { CommanderError } from 'commander';
 import { type CommandDeps, commandDepsStorage } from '../../../../src/cli/command-deps.js';
 import type { Command } from '../../../../src/cli/command-helpers.js';
@@ -18,6 +19,12 @@ export interface CommandResult {
   readonly error: string;
 }
 
+export interface CommandOptions extends Pick<CommandDeps, 'runHook'> {
+  /** True if it may run for ever, so that backups and restores cannot wait for it. */
+  readonly isBackground?: boolean;
+  readonly killAfterMs?: number | undefined;
+}
+
 export interface OperatorDeps {
   readonly cluster: SimCluster;
   readonly getToken: GetToken;
@@ -27,6 +34,8 @@ export interface OperatorDeps {
 
 export class Operator {
   readonly #deps: OperatorDeps;
+  #processCount = 0;
+  /** The commands that run, except in the background. */
   runningCount = 0;
   startedCount = 0;
 
@@ -34,31 +43,47 @@ export class Operator {
     this.#deps = deps;
   }
 
-  /** Runs a command line, without the word `rollcall`. Arguments must not contain spaces. */
-  async run(line: string): Promise<CommandResult> {
+  /** Runs a command line, without the word `rollcall`. An argument with spaces needs quotes. */
+  async run(
+    line: string,
+    { isBackground, killAfterMs, runHook }: CommandOptions = {},
+  ): Promise<CommandResult> {
     const { cluster, getToken, outsideTime } = this.#deps;
-    this.runningCount++;
+    this.#processCount++;
+    if (!isBackground) this.runningCount++;
     const program = new Program(cluster, OPERATOR_HOST, `command ${++this.startedCount}`);
-    const args = [...line.split(' '), '--endpoints', program.net.endpoints.join()];
+    const words = line.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', ''));
+    const args = [...words, '--endpoints', program.net.endpoints.join()];
     const command = silence(await outsideTime(() => createProgram(args)));
     const output = { stdout: '', stderr: '' };
     const deps: CommandDeps = {
       time: program.time,
       connect: async (_, options) => program.connect(getToken, { ...options, label: 'rollcall' }),
       diagnoseEndpoints: async () => undefined,
+      signals: new EventEmitter(),
+      generateSeed: () => program.random.below(2 ** 30).toString(16),
+      runHook,
       write: (stream, text) => {
         output[stream] += text;
       },
     };
-    const result = await commandDepsStorage
+    const ended = commandDepsStorage
       .run(deps, () => command.parseAsync(args, { from: 'user' }))
       .then(() => ({ outcome: 'ok', error: '' }) as const, classify);
+    const killed = new Promise<Awaited<typeof ended>>((resolve) => {
+      if (killAfterMs !== undefined)
+        cluster.world.schedule(killAfterMs, () => resolve({ outcome: 'unknown', error: 'killed' }));
+    });
+    const result = await Promise.race([ended, killed]);
+    if (!isBackground) this.runningCount--;
     // The storage slows down every promise for as long as it is enabled.
-    if (--this.runningCount === 0) commandDepsStorage.disable();
+    if (--this.#processCount === 0) commandDepsStorage.disable();
     program.exit('exit');
     trace(cluster.world, `rollcall ${line}: ${result.outcome} ${result.error}`);
     cluster.world.count(`command ${line.split(' ')[0]}: ${result.outcome}`);
-    return { ...result, stdout: output.stdout };
+    // A command can print the revision of its write, and then fail to read its effect.
+    const isPartial = result.outcome === 'refused' && /, revision \d/.test(output.stdout);
+    return { ...result, ...(isPartial && { outcome: 'unknown' }), stdout: output.stdout };
   }
 
   /** Repeats a command until it succeeds, unless it does not exist. */
@@ -81,6 +106,7 @@ function silence(command: Command): Command {
 function classify(error: unknown): Omit<CommandResult, 'stdout'> {
   if (error instanceof CommanderError) return { outcome: 'invalid', error: error.message };
   if (!(error instanceof Exit) && !isRollcallError(error)) throw error;
+  if (error instanceof Exit && error.code === 0) return { outcome: 'ok', error: '' };
   const isRefused =
     (error instanceof Exit && error.code === EXIT.failure) ||
     (isRollcallError(error) && error.outcome === 'not-applied');

@@ -1,10 +1,12 @@
 /** Everything that runs in a scenario, beside the ground truth that describes it. */
+
 import { SimulatedCluster } from '../../cluster.js';
 import { drawOperationsSwarm } from '../../swarm.js';
 import { World } from '../../world.js';
 import type { Observation, Violation } from '../invariants.js';
 import { AGENT_TOKEN, type CallerSpec, type Scenario } from '../scenario.js';
 import type { Host, Server } from '../truth/servers.js';
+import { RETIREMENT_MS } from '../truth/timing.js';
 import { Truth } from '../truth/truth.js';
 import { type AgentDisk, SimAgent } from './agent.js';
 import { Members } from './members.js';
@@ -55,7 +57,9 @@ export class System {
     const world = new World(seed);
     this.world = world;
     this.isSecured = isSecured;
-    this.cluster = new SimulatedCluster(world, drawOperationsSwarm(world));
+    const swarm = drawOperationsSwarm(world);
+    const tuning = { ...swarm.tuning, retirementMs: RETIREMENT_MS };
+    this.cluster = new SimulatedCluster(world, { ...swarm, tuning });
     this.truth = new Truth(() => world.nowMs());
     this.members = new Members(this.cluster, this.truth);
     this.operator = new Operator({

@@ -1,5 +1,5 @@
 /** The hosts and servers of the ground truth. */
-import type { Kind, Role, Settings } from '../scenario.js';
+import type { Defect, Kind, Role, Settings } from '../scenario.js';
 
 export interface Host {
   /** The name in the scenario. */
@@ -43,6 +43,10 @@ export interface Server {
   readonly kind: Kind;
   readonly weight: number;
   version: number;
+  /** All versions that it has had. Its registration can lag behind a deploy. */
+  readonly versions: Set<number>;
+  defect?: Defect | undefined;
+  requestCount: number;
   role: Role | undefined;
   roleChangedAtMs: number;
   /** False if the process does not start when its host boots. */
@@ -50,6 +54,8 @@ export interface Server {
   isRunning: boolean;
   /** True from the beginning of a graceful stop. */
   isLeaving: boolean;
+  /** True once a graceful stop is certain to have removed its registration. */
+  hasLeft: boolean;
   isHung: boolean;
   isFailing: boolean;
   /** The last request that the cluster has acknowledged, for kinds without a session. */
@@ -99,6 +105,14 @@ export function respondToCall(server: Server): Response {
   if (!server.isRunning) return 'refused';
   if (server.isHung) return 'timeout';
   return server.isFailing ? 'error' : 'ok';
+}
+
+/** Returns the response to a whole request, which also shows a defect of the server's version. */
+export function respondToRequest(server: Server): Response | 'slow' {
+  const [response, { defect }] = [respondToCall(server), server];
+  if (response !== 'ok' || defect === undefined) return response;
+  if (defect === 'hanging') return server.requestCount++ % 2 === 0 ? 'ok' : 'timeout';
+  return defect === 'slow' ? 'slow' : 'error';
 }
 
 export function respondToCheck(server: Server): Response {

@@ -14,3 +14,15 @@ export const SETTLE_MS = 15_000;
 export const RESTORE_SETTLE_MS = 60_000 + SETTLE_MS;
 /** The time within which all callers of a settled cluster follow an acknowledged write. */
 export const PROPAGATION_MS = 2_000;
+/** The same for a change of a split, after which the leader selects suspects and counts instances. */
+export const VERSIONS_SETTLE_MS = PROPAGATION_MS + 1_000;
+/** The time within which a cluster without faults notices that a server has started or stopped. */
+export const NOTICE_MS = TIMEOUT_MS + 3_000;
+/** The `--every` of rollouts, which is longer than the interval of callers' reports. */
+export const STEP_MS = 12_000;
+export const PROGRESS_DEADLINE_MS = 25_000;
+/** How long a version stays retired after its last instance has left. */
+export const RETIREMENT_MS = 90_000;
+/** The latency of a server, and of one whose version is slow. */
+export const LATENCY_MS = 5;
+export const SLOW_LATENCY_MS = 250;

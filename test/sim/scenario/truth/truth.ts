@@ -1,6 +1,6 @@
 /**
  * The ground truth of a scenario: which hosts, members and servers run, which routes are open, and
- * the results of commands. It imports nothing from `src`, and never reads the cluster's state.
+ * the results of commands and rollouts. It imports nothing from `src`, and never sees the catalog.
  */
 import { MEMBERS, type Settings } from '../scenario.js';
 import { Drains } from './drains.js';
@@ -13,11 +13,13 @@ import {
   type Response,
   respondToCall,
   respondToCheck,
+  respondToRequest,
   type Server,
   type Service,
   TRAITS,
 } from './servers.js';
 import { SETTLE_MS } from './timing.js';
+import { Versions } from './versions.js';
 
 const DEFAULT_SETTINGS: Settings = {
   minimumHealthy: 0,
@@ -53,6 +55,7 @@ export class Truth {
   #hadQuorum = true;
   #hadPartition = false;
   readonly #primaries = new Map<Service, Primary>();
+  readonly #versions = new Map<Service, Versions>();
   readonly #serversByEndpoint = new Map<string, Server[]>();
 
   constructor(nowMs: () => number) {
@@ -73,10 +76,16 @@ export class Truth {
 
   /** Adds a server whose process has not started yet. */
   addServer(
-    spec: Pick<Server, 'service' | 'id' | 'host' | 'port' | 'kind' | 'version' | 'weight' | 'role'>,
+    spec: Pick<
+      Server,
+      'service' | 'id' | 'host' | 'port' | 'kind' | 'version' | 'weight' | 'role' | 'defect'
+    >,
   ): Server {
     const server: Server = {
       ...spec,
+      versions: new Set([spec.version]),
+      requestCount: 0,
+      hasLeft: false,
       roleChangedAtMs: this.nowMs(),
       isEnabled: true,
       isRunning: false,
@@ -113,6 +122,12 @@ export class Truth {
     return primary;
   }
 
+  getVersions(service: Service): Versions {
+    const versions = this.#versions.get(service) ?? new Versions(this.nowMs);
+    this.#versions.set(service, versions);
+    return versions;
+  }
+
   findServer(name: string): Server | undefined {
     const [service, id] = name.split('/');
     return this.services.get(service!)?.servers.find((server) => server.id === id);
@@ -132,6 +147,18 @@ export class Truth {
     const server = this.findListener(endpoint) ?? this.getServersAt(endpoint)[0];
     if (server === undefined) return 'refused';
     return request === 'call' ? respondToCall(server) : respondToCheck(server);
+  }
+
+  /** Responds to a request for the service, and records it if it fails or is slow. */
+  serve(endpoint: string, service: Service): Response | 'slow' {
+    const versions = this.getVersions(service);
+    if (this.nowMs() < versions.outageEndsAtMs) return 'error';
+    const listener = this.findListener(endpoint);
+    const response = listener ? respondToRequest(listener) : this.respond(endpoint, 'call');
+    if (response === 'ok') return response;
+    const target = this.getServersAt(endpoint).find((server) => server.service === service);
+    for (const version of target?.versions ?? []) versions.failedAtMs.set(version, this.nowMs());
+    return response;
   }
 
   // ---- Members and routes ----
@@ -165,6 +192,19 @@ export class Truth {
 
   get isClusterSettled(): boolean {
     return this.clusterChanges === 0 && this.nowMs() >= this.clusterSettlesAtMs;
+  }
+
+  get acceptsCommands(): boolean {
+    return this.isClusterSettled && this.quorum.length > 0;
+  }
+
+  get hasAllMembers(): boolean {
+    return this.quorum.length === MEMBERS.length;
+  }
+
+  /** True if no member and no route has had a fault for the settling time. */
+  get isClusterIntact(): boolean {
+    return this.isClusterSettled && this.hasAllMembers && this.cuts.size === 0;
   }
 
   isSettled(service: Service): boolean {

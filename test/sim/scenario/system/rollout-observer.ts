@@ -1,0 +1,89 @@
+/**
+ * Tells the ground truth what `rollcall split` and `rollcall rollout status` would display, when the
+ * first member applies it. Commands would learn it late, and not at all without a quorum.
+ */
+import { parseRollout } from '../../../../src/catalog/rollout.js';
+import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
+import { servicePath } from '../../../../src/codec/instance.js';
+import { decodeSettings } from '../../../../src/codec/service-settings.js';
+import type { TreeEvent } from '../../../../src/model/event.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../../src/model/settings.js';
+import type { Split } from '../../../../src/model/split.js';
+import { recordProgress, updateVersions } from '../rollout-history.js';
+import type { Service } from '../truth/servers.js';
+import type { Progress } from '../truth/versions.js';
+import { trace } from './program.js';
+import type { System } from './system.js';
+
+const UPDATE_INTERVAL_MS = 500;
+
+export function observeRollouts(system: System): void {
+  const { cluster, truth, world } = system;
+  const attachAll = (): void => {
+    const revisions = new Map<Service, number>();
+    const observe = (event: TreeEvent): void => {
+      const service = truth.services.get(event.path.split('/').at(-1)!);
+      if (!service || event.path !== servicePath(service.name) || event.type === 'deleted') return;
+      if (event.stat.modifyRevision <= (revisions.get(service) ?? 0)) return;
+      revisions.set(service, event.stat.modifyRevision);
+      recordSettings(system, service, decodeSettings(event.data) ?? NO_SETTINGS);
+    };
+    for (const sim of cluster.members)
+      sim.onServing(({ member }) => {
+        const { versions } = member.core.parts;
+        const onApplied = versions.onApplied.bind(versions);
+        versions.onApplied = (events) => {
+          onApplied(events);
+          events.forEach(observe);
+        };
+      });
+  };
+  attachAll();
+  cluster.onReplaced(attachAll);
+  world.every(UPDATE_INTERVAL_MS, () => {
+    for (const service of truth.services.values())
+      for (const violation of updateVersions(truth, service)) system.report(violation);
+  });
+}
+
+function recordSettings(system: System, service: Service, settings: ServiceSettings): void {
+  const { truth, world } = system;
+  const versions = truth.getVersions(service);
+  const { rollout: _, ...fields } = settings.fields;
+  trace(world, `${service.name} has the settings ${JSON.stringify(fields)}`);
+  const approved = parseVersionPolicy(settings)?.approved;
+  // Only the version that the operator has named is taken over. The truth derives its successors.
+  if (approved !== undefined && versions.approved === undefined)
+    Object.assign(versions, { approved: Number(approved.value), changedAtMs: truth.nowMs() });
+  const next = toProgress(settings);
+  if (JSON.stringify(next) === JSON.stringify(versions.progress)) return;
+  trace(world, `${service.name} has the rollout ${JSON.stringify(next.rollout)}`);
+  const phase = getPhase(next);
+  if (phase && phase !== getPhase(versions.progress)) world.count(`rollouts ${phase}`);
+  for (const violation of recordProgress(truth, service, next)) system.report(violation);
+  if (phase === 'done' && !versions.history!.isDisturbed) world.count('undisturbed promotions');
+}
+
+function getPhase({ rollout }: Progress): string | undefined {
+  return rollout?.isHeld ? 'held' : rollout?.state;
+}
+
+function toProgress(settings: ServiceSettings): Progress {
+  const [split, rollout] = [parseVersionPolicy(settings)?.split, parseRollout(settings)];
+  const convert = ({ value, oldValues, weight }: Split) => ({
+    version: Number(value),
+    oldVersions: oldValues.map(Number),
+    weight,
+  });
+  return {
+    split: split && convert(split),
+    rollout: rollout && {
+      ...convert(rollout.split),
+      id: rollout.split.seed,
+      state: rollout.state,
+      isHeld: rollout.wait?.isHeld === true,
+      reason: rollout.wait?.cause ?? rollout.reason,
+      requiresVerify: rollout.requiresVerify,
+    },
+  };
+}
