@@ -10,6 +10,8 @@ const XDS = { requests: 9, untimed: 9 };
 
 test.each([
   ['SDK callers', { requests: 9 }, {}, []],
+  ['enough instances', { requests: 9 }, { oldCount: 6 }, []],
+  ['too few instances', { requests: 9 }, { oldCount: 7 }, ['needs 4 healthy']],
   ['no reports', {}, {}, ['no caller of web', 'if only they call']],
   ['no reports and --verify', {}, VERIFY, ['must detect a slower']],
   ['TCP callers', { connects: 9 }, NO_LATENCY, ['the callers of web report only connects']],
@@ -20,7 +22,7 @@ test.each([
   ['SDK and xDS callers', { requests: 9, untimed: 5 }, {}, ['only for the other callers']],
 ])('a rollout with %s warns of exactly what it cannot detect', (_, counts, fields, texts) => {
   const calls = { requests: 0, untimed: 0, connects: 0, ...counts };
-  expect(listStartWarnings('web', { ...INITIAL_ROLLOUT, oldCount: 1, ...fields }, calls)).toEqual(
-    texts.map((text) => mentioning(text)),
-  );
+  expect(
+    listStartWarnings('web', { ...INITIAL_ROLLOUT, oldCount: 1, ...fields }, 3, calls),
+  ).toEqual(texts.map((text) => mentioning(text)));
 });

@@ -66,7 +66,11 @@ export async function startRollout(client: Client, service: string, plan: Rollou
   };
   const reason = `rollout of ${plan.version}`;
   const { after } = await changeSettings(client, snapshot, { change, reason });
-  return { rollout: parseRollout(after)!, isNew, calls };
+  const rollout = parseRollout(after)!;
+  const healthy = snapshot.instances.filter(
+    (it) => isHealthy(it) && getNamedSide(it, rollout.split) === 'new',
+  );
+  return { rollout, isNew, calls, healthyCount: route(healthy).endpoints.length };
 }
 
 function createRollout(snapshot: ServiceSnapshot, calls: RecentCalls, plan: RolloutPlan): Rollout {

@@ -208,7 +208,7 @@ async function runStart(
   flags: StartFlags,
 ): Promise<void> {
   const verify = createVerifier(service, flags);
-  const { rollout, isNew, calls } = await startRollout(client, service, {
+  const { rollout, isNew, calls, healthyCount } = await startRollout(client, service, {
     version,
     steps: flags.steps,
     everyMs: flags.every,
@@ -222,7 +222,8 @@ async function runStart(
     requiresVerify: verify !== undefined,
   });
   if (!isNew) note('this rollout is already in progress, and keeps its steps and limits');
-  for (const warning of listStartWarnings(service, rollout, calls.services[0])) note(warning);
+  for (const warning of listStartWarnings(service, rollout, healthyCount, calls.services[0]))
+    note(warning);
   if (!flags.detach) return displayProgress(client, service, rollout, verify);
   printRollout(rollout);
   note(describeDetached(service, rollout));

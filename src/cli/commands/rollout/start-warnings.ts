@@ -5,15 +5,17 @@ import type { Rollout } from '../../../model/rollout.js';
 /** The recent calls to a service. `requests` includes the untimed ones, but not the connects. */
 type ReportedCalls = Readonly<Record<'requests' | 'untimed' | 'connects', number>>;
 
+/** `healthyCount` is the number of healthy instances of the new version. */
 export function listStartWarnings(
   service: string,
   rollout: Rollout,
+  healthyCount: number,
   calls: ReportedCalls = { requests: 0, untimed: 0, connects: 0 },
 ): string[] {
   return [
     describeMissingResults(service, rollout, calls),
     describeMissingLatency(rollout, calls),
-    describeNeededInstances(rollout),
+    describeNeededInstances(rollout, healthyCount),
   ].filter((warning) => warning !== undefined);
 }
 
@@ -28,11 +30,9 @@ function describeMissingResults(
     return connects > 0
       ? `some ${onlyConnects}, so a fault that only they see is not detected: test their requests with --verify COMMAND`
       : undefined;
-  const cause =
-    connects > 0
-      ? `the ${onlyConnects}`
-      : `no caller of ${service} has reported a completed request; TCP ports, DNS and the compatibility APIs cannot`;
-  return `${cause}. Without completed requests, no step advances: add --verify COMMAND`;
+  return connects > 0
+    ? `the ${onlyConnects}. Without completed requests, no step advances: add --verify COMMAND`
+    : `no caller of ${service} has reported a completed request yet, and no step advances until one does. If all use TCP ports, DNS or a compatibility API, add --verify COMMAND`;
 }
 
 /** Before the first report, any caller may turn out to use xDS. */
@@ -50,8 +50,8 @@ function describeMissingLatency(
   return `${cause}, so no step advances${condition}: test the latency with --verify COMMAND, or ignore it with --max-latency-ratio off`;
 }
 
-function describeNeededInstances(rollout: Rollout): string | undefined {
+function describeNeededInstances(rollout: Rollout, healthyCount: number): string | undefined {
   const needed = countNeededInstances(rollout, rollout.steps.at(-1)!);
-  if (needed === 1) return undefined;
-  return `the last step needs ${needed} healthy instances of the new version (--max-load-ratio)`;
+  if (needed === 1 || healthyCount >= needed) return undefined;
+  return `the last step needs ${needed} healthy instances of the new version (--max-load-ratio), and it has ${healthyCount}`;
 }
