@@ -271,7 +271,7 @@ function describeRollback({ rollout: { baseline }, evaluation, totals }: Step): 
 /** Formats call results, such as "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
 export function describeResults(summary: CallSummary): string {
   const { requests, failures, medianMs } = summary;
-  if (requests === 0) return 'no calls';
+  if (requests === 0) return 'no requests reported';
   const round = (value: number) => (value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
   const percent = (share: number) => `${round(100 * share)} %`;
   const failureText = `${failures} of ${requests} calls failed (${percent(failures / requests)})`;

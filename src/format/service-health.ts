@@ -14,7 +14,7 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   no_primary: () => 'no primary is UP',
   most_missing: () => 'fewer than half of the instances are UP',
   version_shortage: () =>
-    'the active version has fewer than half of the earlier instances, and other versions are held back',
+    'the active version has fewer than half of the earlier instances, and healthy ones are retired or await a rollout',
   calls_failing: ({ failedShare }) => `${Math.round(100 * failedShare)} % of the calls fail`,
   primary_conflict: () => 'an instance that is not the primary has the primary tag',
   suspects: () => 'suspects are served',

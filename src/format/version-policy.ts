@@ -59,7 +59,7 @@ export function getInactiveStatus(
     return { label: 'retired', cause: 'another version was promoted' };
   if (split !== undefined && getNamedSide(instance, split) !== undefined)
     return { label: tier, cause: `the split gives ${formatVersionTag(split)} ${split.weight} %` };
-  const cause = `only instances with ${describeVersionName(approved!)} need no rollout`;
+  const cause = `the service requires a rollout (approved: ${describeVersionName(approved!)})`;
   return { label: 'pending', cause };
 }
 

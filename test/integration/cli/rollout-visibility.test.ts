@@ -95,7 +95,7 @@ test('the commands show retired and pending instances, and when they receive tra
   expect(await rollcall('why web')).toMatchInlineSnapshot(`
     "3 instances of web are registered; no instance has left recently.
     1 instance is retired, because version=8 was rolled back: b.
-    1 instance is pending, because only instances with version=7 need no rollout: c.
+    1 instance is pending, because the service requires a rollout (approved: version=7): c.
     "
   `);
   expect(

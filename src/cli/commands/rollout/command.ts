@@ -302,7 +302,8 @@ function parseSteps(text: string): readonly number[] {
 }
 
 function printRollout(rollout: Rollout): void {
-  printText(`${describeRollout(rollout)}; since ${describeTime(rollout.since, wallMs())}`);
+  const event = isRolloutFinished(rollout) ? 'ended' : 'step began';
+  printText(`${describeRollout(rollout)}; ${event} at ${describeTime(rollout.since, wallMs())}`);
 }
 
 /** Prints the rollout's progress until it ends, or until a signal ends this process. */
@@ -337,7 +338,7 @@ function reportOutcome(service: string, rollout: Rollout | undefined): void {
       `see \`rollcall split ${service}\``,
     );
   if (rollout.state === 'done') return printRollout(rollout);
-  const resultsHint = `\`rollcall calls ${service}\` shows the results of each instance`;
+  const resultsHint = `\`rollcall calls ${service}\` shows the results of each instance, and \`rollcall why ${service}\` the failed checks and crashes`;
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,
     rollout.requiresVerify ? `see the output of the --verify command; ${resultsHint}` : resultsHint,
