@@ -24,7 +24,9 @@ const REJECTION_MESSAGES: Readonly<Record<RejectionCode, (detail: string) => str
   NODE_EXISTS: (detail) => `${detail} already exists`,
   NO_PARENT: (detail) =>
     `${parentPath(detail) ?? 'the parent'} does not exist: create it before ${detail}`,
-  BAD_VERSION: (detail) => `version mismatch for ${detail}: read the node again`,
+  // A detail that is not a path is already a complete message.
+  BAD_VERSION: (detail) =>
+    detail.startsWith('/') ? `version mismatch for ${detail}: read the node again` : detail,
   // A detail that is a path names a node with children. Any other detail is already a complete
   // message, about a non-empty namespace.
   NOT_EMPTY: (detail) =>

@@ -137,7 +137,7 @@ function checkSettingsUpdate(
   if (!context.hasPermission(WRITE, node)) return rejected('DENIED', path);
   if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
   if (version === ANY_VERSION && dropsRolloutState(toSettings(node.data), toSettings(data))) {
-    const text = `${path} has a rollout in progress or a retired version, which this write would end: read the settings, and write them with their version`;
+    const text = `the service at ${path} has a rollout in progress or a retired version, which this write would end: read the settings, and write them with their version`;
     return rejected('BAD_VERSION', text);
   }
   return context.checkQuota(path, data.length - node.dataLength);

@@ -100,7 +100,12 @@ test('a second `undo` fails if the version has since been deployed again', async
   await startRollout(client, service, PLAN);
   await undoRollout(client, service, {});
   await undoRollout(client, service, {});
-  await client.admin.setService(service, withRetired(await readSettings(), []));
+  const settings = await readSettings();
+  const reinstated = withRetired(settings, []);
+  expect(await getRejectionMessage(client.admin.setService(service, reinstated))).not.toContain(
+    'mismatch',
+  );
+  await client.admin.setService(service, reinstated, { version: settings.version });
   expect(await getRejectionMessage(undoRollout(client, service, {}))).toMatchInlineSnapshot(
     `"the rollout of version=8 was already rolled back, but its retirement has ended, and it receives traffic again"`,
   );
