@@ -10,7 +10,7 @@ import {
   type Server,
   type Service,
 } from './truth/servers.js';
-import { SETTLE_MS } from './truth/timing.js';
+import { NOTICE_MS, SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
 import { hasThirdVersion, type Retirement, type Rollout, type Versions } from './truth/versions.js';
 
@@ -21,6 +21,12 @@ const BURST_WINDOW_MS = 60_000;
 export function isFaultHidden(server: Server): boolean {
   const isPassing = getPeriod(server).condition === 'passing';
   return server.reuse === 'unnoticed' || (isPassing && respondToCall(server) !== 'ok');
+}
+
+/** Exception: the server may be a suspect, and the successor at its address is still registering. */
+export function awaitsSuccessor(truth: Truth, { history }: Server, successor: Server): boolean {
+  const hasTimedOut = history.slice(-2).some(({ condition }) => condition === 'silent');
+  return hasTimedOut && truth.nowMs() < successor.history[0]!.sinceMs + NOTICE_MS;
 }
 
 /** Exception: the operator has asked to serve more than the healthy instances. */

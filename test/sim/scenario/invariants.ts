@@ -5,6 +5,7 @@
 
 import {
   awaitsRestoredInstance,
+  awaitsSuccessor,
   hasExpiredAsCritical,
   hasNamesake,
   isBelowMinimumHealthy,
@@ -236,7 +237,8 @@ function findOtherService({ truth, service, endpoints, targets }: Call): string 
     const target = targets.find((server) => getEndpoint(server) === endpoint);
     if (target === undefined) return `calls ${endpoint}, where the service has never run`;
     const listener = truth.findListener(endpoint);
-    if (listener !== undefined && listener.service !== service && !isFaultHidden(target))
+    if (listener === undefined || listener.service === service) continue;
+    if (!isFaultHidden(target) && !awaitsSuccessor(truth, target, listener))
       return `reaches ${getName(listener)} at the address of ${describeServer(target)}`;
   }
   return undefined;

@@ -77,6 +77,28 @@ test('a call to the successor at an address violates B, if a check has failed in
   expect(check([a])).toEqual([]);
 });
 
+test('a call to the successor of a suspect violates B only once that can have registered', () => {
+  const { truth, a, add, change, check } = setUp('ttl');
+  change(crash(a));
+  add('billing', 'x', a.port).isRunning = true;
+  truth.changeService(truth.getService('billing'));
+  expect(check([a])).not.toContain('other-service');
+  change();
+  expect(check([a])).toContain('other-service');
+});
+
+test('a version that awaits its rollout must get no calls until it is the last one', () => {
+  const { truth, a, b, c, change, check } = setUp();
+  c.version = 2;
+  truth.getVersions(a.service).approved = 1;
+  expect(check([c])).toEqual(['idle-version']);
+  expect(check([a, b], {}, { isComplete: true })).toEqual([]);
+  change(crash(a));
+  change(crash(b));
+  expect(check([c])).toEqual([]);
+  expect(check([])).toEqual(['no-instance']);
+});
+
 test('an empty or incomplete list of healthy servers violates C', () => {
   const { a, b, check } = setUp();
   expect(check([])).toEqual(['no-instance']);
