@@ -86,7 +86,7 @@ export function listOldVersions({ tag, oldValues }: Split): Version[] {
 }
 
 function toFinished(rollout: Rollout, fields: Partial<Rollout>): Rollout {
-  return { ...rollout, baseline: NO_BASELINE, wait: undefined, ...fields };
+  return { ...rollout, baseline: NO_BASELINE, wait: undefined, pendingUndo: undefined, ...fields };
 }
 
 /**
@@ -130,6 +130,28 @@ export function rollBack(
   return retire(withoutSplit(withRollout(reverted, finished)), [
     { tag: split.tag, value: split.value, cause: 'rolled_back' },
   ]);
+}
+
+/**
+ * Applies an operator's rollback. If the old version has no traffic, its machines may have been
+ * powered off unnoticed. Unless it is forced, the rollback then waits until the leader has received
+ * a heartbeat of that version, and is dropped if its instances time out instead.
+ */
+export function undo(
+  settings: ServiceSettings,
+  rollout: Rollout,
+  request: { readonly reason: string; readonly now: number; readonly isForced: boolean },
+): ServiceSettings {
+  if (request.isForced || rollout.split.weight < 100) return rollBack(settings, rollout, request);
+  return withPendingUndo(settings, rollout, request.reason);
+}
+
+export function withPendingUndo(
+  settings: ServiceSettings,
+  rollout: Rollout,
+  pendingUndo: string | undefined,
+): ServiceSettings {
+  return withFields(settings, { [ROLLOUT_FIELD]: JSON.stringify({ ...rollout, pendingUndo }) });
 }
 
 /**

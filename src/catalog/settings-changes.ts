@@ -41,7 +41,8 @@ function compare(before: Values, after: Values, absent: string): SettingChange[]
   });
 }
 
-function toStateValue({ state, wait, reason, split }: Rollout): Value {
+function toStateValue({ state, wait, reason, split, pendingUndo }: Rollout): Value {
+  if (pendingUndo !== undefined) return { text: 'undo requested' };
   if (state === 'rolled_back') return { text: 'rolled back', detail: reason, isSecondary: true };
   if (state === 'done')
     return { text: split.weight === 100 ? 'promoted' : 'done', isSecondary: true };

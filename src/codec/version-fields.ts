@@ -120,6 +120,7 @@ export const decodeRollout = createDecoder<Rollout>(
     wait: optional(
       objectOf<RolloutWait>({ cause: oneOf(WAIT_CAUSES), text: isText, isHeld: isFlag }),
     ),
+    pendingUndo: optional(isText),
     reason: isText,
   }),
 );

@@ -36,10 +36,13 @@ export function describeRollout({
   steps,
   reason,
   wait,
-}: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason' | 'wait'>): string {
+  pendingUndo,
+}: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason' | 'wait' | 'pendingUndo'>): string {
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
   if (state === 'rolled_back') return `${name} was rolled back: ${reason}`;
+  if (pendingUndo !== undefined)
+    return `${name} is rolled back as soon as the old version has sent a heartbeat`;
   if (state === 'done' && weight === 100) return `${name} was promoted: all steps are done`;
   const statusText = `${name} receives ${weight} % of the traffic`;
   if (state === 'done') return `${statusText}, and all steps are done`;

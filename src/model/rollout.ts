@@ -57,6 +57,8 @@ export interface Rollout {
   /** True once calls have failed at 100 %, and the rollout has gone back to compare the versions. */
   readonly hasSteppedBack?: boolean;
   readonly wait?: RolloutWait | undefined;
+  /** The reason of an operator's rollback that waits for a heartbeat of the old version. */
+  readonly pendingUndo?: string | undefined;
   /** Why the rollout was rolled back. Empty otherwise. */
   readonly reason: string;
 }

@@ -115,6 +115,11 @@ export class CheckTimers {
     );
   }
 
+  /** Returns whether every timed check of the instance has had a report after `time`. */
+  hasReportedAfter(path: string, time: number): boolean {
+    return !this.#someRunning(path, ({ reportedAt }) => reportedAt.now <= time);
+  }
+
   advance(elapsedMs: number, isOverloaded = false): void {
     this.#wheel.advance(elapsedMs, isOverloaded);
   }

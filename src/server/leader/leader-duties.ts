@@ -9,7 +9,13 @@ import { isInstancePath } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CommandBody, LeaderCommand } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
-import type { Index, MemberId, SessionId, Term } from '../../model/id-types.js';
+import {
+  type Index,
+  type MemberId,
+  NO_SESSION,
+  type SessionId,
+  type Term,
+} from '../../model/id-types.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
 import type { CheckHeartbeats, Forward, SessionReport } from '../../model/peer-messages.js';
 import type { EntryBatch } from '../../model/raft-log.js';
@@ -251,6 +257,18 @@ export class LeaderDuties {
       this.#deps.log.propose(this.#unproposedBatches[0]!)
     )
       this.#unproposedBatches.shift();
+  }
+
+  /**
+   * Returns a function that tells whether an instance has sent a heartbeat or passed its checks since
+   * this call. It is true for an instance that has neither, and valid for the current term.
+   */
+  observeHeartbeats(): (path: string, owner: SessionId) => boolean {
+    const since = this.#sessionTimers.now;
+    return (path, owner) =>
+      owner === NO_SESSION
+        ? this.#checkTimers.hasReportedAfter(path, since)
+        : (this.#sessionTimers.getLastTouchTime(owner) ?? since) > since;
   }
 
   sessionStarted(session: SessionId): void {

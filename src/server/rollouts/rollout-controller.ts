@@ -4,15 +4,17 @@
  * a shortage of active instances. Invariant: each write is derived from the settings that it
  * replaces, so it never undoes an operator's command.
  */
-import { promote, rollBack, withRollout } from '../../catalog/rollout.js';
+
+import { promote, rollBack, withPendingUndo, withRollout } from '../../catalog/rollout.js';
 import { decideStep } from '../../catalog/rollout-step.js';
 import { withRetired } from '../../catalog/version-policy.js';
-import { servicePath } from '../../codec/instance.js';
+import { instancePath, servicePath } from '../../codec/instance.js';
 import { encodeSettings, isWithinLimits } from '../../codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Clock } from '../../lib/environment.js';
 import type { MemberId, Revision, Term } from '../../model/id-types.js';
 import type { SplitReportsReply, SplitReportsRequest } from '../../model/peer-messages.js';
+import type { Rollout } from '../../model/rollout.js';
 import { type ServiceSettings, withFields } from '../../model/settings.js';
 import type { State } from '../../state/state-machine.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
@@ -36,7 +38,7 @@ interface RolloutControllerDeps {
   readonly calls: Pick<CallStatsStore, 'getSplitStats'>;
   readonly peers: Pick<Peers, 'others' | 'isReachable'>;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
-  readonly leaderDuties: Pick<LeaderDuties, 'isOpen' | 'propose'>;
+  readonly leaderDuties: Pick<LeaderDuties, 'isOpen' | 'propose' | 'observeHeartbeats'>;
   readonly log: Pick<LeaderLog, 'term' | 'stampMs'>;
   /** How long a version stays retired after its last instance has left. */
   readonly retirementMs: number;
@@ -50,6 +52,8 @@ interface LeaderState {
   readonly polls: Map<VersionedService, number>;
   /** The revision of the settings for which a write was last proposed. */
   readonly proposed: WeakMap<VersionedService, Revision>;
+  /** The heartbeats since each pending undo was first seen. */
+  readonly undos: WeakMap<Rollout, ReturnType<LeaderDuties['observeHeartbeats']>>;
 }
 
 export class RolloutController {
@@ -102,9 +106,15 @@ export class RolloutController {
       for (const service of versions.services.values()) {
         if (service.rollout === undefined) continue;
         const inheritedMs = Math.max(0, log.stampMs() - service.rollout.since);
-        runs.set(service, new RolloutRun(service.rollout, nowMs, inheritedMs));
+        runs.set(service, new RolloutRun(service, nowMs, inheritedMs));
       }
-      this.#leader = { term: log.term, runs, polls: new Map(), proposed: new WeakMap() };
+      this.#leader = {
+        term: log.term,
+        runs,
+        polls: new Map(),
+        proposed: new WeakMap(),
+        undos: new WeakMap(),
+      };
     }
     return this.#leader;
   }
@@ -120,9 +130,9 @@ export class RolloutController {
     if (rollout === undefined) return void runs.delete(service);
     const known = runs.get(service);
     const run =
-      known?.seed === rollout.split.seed ? known : new RolloutRun(rollout, nowMs, undefined);
+      known?.seed === rollout.split.seed ? known : new RolloutRun(service, nowMs, undefined);
     runs.set(service, run);
-    run.update(rollout, nowMs);
+    run.update(rollout, service.pausedRevision, nowMs);
     return run;
   }
 
@@ -155,13 +165,29 @@ export class RolloutController {
       [SHORTAGE_FIELD]: service.findShortage()?.toString(),
     });
     const run = this.#getRun(leader, service, nowMs);
-    const next = run === undefined ? maintained : this.#advance(run, service, maintained, nowMs);
+    const next =
+      this.#settleUndo(leader, service, maintained) ??
+      (run === undefined ? maintained : this.#advance(run, service, maintained, nowMs));
     if (hasSameFields(settings, next)) return;
     // Only a plain node write can take the space that `validateSettings` reserves.
     if (!isWithinLimits(next)) return;
     const data = encodeSettings(next);
     leader.proposed.set(service, revision);
     this.#deps.leaderDuties.propose({ kind: 'updateVersions', service: name, revision, data });
+  }
+
+  /** Returns undefined if no undo is pending. */
+  #settleUndo({ undos }: LeaderState, service: VersionedService, settings: ServiceSettings) {
+    const { leaderDuties, log } = this.#deps;
+    const rollout = service.undoneRollout;
+    if (rollout === undefined) return undefined;
+    const targets = service.listRollbackTargets(rollout);
+    if (targets.length === 0) return withPendingUndo(settings, rollout, undefined);
+    const isAlive = undos.get(rollout) ?? leaderDuties.observeHeartbeats();
+    undos.set(rollout, isAlive);
+    if (!targets.some(({ id, owner }) => isAlive(instancePath(service.name, id), owner)))
+      return settings;
+    return rollBack(settings, rollout, { reason: rollout.pendingUndo!, now: log.stampMs() });
   }
 
   #advance(run: RolloutRun, service: VersionedService, settings: ServiceSettings, nowMs: number) {

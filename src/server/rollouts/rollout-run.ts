@@ -3,11 +3,10 @@
  * can delay a decision, but a new leader decides nothing on less evidence than the old one needed.
  */
 import { ALL_REPORTED_MS } from '../../catalog/canary-analysis.js';
-import { isRollbackTarget } from '../../catalog/rollout.js';
 import { getStepMs, isLessHealthy, type StepObservation } from '../../catalog/rollout-step.js';
 import { getStageKey } from '../../catalog/traffic-split.js';
 import { mergeSplitReports, sumCallResults } from '../../model/call-stats.js';
-import type { MemberId } from '../../model/id-types.js';
+import type { MemberId, Revision } from '../../model/id-types.js';
 import type { SplitReportsReply } from '../../model/peer-messages.js';
 import type { Rollout } from '../../model/rollout.js';
 import type { VersionedService } from './versioned-service.js';
@@ -22,6 +21,7 @@ export class RolloutRun {
   /** When the current weight came into force, and when its call results were last discarded. */
   #stepSinceMs: number;
   #stageSinceMs: number;
+  #pausedRevision: Revision | undefined;
   #resumedAtMs = Number.NEGATIVE_INFINITY;
   /** Since when the new version's instances have been less healthy than the old ones. */
   #unhealthySinceMs: number | undefined;
@@ -31,7 +31,9 @@ export class RolloutRun {
   readonly #replies = new Map<MemberId, SplitReportsReply>();
 
   /** `inheritedMs` is the age of the step if it began under another leader. */
-  constructor(rollout: Rollout, nowMs: number, inheritedMs: number | undefined) {
+  constructor(service: VersionedService, nowMs: number, inheritedMs: number | undefined) {
+    const rollout = service.rollout!;
+    this.#pausedRevision = service.pausedRevision;
     this.#rollout = rollout;
     this.#stepSinceMs = nowMs - (inheritedMs ?? 0);
     this.#stageSinceMs = rollout.split.round ? nowMs : this.#stepSinceMs;
@@ -54,12 +56,14 @@ export class RolloutRun {
   }
 
   /** Restarts the timers that a change of the rollout's record concerns. */
-  update(rollout: Rollout, nowMs: number): void {
+  update(rollout: Rollout, pausedRevision: Revision | undefined, nowMs: number): void {
     const previous = this.#rollout;
     this.#rollout = rollout;
     if (rollout.split.weight !== previous.split.weight) this.#stepSinceMs = nowMs;
     if (getStageKey(rollout.split) !== getStageKey(previous.split)) this.#stageSinceMs = nowMs;
-    if (rollout.state === 'paused' || previous.state === 'paused') this.#resumedAtMs = nowMs;
+    if (previous.state === 'paused' || pausedRevision !== this.#pausedRevision)
+      this.#resumedAtMs = nowMs;
+    this.#pausedRevision = pausedRevision;
   }
 
   /** `members` are the reachable ones. */
@@ -83,11 +87,7 @@ export class RolloutRun {
     return {
       ...this.#collectReports(members, nowMs),
       instances,
-      hasRollbackTarget: service
-        .listInstances()
-        .some(
-          (it) => it.condition === 'healthy' && isRollbackTarget(it, service.settings, rollout),
-        ),
+      hasRollbackTarget: service.listRollbackTargets(rollout).length > 0,
       elapsedMs: nowMs - this.#stageSinceMs,
       isOverdue: nowMs > dueAtMs + progressDeadlineMs,
       hasStayedUnhealthy: nowMs > rollbackAtMs && isStillFailing(),

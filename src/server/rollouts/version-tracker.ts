@@ -1,5 +1,5 @@
 /** Follows the applied events for the services that have a version policy. Others cost a lookup. */
-import { summarizeRollout } from '../../catalog/rollout.js';
+import { parseRollout, summarizeRollout } from '../../catalog/rollout.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { isInstancePath, isServicesRoot } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
@@ -65,7 +65,9 @@ export class VersionTracker {
     const { tree } = this.#state;
     const node = tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
-    if (parseVersionPolicy(settings) === undefined && !(SHORTAGE_FIELD in settings.fields))
+    const needsLeader =
+      SHORTAGE_FIELD in settings.fields || parseRollout(settings)?.pendingUndo !== undefined;
+    if (parseVersionPolicy(settings) === undefined && !needsLeader)
       return void this.services.delete(path);
     const known = this.services.get(path);
     const service =

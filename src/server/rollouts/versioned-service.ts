@@ -3,7 +3,7 @@
  * their failures during the current rollout, and the recent size of its active tier. Every member
  * records this, so that a new leader knows it too.
  */
-import { isRolloutFinished, parseRollout } from '../../catalog/rollout.js';
+import { isRollbackTarget, isRolloutFinished, parseRollout } from '../../catalog/rollout.js';
 import type { VersionCounts } from '../../catalog/rollout-step.js';
 import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
 import { getNamedSide, hasVersion, type Side } from '../../catalog/traffic-split.js';
@@ -63,6 +63,10 @@ export class VersionedService {
   revision!: Revision;
   /** The rollout that is in progress. */
   rollout: Rollout | undefined;
+  /** The rollout whose `pendingUndo` is set. It may be finished. */
+  undoneRollout: Rollout | undefined;
+  /** The last revision at which the rollout was paused, however briefly. */
+  pausedRevision: Revision | undefined;
   readonly #instances = new Map<string, ObservedInstance>();
   /** The instances that crashed during the rollout. Each new one of their version replaces one. */
   readonly #lost: Record<Side, Map<string, ObservedInstance>> = { old: new Map(), new: new Map() };
@@ -88,6 +92,8 @@ export class VersionedService {
     this.settings = settings;
     this.revision = revision;
     this.rollout = rollout;
+    this.undoneRollout = recorded?.pendingUndo === undefined ? undefined : recorded;
+    if (rollout?.state === 'paused') this.pausedRevision = revision;
     this.#census = undefined;
     const retired = new Map(listRetired(settings).map((it) => [getKey(it), it]));
     for (const key of this.#usedAtMs.keys()) if (!retired.has(key)) this.#usedAtMs.delete(key);
@@ -147,6 +153,13 @@ export class VersionedService {
   /** Returns the registered instances, and those that were lost during the rollout. */
   listInstances(): readonly ObservedInstance[] {
     return [...this.#instances.values(), ...this.#lost.old.values(), ...this.#lost.new.values()];
+  }
+
+  /** Returns the healthy instances that would take the traffic after a rollback. */
+  listRollbackTargets(rollout: Rollout): readonly ObservedInstance[] {
+    return [...this.#instances.values()].filter(
+      (it) => it.condition === 'healthy' && isRollbackTarget(it, this.settings, rollout),
+    );
   }
 
   /** Counts one version of the rollout. A failure since `sinceMs` makes an instance unhealthy. */

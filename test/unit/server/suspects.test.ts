@@ -2,10 +2,12 @@
  * Tests when timed-out instances are still served to clients as suspects, meaning that they may
  * still be alive (guarantees M1 to M5). Uses one real member in virtual time.
  */
+
 import { describe, expect, it } from 'vitest';
 import { applySpecDefaults } from '../../../src/catalog/registration-spec.js';
+import { parseRollout, promote, undo } from '../../../src/catalog/rollout.js';
 import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
+import { decodeSettings, encodeSettings } from '../../../src/codec/service-settings.js';
 import { ANY_VERSION, type CommandBody } from '../../../src/model/command.js';
 import type { SessionId } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
@@ -14,6 +16,7 @@ import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import type { TreeNode } from '../../../src/model/node.js';
 import { lastPathSegment } from '../../../src/model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
+import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { create, register } from '../../support/state/driver.js';
 import { TCP_PROBE } from '../../support/state/managed.js';
 import { registerManaged, reportCheck } from '../../support/state/managed-instances.js';
@@ -542,4 +545,23 @@ describe('a suspect', () => {
       expect(tree.departures('web', 'a').at(-1)!.reason).toBe('expired');
     },
   );
+});
+
+it.each([
+  ['still run', 'rolled_back', 0],
+  ['have partly been powered off', 'rolled_back', 2],
+  ['have just been powered off', 'done', 3],
+])('an undo after a promotion, whose old servers %s, ends as %s', (_, state, poweredOff) => {
+  const fleet = new Fleet();
+  const old = fleet.start('web', 'abc', { tags: { version: '7' } });
+  fleet.start('web', 'xyz', NEW_VERSION);
+  const last = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 100 } };
+  const promoted = promote(NO_SETTINGS, last, { instances: [], now: 0 });
+  fleet.stopHeartbeats(old.slice(0, poweredOff), 200);
+  fleet.configure(
+    undo(promoted, parseRollout(promoted)!, { reason: 'slow', now: 0, isForced: false }),
+  );
+  fleet.advance(2 * SETTLE_MS);
+  const rollout = parseRollout(decodeSettings(fleet.nodes('/services')[0]!.data)!)!;
+  expect([rollout.state, rollout.pendingUndo]).toEqual([state, undefined]);
 });

@@ -2,6 +2,7 @@
  * Operator actions on a rollout: start, pause, resume and undo. Each is one compare-and-set of the
  * service's settings; the leader does the rest. An impossible action throws an `Exit`.
  */
+
 import { DEFAULT_LIMITS } from '../../../catalog/canary-analysis.js';
 import {
   isRollbackTarget,
@@ -9,7 +10,7 @@ import {
   listOldVersions,
   MANUAL_ROLLBACK_REASON,
   parseRollout,
-  rollBack,
+  undo,
   withRollout,
 } from '../../../catalog/rollout.js';
 import { initialBaseline } from '../../../catalog/rollout-baseline.js';
@@ -17,22 +18,26 @@ import { route } from '../../../catalog/routing.js';
 import { formatVersionTag, getNamedSide, parseSplit } from '../../../catalog/traffic-split.js';
 import { findRetirement, parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type { Client } from '../../../client/index.js';
+import { sleep } from '../../../lib/time/timeout.js';
 import { isHealthy } from '../../../model/instance.js';
 import type { Baseline, Rollout, RolloutLimits } from '../../../model/rollout.js';
 import type { Split } from '../../../model/split.js';
-import { wallMs } from '../../command-deps.js';
+import { getCommandDeps, wallMs } from '../../command-deps.js';
 import { Failure } from '../../errors.js';
+import { note } from '../../output.js';
 import {
   changeSettings,
   checkNoOtherRollout,
   checkVersionIsUp,
   generateSeed,
   readServiceSnapshot,
+  readSettings,
   requireSettings,
   type ServiceSnapshot,
   type Settings,
   setVersionWeight,
 } from '../../service-settings.js';
+import { ignoreTransientError, POLL_INTERVAL_MS } from './progress.js';
 
 export const PROGRESS_DEADLINE_MS_DEFAULT = 600_000;
 
@@ -190,15 +195,43 @@ export async function undoRollout(client: Client, service: string, { reason, for
       checkNotRedeployed(snapshot, settings, split);
       return settings;
     }
-    if (!hasTarget && !force)
-      throw new Failure(
-        `cannot roll back ${service}: no instance of ${listOldVersions(split).map(formatVersionTag).join(' or ')} is healthy`,
-        `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until another version is healthy`,
-      );
-    return rollBack(settings, rollout, { reason: reason ?? MANUAL_ROLLBACK_REASON, now: wallMs() });
+    if (!hasTarget && !force) throw createUndoRefusal(service, split);
+    const request = { reason: reason ?? MANUAL_ROLLBACK_REASON, isForced: force === true };
+    return undo(settings, rollout, { ...request, now: wallMs() });
   };
   const { after } = await changeSettings(client, snapshot, { change, reason });
-  return { rollout: parseRollout(after)!, hasTarget };
+  return { rollout: await waitForUndo(client, service, parseRollout(after)!), hasTarget };
+}
+
+/** Waits until the leader has applied or dropped a pending undo, and throws in the second case. */
+async function waitForUndo(client: Client, service: string, requested: Rollout): Promise<Rollout> {
+  if (requested.pendingUndo === undefined) return requested;
+  note(
+    'waiting for a heartbeat of the old version, which has had no traffic; --force does not wait',
+  );
+  for (;;) {
+    await sleep(getCommandDeps().time, POLL_INTERVAL_MS);
+    const settings = await readSettings(client, service).catch(ignoreTransientError);
+    if (settings === undefined) continue;
+    const rollout = parseRollout(settings);
+    if (rollout?.split.seed !== requested.split.seed) throw createReplacedError(service);
+    if (rollout.state === 'rolled_back') return rollout;
+    if (rollout.pendingUndo === undefined) throw createUndoRefusal(service, rollout.split);
+  }
+}
+
+function createUndoRefusal(service: string, split: Split): Failure {
+  return new Failure(
+    `cannot roll back ${service}: no instance of ${listOldVersions(split).map(formatVersionTag).join(' or ')} is healthy`,
+    `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until another version is healthy`,
+  );
+}
+
+export function createReplacedError(service: string): Failure {
+  return new Failure(
+    `a manual split, another rollout or a restore has replaced this rollout of ${service}`,
+    `see \`rollcall split ${service}\``,
+  );
 }
 
 /** The record of a rollback outlives its retirement, and then says nothing about the traffic. */

@@ -31,6 +31,7 @@ import { requireSettings } from '../../service-settings.js';
 import { warnAboutDeniedReports } from '../calls.js';
 import { parseVersion } from '../split.js';
 import {
+  createReplacedError,
   PROGRESS_DEADLINE_MS_DEFAULT,
   requireRollout,
   startRollout,
@@ -63,7 +64,7 @@ export function addRollout(program: Command): void {
     .child('rollout', 'shift traffic to a new version step by step, and roll back if it fails')
     .examples([
       ['start web version=8', '1, 5, 25 and 100% of users, over at least 40 minutes'],
-      ['undo web', 'roll back all users to the old version immediately'],
+      ['undo web', 'roll back all users to the old version'],
     ]);
   addStart(group);
   addServiceSubcommand(
@@ -98,7 +99,7 @@ export function addRollout(program: Command): void {
       ['web', 'returns at once'],
       ['web --verify ./smoke-test.sh', 'verifies each remaining step, until the rollout ends'],
     ]);
-  addServiceSubcommand(group, 'undo', 'roll back all users to the old version immediately')
+  addServiceSubcommand(group, 'undo', 'roll back all users to the old version')
     .option('--force', 'roll back even if the old version has no healthy instance')
     .option('--reason <text>', REASON_HELP)
     .quickAction(runUndo)
@@ -332,11 +333,7 @@ function describeDetached(service: string, { requiresVerify }: Rollout): string 
 }
 
 function reportOutcome(service: string, rollout: Rollout | undefined): void {
-  if (rollout === undefined)
-    throw new Failure(
-      `a manual split, another rollout or a restore has replaced this rollout of ${service}`,
-      `see \`rollcall split ${service}\``,
-    );
+  if (rollout === undefined) throw createReplacedError(service);
   if (rollout.state === 'done') return printRollout(rollout);
   const resultsHint = `\`rollcall calls ${service}\` shows the results of each instance, and \`rollcall why ${service}\` the failed checks and crashes`;
   throw new Failure(

@@ -11,7 +11,7 @@ import type { Rollout } from '../../../model/rollout.js';
 import { readSettings } from '../../service-settings.js';
 import { StepVerifier, type Verify } from './step-verification.js';
 
-const POLL_INTERVAL_MS = 500;
+export const POLL_INTERVAL_MS = 500;
 
 interface ProgressDeps {
   readonly client: Client;
@@ -74,7 +74,7 @@ async function verifyStep(
 }
 
 /** Ignores the errors that the next poll recovers from, and rethrows all others. */
-function ignoreTransientError(error: unknown): undefined {
+export function ignoreTransientError(error: unknown): undefined {
   if (!isRollcallError(error)) throw error;
   if (!error.retryable && error.outcome !== 'unknown' && error.code !== 'BAD_VERSION') throw error;
 }

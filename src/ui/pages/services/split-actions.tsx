@@ -4,7 +4,7 @@ import {
   isRolloutFinished,
   MANUAL_ROLLBACK_REASON,
   parseRollout,
-  rollBack,
+  undo,
   withRollout,
   withState,
 } from '../../../catalog/rollout.js';
@@ -122,11 +122,19 @@ export function confirmRollBack(
       if (hasRollbackTarget && latest.current.rollout?.hasRollbackTarget === false)
         throw createChangedError('The health of the old version');
       const now = Math.round(memberClock.peek());
-      const outcome = { reason: reason || MANUAL_ROLLBACK_REASON, now };
+      const outcome = {
+        reason: reason || MANUAL_ROLLBACK_REASON,
+        now,
+        isForced: !hasRollbackTarget,
+      };
       const change = (settings: ServiceSettings) =>
-        rollBack(settings, parseRollout(settings)!, outcome);
+        undo(settings, parseRollout(settings)!, outcome);
       await updateSettings(view, { select: selectStep, change, reason: outcome.reason });
-      return { text: `${version} of ${name} was rolled back.`, dedupeKey: name };
+      const isPending = hasRollbackTarget && stored.split.weight === 100;
+      const result = isPending
+        ? 'is rolled back as soon as the old version has sent a heartbeat'
+        : 'was rolled back';
+      return { text: `${version} of ${name} ${result}.`, dedupeKey: name };
     },
   });
 }

@@ -66,7 +66,11 @@ class Leader {
       calls: { getSplitStats },
       peers: { others: [PEER], isReachable: () => this.peer !== 'down' },
       outgoing: { send: (to, message) => this.#deliver(to, message) },
-      leaderDuties: { isOpen: true, propose: (body) => void this.proposals.push(body) },
+      leaderDuties: {
+        isOpen: true,
+        observeHeartbeats: () => () => true,
+        propose: (body) => void this.proposals.push(body),
+      },
       log: { term: asTerm(1), stampMs: clock.wallMs },
       retirementMs: 1_000 * RETIREMENT_S,
     });
@@ -396,4 +400,12 @@ describe('in a service that requires rollouts', () => {
     leader.write(withSplit(leader.settings, split));
     expect(leader.listServing()).toBe('abcde');
   });
+});
+
+test('a pause restarts the deadline even if it ends before the leader looks', () => {
+  const leader = startRollout('yz');
+  expect(leader.after(2 * DEADLINE_S)).toBe('running 20 capacity held');
+  for (const state of ['paused', 'running'] as const)
+    leader.write(withRollout(leader.settings, withState(leader.rollout, state)));
+  expect(leader.after(DEADLINE_S - 1)).toBe('running 20 capacity');
 });
