@@ -31,7 +31,11 @@ export function awaitsSuccessor(truth: Truth, { history }: Server, successor: Se
 
 /** Exception: the operator has asked to serve more than the healthy instances. */
 export function isBelowMinimumHealthy({ servers, settings }: Service, healthy: number): boolean {
-  const known = servers.filter(({ acknowledged }) => acknowledged !== 'deregistration');
+  // Once its session has expired, an owner has nothing to deregister, and the suspect stays.
+  const mayStaySuspect = ({ kind, history }: Server) =>
+    (kind === 'ttl' || kind === 'agent-consul') &&
+    history.some(({ condition }) => condition === 'silent');
+  const known = servers.filter((it) => it.acknowledged !== 'deregistration' || mayStaySuspect(it));
   return healthy * 100 < settings.minimumHealthy * known.length;
 }
 
