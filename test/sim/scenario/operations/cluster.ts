@@ -69,8 +69,8 @@ async function injectFault<T>(
   changeCluster(system);
 }
 
-function changeCluster({ truth, members }: System, settleMs?: number): void {
-  truth.changeCluster(settleMs);
+function changeCluster({ truth, members }: System): void {
+  truth.changeCluster();
   members.update();
 }
 
@@ -104,7 +104,7 @@ async function backUp(system: System): Promise<void> {
     changeCluster(system);
     await system.sleep(RESTORE_DOWNTIME_MS);
     truth.isAwaitingRestore = false;
-    changeCluster(system, RESTORE_SETTLE_MS);
+    changeCluster(system);
     for (const service of truth.services.values())
       restoreService(system, service, serviceBackups.get(service));
     for (const registrant of system.registrants.values()) registrant.repeat?.();

@@ -18,7 +18,7 @@ import {
   type Service,
   TRAITS,
 } from './servers.js';
-import { SETTLE_MS } from './timing.js';
+import { RESTORE_SETTLE_MS, SETTLE_MS } from './timing.js';
 import { Versions } from './versions.js';
 
 const DEFAULT_SETTINGS: Settings = {
@@ -52,6 +52,9 @@ export class Truth {
   quorumChangedAtMs = LONG_AGO_MS;
   /** Whether the cluster had settled, without a partition, before it lost its quorum. */
   wasSettledAtQuorumLoss = false;
+  #lastQuorum = MEMBERS.join();
+  /** When the instances of a restored backup have expired. */
+  #restoreSettlesAtMs = LONG_AGO_MS;
   #hadQuorum = true;
   #hadPartition = false;
   readonly #primaries = new Map<Service, Primary>();
@@ -220,11 +223,18 @@ export class Truth {
   }
 
   /** Records a change of the members, their routes or the tokens. */
-  changeCluster(settleMs = SETTLE_MS): void {
+  changeCluster(): void {
     const hasQuorum = this.quorum.length > 0;
     if (this.#hadQuorum) this.wasSettledAtQuorumLoss = this.isClusterSettled && !this.#hadPartition;
     this.#hadPartition = this.isolatedMembers.size + this.cuts.size > 0;
-    this.clusterSettlesAtMs = Math.max(this.clusterSettlesAtMs, this.nowMs() + settleMs);
+    // A new leader restarts the timers of restored instances, and none runs without a quorum.
+    const timersRanUntilMs = this.#hadQuorum ? this.nowMs() : this.quorumChangedAtMs;
+    const restartsTimers =
+      this.quorum.join() !== this.#lastQuorum && timersRanUntilMs < this.#restoreSettlesAtMs;
+    if (this.isAwaitingRestore || restartsTimers)
+      this.#restoreSettlesAtMs = this.nowMs() + RESTORE_SETTLE_MS;
+    this.#lastQuorum = this.quorum.join();
+    this.clusterSettlesAtMs = Math.max(this.#restoreSettlesAtMs, this.nowMs() + SETTLE_MS);
     if (hasQuorum !== this.#hadQuorum) this.quorumChangedAtMs = this.nowMs();
     this.#hadQuorum = hasQuorum;
     for (const service of this.services.values()) this.#updateConditions(service);
