@@ -118,7 +118,8 @@ test('an old rollout leaves no label and no panel once nothing is retired', asyn
   expect((await fetchView('services', 'find=undone')).rows[0]!.split).toBe('retired: version=8');
   expect((await fetchView('services', 'find=settled')).rows[0]!.split).toBeUndefined();
   expect((await fetchView('service', 'name=settled')).split).toBeUndefined();
-  await send('PUT', 'services/undone/settings', {});
+  await send('DELETE', 'services/undone/instances/a');
+  await send('DELETE', 'nodes/services/undone');
 });
 
 test('the overview reports a service with no instances as broken until the service is deleted', async () => {
