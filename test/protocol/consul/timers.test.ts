@@ -1,4 +1,5 @@
 /** Tests Consul TTL checks and blocking query timeouts, in virtual time. */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,6 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import { send, startMembers } from '../../support/protocols/all-protocols.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
@@ -42,10 +44,15 @@ test('an instance with a TTL check expires unless the check is passed in time', 
   expect(await passing()).toEqual([]);
 });
 
-test.each([
-  ['5m', 300_000],
-  [undefined, 3_600_000],
-])(
+test.each(
+  sampleRows<[string | undefined, number]>(
+    [
+      ['5m', 300_000],
+      [undefined, 3_600_000],
+    ],
+    2,
+  ),
+)(
   'an expired instance stays critical until DeregisterCriticalServiceAfter (%s), and can return only within the suspect timeout',
   async (DeregisterCriticalServiceAfter, afterMs) => {
     const { time, consul, register } = await start();
