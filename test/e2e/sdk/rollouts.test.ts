@@ -86,8 +86,9 @@ async function rollOut(
     `exit code ${code} after ${formatSeconds(performance.now() - startMs)}`,
   );
   await Promise.all(pending);
-  const { settings } = await client.admin.service(service);
-  return { service, code, err, weight: settings.fields['split.weight'] };
+  await expect.poll(() => discovery.settings?.fields['split.weight']).toBeUndefined();
+  const versions = new Set(Array.from({ length: 100 }, () => discovery.pick().tags.version));
+  return { service, code, err, versions: [...versions] };
 }
 
 test('versions that respond with 500, 404 or slowly are rolled back, and a correct one is promoted', {
@@ -103,8 +104,8 @@ test('versions that respond with 500, 404 or slowly are rolled back, and a corre
   expect(results).toMatchObject(
     cases.map(({ service, reason }) =>
       reason === undefined
-        ? { service, code: 0, weight: '100' }
-        : { service, code: 1, weight: '0', err: mentioning('version=8', reason) },
+        ? { service, code: 0, versions: ['8'] }
+        : { service, code: 1, versions: ['7'], err: mentioning('version=8', reason) },
     ),
   );
 });
