@@ -89,6 +89,7 @@ export const SLICES = {
   'robustness/network': { debian: ['iproute2'] },
   'robustness/processes': { debian: ['iproute2'] },
   'robustness/recovery': { debian: PYTHON_GRPC },
+  'robustness/rollouts': {},
   'robustness/simulation': {},
   'robustness/soak': {},
   'robustness/storage': {},
