@@ -25,12 +25,13 @@ const GUIDE = new URL('../../../docs/guides/rollouts.md', import.meta.url);
 const FLAGS = '--steps 50,100 --every 5s --progress-deadline 60s'.split(' ');
 
 /**
- * Returns the calls per second, which are few where Rollcall sees no request to the new version. One
- * TCP port still makes more connects before the deadline than a step needs requests.
+ * Returns the calls per second, which are few unless the verdict needs hundreds of requests. One TCP
+ * port makes more connects before the deadline than a step needs requests.
  */
 function getRate(caller: ServicePlan['caller'], fault: ServicePlan['fault']): number {
-  if (caller === 'tcp-port') return fault === '500' ? 25 : 4;
-  return caller === 'dns-only' || fault === 'failing-checks' ? 4 : 25;
+  if (caller === 'tcp-port') return fault === '500' ? 20 : 2;
+  if (caller === 'dns-only') return 2;
+  return ['404', 'slow', 'correct'].includes(fault) ? 16 : 4;
 }
 
 const PLANS = FAULTS.flatMap((fault) =>

@@ -130,7 +130,8 @@ export class RolloutFixture {
     const ports: number[] = JSON.parse(await this.#servers.until(/^\[/));
     const definitions = servers.map(({ service, protocol, version }, i) => {
       const url = protocol === 'grpc' ? `grpc://127.0.0.1:${ports[i]}` : '/health';
-      return { service, protocol, port: ports[i], tags: { version }, checks: [{ url, rise: 1 }] };
+      const checks = [{ url, rise: 1, interval: '15s', timeout: '10s' }];
+      return { service, protocol, port: ports[i], tags: { version }, checks };
     });
     this.agent.writeFile('servers.yaml', definitions);
     await this.agent.start();

@@ -12,6 +12,11 @@ import { connect } from '../../../../dist/client/index.js';
 const TIMEOUT_MS = 3_000;
 /** Calls are sent in batches, which takes less CPU time. */
 const BATCH_SIZE = 5;
+/**
+ * The pause after a whole batch has timed out. Each timeout costs a new connection, so without it,
+ * an agent that is short of CPU time accepts only connections whose callers have given up.
+ */
+const BACKOFF_MS = 10_000;
 
 const [endpoints, json] = process.argv.slice(2);
 const client = connect(endpoints);
@@ -49,7 +54,7 @@ const CALLERS = {
   },
 };
 
-/** The timeout is a plain abort, which does not tell the SDK why the caller gave up. */
+/** Returns undefined after the timeout: a plain abort, which does not tell the SDK its reason. */
 async function call(send) {
   const controller = new AbortController();
   const timer = setTimeout(() => controller.abort(), TIMEOUT_MS);
@@ -58,7 +63,7 @@ async function call(send) {
     const body = await text(response);
     return response.statusCode === 200 ? body : 'failed';
   } catch {
-    return 'failed';
+    return controller.signal.aborted ? undefined : 'failed';
   } finally {
     clearTimeout(timer);
   }
@@ -67,9 +72,13 @@ async function call(send) {
 const timers = new Map();
 for (const target of JSON.parse(json)) {
   const send = CALLERS[target.caller](target);
+  let resumeAtMs = 0;
   const sendBatch = async () => {
+    if (performance.now() < resumeAtMs) return;
     const results = await Promise.all(Array.from({ length: BATCH_SIZE }, () => call(send)));
-    console.log(results.map((result) => `${target.service} ${result}`).join('\n'));
+    if (results.every((result) => result === undefined))
+      resumeAtMs = performance.now() + BACKOFF_MS;
+    console.log(results.map((result) => `${target.service} ${result ?? 'failed'}`).join('\n'));
   };
   timers.set(target.service, setInterval(sendBatch, (1_000 * BATCH_SIZE) / target.rate));
 }
