@@ -160,3 +160,11 @@ export function isLoss({
 }): boolean {
   return CHANGE_KIND_BY_REASON[reason] === 'lost';
 }
+
+/**
+ * Like `isLoss`, and also true for an instance of a backup that has not returned after the restore.
+ * It may have been replaced since the backup, so it counts only in a service that is left empty.
+ */
+export function isPossibleLoss(departure: Parameters<typeof isLoss>[0]): boolean {
+  return isLoss(departure) || departure.reason === 'restored';
+}

@@ -15,7 +15,7 @@ import {
   type DepartureReason,
   TOKEN_EXPIRED,
 } from '../model/audit-records.js';
-import { isLoss } from '../model/cluster-events.js';
+import { isPossibleLoss } from '../model/cluster-events.js';
 import type { Cause } from '../model/event.js';
 import type { Revision } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
@@ -109,9 +109,9 @@ export class DepartureTable {
     for (const list of this.#byService.values()) yield list.length;
   }
 
-  /** Returns whether one of a service's departures was a timeout or a disconnect. */
+  /** Returns whether one of a service's departures was a timeout, a disconnect or a restore. */
   hasLoss(service: string): boolean {
-    return this.#byService.get(service)?.some(({ details }) => isLoss(details)) ?? false;
+    return this.#byService.get(service)?.some(({ details }) => isPossibleLoss(details)) ?? false;
   }
 
   /** Returns a service's departures, oldest first, optionally only those of one instance id. */

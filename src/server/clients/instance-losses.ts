@@ -4,7 +4,7 @@
  */
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../catalog/service-health.js';
 import type { Departure } from '../../model/audit-records.js';
-import { isLoss } from '../../model/cluster-events.js';
+import { isLoss, isPossibleLoss } from '../../model/cluster-events.js';
 import type { Revision } from '../../model/id-types.js';
 
 /** The currently registered instances with their create revisions, by instance ID. */
@@ -32,8 +32,9 @@ export class InstanceLosses {
     const absentInstances = [...latestDepartureById.values()].filter(
       ({ id }) => !presentInstances.has(id),
     );
+    const isLost = presentInstances.size === 0 ? isPossibleLoss : isLoss;
     this.#losses = absentInstances
-      .filter((departure) => isLoss(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
+      .filter((departure) => isLost(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
       .map(({ time, revision }) => {
         const departedSince = absentInstances.filter(
           (departure) => departure.createRevision < revision && departure.revision >= revision,
