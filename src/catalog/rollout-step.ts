@@ -229,7 +229,7 @@ function checkEvidence(step: Step): Blocker | undefined {
   if (requiresVerify) return undefined;
   const shortage =
     step.reports.length === 0
-      ? 'no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot)'
+      ? 'no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot, and others need the report permission)'
       : `the new version has had fewer than ${RESPONSES_MIN} successful requests at this step`;
   return block('traffic', `${shortage}; wait, or use \`rollcall rollout resume\` with --verify`);
 }

@@ -180,7 +180,10 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
 }
 
 /** Throws during the rollout of another version, which would keep its traffic without a verdict. */
-export function checkNoOtherRollout({ service, settings }: ServiceSnapshot, version: string): void {
+export function checkNoOtherRollout(
+  { service, settings }: ServiceSnapshot,
+  version: string | undefined,
+): void {
   const rollout = parseRollout(settings);
   if (rollout === undefined || isRolloutFinished(rollout)) return;
   const { split } = rollout;
@@ -235,6 +238,7 @@ export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split:
 export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
   if (split === undefined)
     throw new Failure(`${snapshot.service} has no split`, 'there is no split to end');
+  checkNoOtherRollout(snapshot, undefined);
   checkSplitCanEnd(snapshot, split);
 }
 

@@ -28,7 +28,7 @@ const describeMissing = (command: string) =>
 function registerInBackground(script: string, service: string, upCount = 1): string {
   const isUp = `rollcall instances ${service} | grep -cw UP | grep -qx ${upCount}`;
   return script.replace(
-    /^(?:npx --no )?(rollcall register [^#\n]*).*$/gm,
+    /^(?:npx --no )?(rollcall register [^#&\n]*).*$/gm,
     `$1 >/dev/null &\nuntil ${isUp}; do kill -0 $!; sleep 0.2; done`,
   );
 }

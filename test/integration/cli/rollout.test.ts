@@ -13,6 +13,7 @@ import {
 import { watchRollout } from '../../../src/cli/commands/rollout/progress.js';
 import {
   changeSplit,
+  endSplit,
   readServiceSnapshot,
   setVersionWeight,
 } from '../../../src/cli/service-settings.js';
@@ -180,4 +181,11 @@ test('each new rollout of the same version uses a new hash seed, so that differe
     await undoRollout(client, service, { reason: 'not yet' });
   }
   expect(seeds.size).toBe(3);
+});
+
+test('`split --end` does not end a rollout, even while only one version is UP', async () => {
+  await startFirstStep(client, service, PLAN);
+  await client.admin.drain(service, '8');
+  const snapshot = await readServiceSnapshot(client, service);
+  await expect(changeSplit(client, snapshot, { next: endSplit })).rejects.toThrow('in progress');
 });
