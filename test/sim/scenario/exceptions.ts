@@ -133,9 +133,18 @@ export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: S
   return false;
 }
 
-/** Exception: another machine reports the same host name and the same instance IDs. */
+/**
+ * Exception: another machine reports the same host name and the same instance IDs, or has done so
+ * while this one's agent still cannot reclaim them.
+ */
 export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boolean {
-  return host.agentName !== undefined && truth.getNamesakes(host).length > 0;
+  if (host.agentName === undefined) return false;
+  const canReclaim = host.isAgentRunning && truth.reachesQuorum(host);
+  const hadNamesake = () =>
+    [...truth.hosts.values()].some(
+      (other) => other !== host && other.isClone && other.agentName === host.agentName,
+    );
+  return truth.getNamesakes(host).length > 0 || (!canReclaim && hadNamesake());
 }
 
 /** Exception: the server may be a suspect, and the healthy ones have never passed a rollout. */
