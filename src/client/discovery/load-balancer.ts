@@ -89,6 +89,8 @@ interface PickerSet {
   readonly fallbackPicker: () => Picker;
   /** Returns the picker over healthy endpoints, which retries use first. It is built lazily. */
   readonly healthyPicker: () => Picker;
+  /** Returns the picker that ignores ejections and circuit breakers. It is built lazily. */
+  readonly lastResortPicker: () => Picker;
   readonly isPanic: boolean;
   readonly tier: string;
   /** The instances that receive calls if subsetting is enabled; otherwise empty. */
@@ -241,20 +243,25 @@ export class LoadBalancer {
     if (repeated && !this.#budget.tryAcquire(this.nowMs()))
       throw this.#rejectOverloaded(attempt, 'the retry budget is exhausted');
     const isNew = this.#routesToNewVersion(options);
-    const { isPanic } = this.#getPickerSet(options, isNew);
+    const { isPanic, lastResortPicker } = this.#getPickerSet(options, isNew);
     const exclude = [...(options.exclude ?? [])];
-    for (let rejections = 0; rejections < PICK_REJECTIONS_MAX; rejections++) {
+    let rejections = 0;
+    for (; rejections < PICK_REJECTIONS_MAX; rejections++) {
       const pickOptions = rejections === 0 ? options : { ...options, exclude };
       const healthyPicker =
         attempt > 1 ? this.#getPickerSet(pickOptions, isNew).healthyPicker() : undefined;
       const pick = healthyPicker?.pick(pickOptions) ?? this.#pick(pickOptions, isNew);
-      if (pick === undefined && rejections === 0) {
-        this.calls.onCallRejected('NO_INSTANCE', attempt);
-        return undefined;
-      }
       if (pick === undefined) break;
       if (this.#tryAdmit(pick, isPanic)) return new CountedPick(pick, this, options);
       exclude.push(pick.instance.id);
+    }
+    // An ejected instance may have recovered, and the call would otherwise fail for certain.
+    const lastResort = attempt > 1 ? lastResortPicker().pick(options) : undefined;
+    if (lastResort !== undefined && this.#tryAdmit(lastResort, true))
+      return new CountedPick(lastResort, this, options);
+    if (rejections === 0) {
+      this.calls.onCallRejected('NO_INSTANCE', attempt);
+      return undefined;
     }
     const reason =
       this.#health.serviceBreaker === 'OPEN'
@@ -398,16 +405,34 @@ export class LoadBalancer {
     ];
     const instances =
       this.#config.subset === 0 ? [] : selection.inUse.map(({ instance }) => instance);
-    return { picker, fallbackPicker, healthyPicker, isPanic, tier, instances };
+    let lastResort: Picker | undefined;
+    const lastResortPicker = (): Picker => (lastResort ??= this.#buildLastResortPicker(criteria));
+    return { picker, fallbackPicker, healthyPicker, lastResortPicker, isPanic, tier, instances };
+  }
+
+  /** Builds a picker over the endpoints that a call could use if none had failed. */
+  #buildLastResortPicker(criteria: PickCriteria): Picker {
+    const candidates = this.#getCandidates().map((candidate) => {
+      const isUsable = !this.#avoided.has(candidate.instance.id);
+      return { ...candidate, isUsable, isHalfOpen: false };
+    });
+    const { endpoints, fallbacks } = this.#selectCandidates(criteria, candidates);
+    return this.#createPolicy().createPicker([...endpoints, ...fallbacks]);
+  }
+
+  #getCandidates(): readonly Candidate[] {
+    return this.#candidates.withHealth(this.#health, this.nowMs(), this.#avoided);
   }
 
   /**
    * Selects the candidates for a pick. Each version of a split has its own failover groups, subset
    * and zone preference.
    */
-  #selectCandidates({ role, filter, isNew, excludedIds }: PickCriteria): Selection {
+  #selectCandidates(
+    { role, filter, isNew, excludedIds }: PickCriteria,
+    allCandidates = this.#getCandidates(),
+  ): Selection {
     const { subset, versions, failover } = this.#config;
-    const allCandidates = this.#candidates.withHealth(this.#health, this.nowMs(), this.#avoided);
     let instances = selectByRole(this.#candidates.instances, role);
     // If no failover group has an instance, all are used. That must not include an old primary.
     if (failover?.includes(PRIMARY_ROLE)) instances = withoutExcludedClaimants(instances);

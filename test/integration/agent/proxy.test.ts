@@ -278,6 +278,18 @@ describe('load balancing', () => {
       .toMatchObject([{ service: 'web', requests: 30, failures: 5 }]);
   });
 
+  test('no request fails while two instances restart in turn', async () => {
+    await fixture.client.admin.setService('web', { policy: 'round-robin' });
+    const servers = [0, 1].map(() => http.createServer((_, response) => response.end()));
+    const ports = await Promise.all(servers.map(listen));
+    for (const port of ports) await fixture.register('web', port);
+    for (const [i, server] of servers.entries()) {
+      await once(server.close(), 'close');
+      for (let n = 0; n < 20; n++) expect((await fixture.send()).status).toBe(200);
+      await once(server.listen(ports[i], '127.0.0.1'), 'listening');
+    }
+  });
+
   test('the sticky header selects the side of a traffic split', async () => {
     const split = { tag: 'version', value: '2', oldValues: ['1'], weight: 50, seed: 'x' };
     for (const version of ['1', '2'])

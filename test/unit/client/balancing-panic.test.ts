@@ -199,3 +199,31 @@ describe('with two of three instances hung', () => {
     expect(await countFailuresWithTwoHung({ panicPercent: 50 })).toBeGreaterThan(15);
   });
 });
+
+describe('a retry that has tried every healthy instance', () => {
+  test.each<[string, BalancingOptions]>([
+    ['has an open breaker', {}],
+    ['is ejected', { breaker: false, ejection: { consecutiveErrors: 10 } }],
+    ['is an unhealthy failover group', { failover: 'oldest' }],
+  ])('goes to one that %s', (_, options) => {
+    const { balancing, acquireMany } = setUpWithOpenBreakers(2, ['i0'], options);
+    expect(new Set(acquireMany(20, 2).ids)).toEqual(new Set(['i1']));
+    expect(balancing.acquire({ attempt: 2, exclude: ['i1'] })?.instance.id).toBe('i0');
+    expect(balancing.acquire({ attempt: 3, exclude: ['i1', 'i0'] })).toBeUndefined();
+    balancing.close();
+  });
+
+  test('goes to a half-open one whose probes are all in flight', async () => {
+    const { balancing, time } = setUpWithOpenBreakers(2, ['i0']);
+    await time.advance(5_100);
+    for (let i = 0; i < 10; i++)
+      expect(balancing.acquire({ attempt: 2, exclude: ['i1'] })?.instance.id).toBe('i0');
+    balancing.close();
+  });
+
+  test('does not go to a later failover group', () => {
+    const { balancing } = setUpWithOpenBreakers(2, [], { failover: 'oldest' });
+    expect(balancing.acquire({ attempt: 2, exclude: ['i0'] })).toBeUndefined();
+    balancing.close();
+  });
+});
