@@ -120,3 +120,9 @@ export const DISK_CACHE_FILE_BYTES_MAX = 16 * 1024 * 1024;
  * single-use service names cannot fill the disk.
  */
 export const DISK_CACHE_FILES_MAX = 4096;
+
+/**
+ * How long the cluster must have been silent before a new view uses the disk cache. It covers a
+ * connection to a distant member or an election, and is below the timeouts of DNS resolvers.
+ */
+export const DISK_CACHE_DELAY_MS = 2_000;

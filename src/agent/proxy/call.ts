@@ -16,8 +16,6 @@ export interface CallOptions {
   readonly selection?: Selection | undefined;
   /** True for a tunnel, whose requests and responses the proxy does not see. */
   readonly connectOnly?: boolean | undefined;
-  /** The call does not start before this resolves. */
-  readonly confirmed?: Promise<void> | undefined;
 }
 
 export interface CallHandler {
@@ -47,12 +45,6 @@ export class Call {
   }
 
   start(): void {
-    const { confirmed } = this.#options;
-    if (confirmed === undefined) this.#startWhenLoaded();
-    else void confirmed.then(() => this.#startWhenLoaded());
-  }
-
-  #startWhenLoaded(): void {
     const { discovery } = this.service;
     if (discovery.state !== 'PENDING') return this.#startAttempt(false);
     discovery.ready({ min: 0, timeoutMs: LOAD_TIMEOUT_MS }).then(

@@ -2,7 +2,6 @@
 import { isPort } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
 import type { AgentContext, FixedPort, PreparedChange } from '../context.js';
-import { CONFIRM_TIMEOUT_MS } from './limits.js';
 import { ProxyListener } from './proxy-listener.js';
 import { getRuntime, type ProxyRuntime } from './runtime.js';
 import { Selection } from './selection.js';
@@ -77,19 +76,9 @@ export class FixedPorts {
   #activate(port: OpenPort): void {
     const { service, select, protocol, listen } = port.config;
     const selection = new Selection(select);
-    // The first list may come from the disk cache, and roles may have changed since it was saved.
-    let confirm = (): void => {};
-    const confirmed =
-      select === undefined
-        ? undefined
-        : new Promise<void>((resolve) => {
-            confirm = resolve;
-            this.#runtime.time.after(CONFIRM_TIMEOUT_MS, resolve);
-          });
-    port.listener.activate({ protocol, route: { service, selection, confirmed } });
-    port.subscription = port.service.discovery.subscribe(({ state, instances }) => {
+    port.listener.activate({ protocol, route: { service, selection } });
+    port.subscription = port.service.discovery.subscribe(({ instances }) => {
       selection.update(instances);
-      if (state === 'LIVE' || state === 'CONFIRMED_EMPTY') confirm();
       const count = port.listener.closeDeselected();
       if (count === 0) return;
       this.#runtime.logger.info(

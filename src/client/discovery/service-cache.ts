@@ -2,6 +2,10 @@
  * Client-side cache of one service: its instance list, revision, settings, freshness state and age.
  * It keeps the last known instances through any loss of connection. `reduceCacheState` decides
  * which source the list comes from. Load balancing is done elsewhere.
+ *
+ * This is the only place that decides when a stale list may be used: a new cache stays PENDING until
+ * the cluster has supplied the list, has denied it, or has been silent for DISK_CACHE_DELAY_MS. The
+ * addresses in the disk cache may belong to other services by now.
  */
 
 import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
@@ -9,6 +13,7 @@ import type { InstanceChange } from '../../catalog/instance-changes.js';
 import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Cancel, Time } from '../../lib/environment.js';
+import { DISK_CACHE_DELAY_MS } from '../../model/client-limits.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
@@ -52,6 +57,8 @@ const DISK_CACHE_MAX_AGE_MS = 600_000;
  */
 const REREGISTER_GRACE_MS = 3_000;
 
+const NO_LIST: api.InstanceList = { instances: [], revision: 0 };
+
 export class ServiceCache {
   /**
    * The published instance list and state. It updates when either changes, and closes with the
@@ -77,6 +84,10 @@ export class ServiceCache {
    */
   #publishedSettings = this.#settings;
   #cacheState: CacheState = INITIAL_CACHE_STATE;
+  /** The list of the latest snapshot, even if that snapshot was withheld. */
+  #lastList = NO_LIST;
+  /** Set while a stale list is withheld, because the cluster may still respond. */
+  #cancelWait: Cancel | undefined;
   /** Time at which the list was last known to be current. */
   #currentAtMs: number;
   /** The error that ended the watch, if it failed. */
@@ -104,7 +115,7 @@ export class ServiceCache {
       onResult: (list) => this.#onRead(list),
       isNeeded: () => this.#needsEmptyCheck,
     });
-    this.snapshots = new ObservableValue(this.#buildSnapshot());
+    this.snapshots = new ObservableValue(this.#recordSnapshot());
     this.#diskCacheHandle = deps.diskCache?.open({
       service,
       filter,
@@ -113,6 +124,8 @@ export class ServiceCache {
     this.#diskCacheHandle
       ?.load()
       .then((cachedList) => cachedList && this.#onDiskCacheLoaded(cachedList));
+    if (deps.diskCache !== undefined)
+      this.#cancelWait = deps.time.after(DISK_CACHE_DELAY_MS, () => this.#allowStaleList());
     this.#watch = deps.watch(this.#nodes.path, signal);
     this.#watch.deliverTo({
       onEvent: (event) => this.#onEvent(event),
@@ -126,16 +139,16 @@ export class ServiceCache {
   }
 
   get revision(): number {
-    return this.#sourceList.revision;
+    return this.#isWithheld ? 0 : this.#sourceList.revision;
   }
 
   get settings(): api.ServiceSettingsView | undefined {
-    return this.#cacheState.source.type === 'none' ? undefined : this.#settings;
+    return this.#cacheState.source.type === 'none' || this.#isWithheld ? undefined : this.#settings;
   }
 
   get state(): api.DiscoveryState {
     if (this.#isCurrent) this.#watch.checkStaleness();
-    return toDiscoveryState(this.#cacheState);
+    return this.#isWithheld ? 'PENDING' : toDiscoveryState(this.#cacheState);
   }
 
   get ageMs(): number {
@@ -153,15 +166,34 @@ export class ServiceCache {
     return state === 'LIVE' || state === 'CONFIRMED_EMPTY';
   }
 
+  get #isWithheld(): boolean {
+    return this.#cancelWait !== undefined && toDiscoveryState(this.#cacheState) === 'STALE';
+  }
+
+  #stopWaiting(): void {
+    this.#cancelWait?.();
+    this.#cancelWait = undefined;
+  }
+
+  #allowStaleList(): void {
+    const wasWithheld = this.#isWithheld;
+    this.#stopWaiting();
+    if (!wasWithheld) return;
+    this.#listener.onInstances();
+    this.snapshots.set(this.#recordSnapshot());
+  }
+
   #dispatch(event: CacheEvent): void {
     this.#cacheState = reduceCacheState(this.#cacheState, event);
+    if (this.#isCurrent || this.#cacheState.isClosed) this.#stopWaiting();
   }
 
   /** Handles a permission error. The cached list is kept and becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
     if (this.#authErrors.lastError !== undefined || this.#cacheState.isClosed) return;
+    this.#allowStaleList();
     this.#authErrors.recordIfAuthError(error);
-    this.snapshots.set(this.#buildSnapshot());
+    this.snapshots.set(this.#recordSnapshot());
   }
 
   #onEvent(event: api.WatchEvent): void {
@@ -184,6 +216,7 @@ export class ServiceCache {
       case 'stale':
         if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs() - event.ageMs;
         this.#dispatch({ type: 'stale' });
+        if (event.ageMs >= DISK_CACHE_DELAY_MS) this.#allowStaleList();
         this.#publish();
         return;
       default:
@@ -197,8 +230,11 @@ export class ServiceCache {
     const { time } = this.#deps;
     this.#currentAtMs = time.nowMs() - Math.max(0, time.wallMs() - cachedList.currentAt);
     this.#applySettings(cachedList.settings);
+    const snapshot = this.#recordSnapshot();
+    // The connection may already know of an outage, which ends the wait.
+    if (this.#isWithheld) return this.#watch.checkStaleness();
     this.#listener.onInstances();
-    this.snapshots.set(this.#buildSnapshot());
+    this.snapshots.set(snapshot);
   }
 
   /**
@@ -240,8 +276,8 @@ export class ServiceCache {
       (isSameCluster(previousEpoch, this.#view.clusterEpoch) ||
         this.#view.instances.some(({ restored }) => restored));
     const isCacheTooOld = source.type === 'saved' && this.ageMs > DISK_CACHE_MAX_AGE_MS;
-    if (!isRestored || isCacheTooOld || this.instances.length === 0) return false;
-    const preRestoreList = new PreRestoreList(this.instances, this.#deps.time, () => {
+    if (!isRestored || isCacheTooOld || this.#lastList.instances.length === 0) return false;
+    const preRestoreList = new PreRestoreList(this.#lastList.instances, this.#deps.time, () => {
       this.#switchToWatch();
       this.#publish();
     });
@@ -255,7 +291,7 @@ export class ServiceCache {
    */
   get #emptiedAtRevision(): api.RevisionNumber | undefined {
     const isEmpty = this.#view.instances.length === 0;
-    return isEmpty && this.instances.length > 0 ? this.#view.revision : undefined;
+    return isEmpty && this.#lastList.instances.length > 0 ? this.#view.revision : undefined;
   }
 
   /**
@@ -343,7 +379,8 @@ export class ServiceCache {
     if (!this.#isEmpty) this.#dispatch({ type: 'non-empty' });
     if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs();
     const { instances, state: publishedState, error } = this.snapshots.value;
-    const snapshot = this.#buildSnapshot();
+    const snapshot = this.#recordSnapshot();
+    if (this.#isWithheld) return this.#checkIfEmpty();
     if (instances !== snapshot.instances) this.#listener.onInstances();
     const isUnchanged = instances === snapshot.instances && error === snapshot.error;
     const hasSameSettings = this.#settings === this.#publishedSettings;
@@ -351,6 +388,10 @@ export class ServiceCache {
     if (!isUnchanged || !hasSameSettings || publishedState !== snapshot.state)
       this.snapshots.set(changes === undefined ? snapshot : { ...snapshot, changes });
     this.#diskCacheHandle?.markDirty();
+    this.#checkIfEmpty();
+  }
+
+  #checkIfEmpty(): void {
     if (this.#needsEmptyCheck) this.#emptyCheck.start();
   }
 
@@ -377,11 +418,12 @@ export class ServiceCache {
       const { revision, clusterEpoch, instances } = this.#view;
       return { revision, clusterEpoch, instances: source.preRestoreList.mergeWith(instances) };
     }
-    return source.type === 'unconfirmed' ? this.snapshots.value : this.#view;
+    return source.type === 'unconfirmed' ? this.#lastList : this.#view;
   }
 
-  #buildSnapshot(): api.InstanceSet {
+  #recordSnapshot(): api.InstanceSet {
     const { instances, revision, clusterEpoch } = this.#sourceList;
+    this.#lastList = { instances, revision, clusterEpoch };
     const { lastError } = this.#authErrors;
     const state = toDiscoveryState(this.#cacheState);
     return { instances, revision, clusterEpoch, state, ...(lastError && { error: lastError }) };
@@ -414,7 +456,7 @@ export class ServiceCache {
     this.#dispatch({ type: 'closed' });
     this.#emptyCheck.stop();
     if (source.type === 'restored') source.preRestoreList.stop();
-    this.snapshots.close(this.#buildSnapshot());
+    this.snapshots.close(this.#recordSnapshot());
     this.#listener.onEnd();
   }
 }

@@ -3,7 +3,6 @@ import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, expect, test } from 'vitest';
 import type { FixedPort } from '../../../src/agent/context.js';
-import { CONFIRM_TIMEOUT_MS } from '../../../src/agent/proxy/limits.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import {
   connectRaw,
@@ -131,7 +130,7 @@ test('a connection stays open while its instance drains or the cluster is down',
   await expectOpen(raw);
 });
 
-test('a new port uses a stale primary only after it has waited for the cluster', async () => {
+test('a new port uses the last known primary while the cluster is down', async () => {
   await addInstance('a', PRIMARY);
   await apply(define({ listen: otherPort }));
   await connectTo('a', otherPort);
@@ -139,12 +138,7 @@ test('a new port uses a stale primary only after it has waited for the cluster',
   const getView = () => fixture.context.client.describe().discoveries[0]!;
   await until(() => getView().state === 'STALE', 'a stale list');
   await apply(define({ select: 'primary' }), define({ listen: otherPort }));
-  const raw = connectRaw(port);
-  await until(async () => (await fixture.readMetric('connections')) === 2, 'the connection');
-  await connectTo('a', otherPort);
-  expect(await fixture.readMetric('attempts_total')).toBe(2);
-  await fixture.time.advance(CONFIRM_TIMEOUT_MS);
-  await raw.waitFor('<a>');
+  await connectTo('a');
 });
 
 test('an HTTP port follows the primary, ends its requests to the old one, and rejects foreign host names', async () => {

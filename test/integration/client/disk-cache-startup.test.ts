@@ -2,14 +2,17 @@
  * Black-box tests of the client's disk cache: what a client writes to disk, and how the next client
  * starts from it.
  */
+
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CacheFileStore } from '../../../src/client/discovery/disk-cache.js';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
+import { DISK_CACHE_DELAY_MS } from '../../../src/model/client-limits.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { CACHE_KEY, createCacheDir } from '../../support/client/disk-cache-setup.js';
 import { until } from '../../support/fault-injection/drill.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 
 /** An address where nothing listens. */
 const UNREACHABLE_ENDPOINT = '127.0.0.1:1';
@@ -59,6 +62,7 @@ describe('with no reachable member', () => {
     const cacheDir = createCacheDir();
     await populateCache(cacheDir);
     const discovery = createClient(UNREACHABLE_ENDPOINT, { cacheDir }).discover('s');
+    await discovery.ready({ min: 2 });
     const ready = discovery.ready({ min: 3, timeoutMs: 200 });
     await expect(ready).rejects.toMatchObject({ code: 'TIMEOUT' });
   });
@@ -72,7 +76,9 @@ describe('with no reachable member', () => {
       const cacheDir = createCacheDir();
       await populateCache(cacheDir);
       const discovery = createClient(UNREACHABLE_ENDPOINT, { cacheDir, ...options }).discover('s');
-      await expect(discovery.ready({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+      await expect(discovery.ready({ timeoutMs: DISK_CACHE_DELAY_MS + 200 })).rejects.toMatchObject(
+        { code: 'TIMEOUT' },
+      );
       expect(discovery.instances).toEqual([]);
     },
   );
@@ -86,6 +92,17 @@ describe('with no reachable member', () => {
     await caller.close();
     expect(await new CacheFileStore(cacheDir).read(CACHE_KEY)).toEqual(cacheBefore);
   });
+});
+
+test('the first list comes from a distant member, not from the disk cache', async () => {
+  const cacheDir = createCacheDir();
+  await populateCache(cacheDir);
+  await createClient(cluster.endpoints, {}).register('s', { port: 3 }, { id: 'i3' });
+  const link = await FaultProxy.start({ target: cluster.endpoints[0]! });
+  onTestFinished(() => link.close());
+  link.delay(20);
+  const caller = createClient(link.address, { cacheDir, learnMembers: false });
+  expect((await caller.discover('s').ready()).pick().id).toBe('i3');
 });
 
 test('the disk cache records the cluster epoch, the revision and a timestamp', async () => {

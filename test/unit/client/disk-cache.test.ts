@@ -2,12 +2,14 @@
  * Tests the disk cache of last known instances: when a view serves it, when it prefers the
  * cluster's data, and what it persists.
  */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import {
   type CachedInstanceList,
   CacheFileStore,
 } from '../../../src/client/discovery/disk-cache.js';
+import { DISK_CACHE_DELAY_MS } from '../../../src/model/client-limits.js';
 import {
   CACHE_KEY,
   cachedInstanceList,
@@ -41,15 +43,65 @@ test('checks and maintenance mode survive the disk cache, together with the stat
   expect((await store.read(CACHE_KEY))?.cachedList?.instances).toEqual(list.instances);
 });
 
+describe('a new view with a list in the disk cache', () => {
+  async function start() {
+    const dir = createCacheDir();
+    const { diskCache, time } = createDiskCache(dir, { history: '' });
+    const currentAt = time.wallMs() - 5_000;
+    await new CacheFileStore(dir).write(CACHE_KEY, cachedInstanceList({ currentAt }));
+    const view = setUp({}, diskCache, time);
+    onTestFinished(() => diskCache.close());
+    await until(() => view.known.ageMs === 5_000, 'the cached list is loaded');
+    return view;
+  }
+
+  test('waits for the cluster, also during an election', async () => {
+    const { known, watch, time, observedStates } = await start();
+    watch.markStale(100);
+    await time.advance(DISK_CACHE_DELAY_MS - 1);
+    expect([formatCache(known), known.revision, known.settings]).toEqual([
+      'PENDING ',
+      0,
+      undefined,
+    ]);
+    await time.advance(1);
+    expect(observedStates).toEqual(['STALE abc']);
+  });
+
+  test('does not wait in an outage that has already lasted as long', async () => {
+    const { watch, observedStates } = await start();
+    watch.markStale(DISK_CACHE_DELAY_MS);
+    expect(observedStates).toEqual(['STALE abc']);
+  });
+
+  test('never publishes it if the service has become empty', async () => {
+    const { watch, reads, time, observedStates } = await start();
+    watch.receive(snapshot(12, []));
+    watch.confirm(12);
+    await time.advance(1);
+    reads[0]!.resolve({ instances: [], revision: 12, clusterEpoch: 'c1.1' });
+    await time.advance(DISK_CACHE_DELAY_MS);
+    expect(observedStates).toEqual(['CONFIRMED_EMPTY ']);
+  });
+
+  test('prefers it to the list of a cluster that was restored from a backup', async () => {
+    const { watch, stream, observedStates } = await start();
+    stream.clusterEpoch = 'c2.1';
+    watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
+    expect(observedStates).toEqual(['LIVE abc']);
+  });
+});
+
 describe('a view that starts from the disk cache', () => {
   async function startWithDiskCache(cachedList: CachedInstanceList | undefined, ageMs = 0) {
     const dir = createCacheDir();
     const time = new TestTime();
-    const currentAt = time.wallMs() - ageMs;
+    const currentAt = time.wallMs() + DISK_CACHE_DELAY_MS - ageMs;
     if (cachedList !== undefined)
       await new CacheFileStore(dir).write(CACHE_KEY, { ...cachedList, currentAt });
     const cacheFixture = createDiskCache(dir, { time, history: '' });
     const view = setUp({}, cacheFixture.diskCache, time);
+    await time.advance(DISK_CACHE_DELAY_MS);
     if (cachedList !== undefined)
       await until(() => view.known.state !== 'PENDING', 'the cached list is loaded');
     onTestFinished(() => cacheFixture.diskCache.close());
