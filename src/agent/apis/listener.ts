@@ -8,6 +8,7 @@ import { ConnectionLimiter } from '../../server/connection-limiter.js';
 import type { AgentContext } from '../context.js';
 
 const BEARER_PATTERN = /^bearer +(\S+)$/i;
+const HOST_ADVICE = 'by the agent: add it to --allowed-hosts, or use localhost or an IP address';
 
 /** Throws INVALID_ARGUMENT unless `listen` is a loopback address. */
 export function createListenerDeps({ logger, time }: AgentContext, listen: string): ListenerDeps {
@@ -23,14 +24,15 @@ export function createListenerDeps({ logger, time }: AgentContext, listen: strin
 }
 
 /** Creates the check against DNS rebinding. A token is no exemption, since it is unverified. */
-export function createHostCheck({ logger, time }: AgentContext) {
-  const hostCheck = new HostCheck({ service: { members: () => [] }, logger, time });
+export function createHostCheck({ logger, time, settings }: AgentContext) {
+  const { allowedHosts = [] } = settings;
+  const hostCheck = new HostCheck(
+    { service: { members: () => [] }, logger, time, allowedHosts },
+    HOST_ADVICE,
+  );
   return {
-    validate: (request: Pick<IncomingMessage, 'headers' | 'socket'>): RollcallError | undefined => {
-      if (hostCheck.validate(request, []) === undefined) return undefined;
-      const text = 'the Host header does not name this machine: use localhost or an IP address';
-      return new RollcallError('DENIED', text, { reason: 'HOST_NOT_ALLOWED' });
-    },
+    validate: (request: Pick<IncomingMessage, 'headers' | 'socket'>): RollcallError | undefined =>
+      hostCheck.validate(request, []),
   };
 }
 

@@ -14,6 +14,8 @@ import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
  * far longer.
  */
 const NAME_LENGTH_MAX = 253;
+const MEMBER_ADVICE =
+  'without a token: add it to --allowed-hosts on the members, use an IP address, or send a token';
 
 interface HostCheckDeps extends Pick<ProtocolContext, 'logger' | 'time' | 'allowedHosts'> {
   readonly service: Pick<ProtocolContext['service'], 'members'>;
@@ -21,9 +23,12 @@ interface HostCheckDeps extends Pick<ProtocolContext, 'logger' | 'time' | 'allow
 
 export class HostCheck {
   readonly #deps: HostCheckDeps;
+  readonly #advice: string;
   readonly #logThrottle = new RejectionLogThrottle();
 
-  constructor(deps: HostCheckDeps) {
+  /** `advice` continues the message "the host name is not allowed". */
+  constructor(deps: HostCheckDeps, advice = MEMBER_ADVICE) {
+    this.#advice = advice;
     this.#deps = deps;
   }
 
@@ -41,7 +46,7 @@ export class HostCheck {
     if (identities.some((identity) => !identity.startsWith('ip:'))) return undefined;
     const name = parseHostName(headers.host ?? '');
     if (this.#isAllowed(name)) return undefined;
-    const reason = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed without a token: add it to --allowed-hosts on the members, use an IP address, or send a token`;
+    const reason = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed ${this.#advice}`;
     // Log the rejection, because Prometheus and Eureka clients display only the status code.
     const { logger, time } = this.#deps;
     const rejection = { peer: formatRemoteAddress(socket), reason };

@@ -2,6 +2,7 @@
 
 import { once } from 'node:events';
 import { readdirSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -9,6 +10,7 @@ import { AgentProcess } from '../../support/agent/process.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
+import { Process } from '../../support/system/processes.js';
 
 async function setUp() {
   const cluster = await ProcessCluster.start({ members: 1 });
@@ -133,4 +135,36 @@ test('an agent that cannot open a port changes no registration', async () => {
   const result = await agent.cli.run('agent', ...flags, ...ports);
   expect(result).toMatchObject({ code: 1, err: mentioning('--http-port') });
   expect([readState(), await listPorts()]).toEqual([state, [8000]]);
+});
+
+test('environment variables configure the agent, and flags override them', async () => {
+  const { dataDir } = new AgentProcess([]);
+  const start = (variables: Record<string, string>, ...args: string[]) => {
+    const ports = { PROXY_PORT: 'off', DNS_PORT: 'off', XDS_PORT: 'off', HTTP_PORT: 'off' };
+    const all = Object.entries({ ...ports, CONSUL_PORT: 'auto', DATA_DIR: dataDir, ...variables });
+    const env = Object.fromEntries(all.map(([name, text]) => [`ROLLCALL_AGENT_${name}`, text]));
+    const child = new Process(['agent', ...args], { ...env, ROLLCALL_ENDPOINTS: '127.0.0.1:1' });
+    onTestFinished(async () => {
+      child.kill('SIGKILL');
+      await child.ended;
+    });
+    return child;
+  };
+  const variables = { NAME: 'a', SESSION_TIMEOUT: '', ALLOW_LOCAL_REGISTRATION: 'false' };
+  const agent = start({ ...variables, ALLOWED_HOSTS: 'one, two' }, '--name', 'b');
+  const address = await agent.until(
+    ({ lines }) => /agent b {2}consul (\S+)$/.exec(lines[0] ?? '')?.[1],
+  );
+  const getStatus = async (host: string) => {
+    const request = get(`http://${address}/v1/agent/services`, { headers: { host }, agent: false });
+    return (await once(request, 'response'))[0].resume().statusCode;
+  };
+  expect([await getStatus('two:8500'), await getStatus('three')]).toEqual([200, 403]);
+  const registration = { method: 'PUT', body: '{"Name":"web","Port":1}' };
+  expect((await fetch(`http://${address}/v1/agent/service/register`, registration)).status).toBe(
+    403,
+  );
+  expect((await start({}, 'reload').ended).code).toBe(0);
+  for (const name of ['ALLOW_LOCAL_REGISTRATION', 'ALOWED_HOSTS', 'DNS_PORT'])
+    expect(await start({ [name]: 'no' }).ended).toMatchObject({ code: 2, err: mentioning(name) });
 });

@@ -1,4 +1,5 @@
 /** `rollcall agent`: runs the agent of this host. Its code is loaded only when it starts. */
+
 import { homedir, hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
@@ -10,6 +11,7 @@ import { type Command, getExplicitEndpoints } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { parseHost, parseName, parsePort } from '../../option-parsers.js';
 import { note, printLine } from '../../output.js';
+import { addVariables, checkVariables } from './environment.js';
 
 const SESSION_TIMEOUT_MS_DEFAULT = 30_000;
 const DATA_DIR_HELP =
@@ -37,6 +39,7 @@ type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> & {
   readonly zone?: string;
   readonly sessionTimeout: number;
   readonly allowLocalRegistration?: true;
+  readonly allowedHosts?: readonly string[];
   readonly stickyHeader: string;
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
 };
@@ -62,6 +65,7 @@ export function addAgent(program: Command): void {
       '--allow-local-registration',
       "let local clients without a token register with the agent's token",
     )
+    .option('--allowed-hosts <name,…>', 'other host names of the REST and Consul APIs', parseHosts)
     .option(
       '--sticky-header <name>',
       'request header that keeps a user on one side of a traffic split',
@@ -84,6 +88,7 @@ export function addAgent(program: Command): void {
       ['--consul-port off --dns-port off', 'run without the Consul API and DNS'],
     ])
     .addHelpText('after', AGENT_HELP);
+  addVariables(command);
   addControl(command, 'reload', 'apply the service files, or change nothing if one is invalid');
   addControl(command, 'leave', 'drain and deregister all instances of the running agent');
 }
@@ -101,6 +106,7 @@ function addControl(parent: Command, action: 'reload' | 'leave', description: st
 }
 
 async function start(command: Command, flags: AgentFlags): Promise<void> {
+  checkVariables(command);
   const { sessionTimeout, zone } = flags;
   if (sessionTimeout < SESSION_TIMEOUT_MS_MIN || sessionTimeout > SESSION_TIMEOUT_MS_MAX)
     throw new UsageError(
@@ -117,6 +123,7 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
     dataDir: getDataDir(command),
     sessionTimeoutMs: sessionTimeout,
     allowsLocalRegistration: flags.allowLocalRegistration === true,
+    allowedHosts: flags.allowedHosts,
     stickyHeader: flags.stickyHeader,
   };
   const ports = PORTS.flatMap(([name]) => {
@@ -143,6 +150,10 @@ function getDataDir(command: Command): string {
 
 function parsePortFlag(text: string): PortFlag {
   return text === 'off' ? text : parsePort(text, process.env);
+}
+
+function parseHosts(text: string): string[] {
+  return text.split(',').map((name) => parseHost(name.trim()));
 }
 
 function parseHeaderName(text: string): string {

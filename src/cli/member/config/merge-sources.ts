@@ -125,6 +125,7 @@ function findMisspelledVariables(environment: Environment): string[] {
   const knownNames = [...SETTING_NAMES.map(toEnvVariableName), ...OTHER_VARIABLES];
   return Object.keys(environment)
     .filter((name) => name.startsWith(ENV_PREFIX) && !knownNames.includes(name))
+    .filter((name) => !name.startsWith(`${ENV_PREFIX}AGENT_`))
     .flatMap((name) => {
       const suggestions = findSimilarNames(
         name.slice(ENV_PREFIX.length),
