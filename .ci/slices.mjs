@@ -51,7 +51,9 @@ export const SLICES = {
   },
   'e2e/sdk': { debian: ['iproute2'] },
   'e2e/ui': { debian: ['nginx-light'] },
-  'compat/agent': { debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server'] },
+  'compat/agent': {
+    debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server', 'systemd'],
+  },
   'compat/consul': { debian: ['golang-go'] },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
   'compat/frameworks': { debian: JAVA },

@@ -2,6 +2,7 @@
  * The agent: one process for each host that registers its services, and gives programs in any
  * language discovery and load balancing over loopback. This file only assembles the parts.
  */
+
 import { join } from 'node:path';
 import { Gauge, Registry as MetricsRegistry } from 'prom-client';
 import { connectInternal } from '../client/connect.js';
@@ -11,6 +12,7 @@ import type { Logger } from '../lib/environment.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { RollcallError } from '../model/errors.js';
 import { formatAgentLabel } from '../model/session.js';
+import type { InheritedSockets } from '../rpc/inherited-sockets.js';
 import { listenOnAll } from '../rpc/tcp-listener.js';
 import { AgentCatalog } from './catalog/agent-catalog.js';
 import { type ConfigError, loadConfig } from './config/load-config.js';
@@ -29,6 +31,8 @@ export interface AgentOptions {
   /** The loopback port of each listener. 0 picks a free port, and an omitted one stays closed. */
   readonly ports: Partial<Record<AgentListenerName, number>>;
   readonly logger: Logger;
+  /** The listening sockets from systemd, if the process was socket-activated. */
+  readonly inheritedSockets?: InheritedSockets | undefined;
 }
 
 /** The time that requests in flight get to finish when the agent stops. */
@@ -80,6 +84,7 @@ export class Agent {
       throw error;
     }
     agent.#notReadyReason = undefined;
+    startInheritedSockets(context);
     return agent;
   }
 
@@ -120,6 +125,7 @@ export class Agent {
   close(): Promise<void> {
     this.#notReadyReason = 'the agent is stopping';
     return this.#serialize(async () => {
+      this.#context.inheritedSockets?.stop();
       const listeners = [...this.#listeners, this.#fixedPorts];
       await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
       await this.#registry.close();
@@ -194,12 +200,31 @@ export class Agent {
  * Fails before any session is resumed. Otherwise an agent in a crash loop would keep its instances
  * registered without checking them.
  */
-async function checkPrerequisites({ settings, ports }: AgentOptions): Promise<void> {
+async function checkPrerequisites({
+  settings,
+  ports,
+  inheritedSockets,
+}: AgentOptions): Promise<void> {
   if (settings.servicesDir !== undefined)
     requireDirectory((await loadConfig(settings.servicesDir, settings)).errors, settings);
-  const bind = (listen: string) => listenOnAll(listen, (socket) => socket.destroy());
+  const exposed = inheritedSockets?.unclaimed.find((address) => !address.startsWith('127.0.0.1:'));
+  if (exposed !== undefined)
+    throw new Error(
+      `cannot serve the socket ${exposed} from systemd: use ListenStream=127.0.0.1:PORT`,
+    );
+  const bind = (listen: string) =>
+    listenOnAll(listen, (socket) => socket.destroy(), inheritedSockets);
   for (const name of AGENT_LISTENERS)
     if (ports[name] !== undefined) (await openPort(name, ports[name], bind)).close();
+}
+
+function startInheritedSockets({ inheritedSockets, logger }: AgentContext): void {
+  inheritedSockets?.start();
+  for (const address of inheritedSockets?.unclaimed ?? [])
+    logger.warn(
+      { event: 'agent.config_invalid', address },
+      `the socket ${address} from systemd is not a port of the agent, so its connections are reset: define the port, or remove it from the socket unit`,
+    );
 }
 
 /** Throws if the directory is unreadable, because all its services would be deregistered. */
@@ -219,7 +244,8 @@ function openPort<Result>(
   });
 }
 
-function createContext({ settings, endpoints, clientOptions, logger }: AgentOptions): AgentContext {
+function createContext(options: AgentOptions): AgentContext {
+  const { settings, endpoints, clientOptions, logger, inheritedSockets } = options;
   const clientLogger = {
     debug: (fields: object, message: string) => logger.debug(fields, message),
     info: (fields: object, message: string) => logger.info(fields, message),
@@ -238,6 +264,7 @@ function createContext({ settings, endpoints, clientOptions, logger }: AgentOpti
   const tlsWithoutCertificate = tls && { ca: tls.ca, serverName: tls.serverName };
   return {
     settings,
+    inheritedSockets,
     time: systemTime,
     logger,
     metrics: new MetricsRegistry(),

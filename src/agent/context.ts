@@ -1,8 +1,10 @@
 /** The settings and dependencies that all parts of the agent share. */
+
 import type { Registry } from 'prom-client';
 import type { InternalClient } from '../client/api/internal.js';
 import type { ClientOptions } from '../client/index.js';
 import type { Logger, Time } from '../lib/environment.js';
+import type { InheritedSockets } from '../rpc/inherited-sockets.js';
 
 export interface AgentSettings {
   /** The name of this host. It identifies the agent, and is the node of Consul's model. */
@@ -27,6 +29,8 @@ export interface AgentContext {
   readonly settings: AgentSettings;
   readonly time: Time;
   readonly logger: Logger;
+  /** The listening sockets from systemd, if the process was socket-activated. */
+  readonly inheritedSockets?: InheritedSockets | undefined;
   /** The registry that `/metrics` serves. Names start with `rollcall_agent_`. */
   readonly metrics: Registry;
   /** The agent's own client, with its token and the disk cache. */

@@ -9,6 +9,7 @@ import { TLSSocket } from 'node:tls';
 import type { ProtocolContext, ProtocolMetrics } from '../api/protocol-adapter.js';
 import { formatRemoteAddress, isLoopback } from '../lib/net/address.js';
 import { overloadedError, type RollcallError } from '../model/errors.js';
+import type { InheritedSockets } from '../rpc/inherited-sockets.js';
 import { type BoundListener, listenOnAll } from '../rpc/tcp-listener.js';
 import type { AdmittedConnection } from '../server/connection-limiter.js';
 import type { AccessChecker, MemberApi } from '../server/member-api.js';
@@ -38,11 +39,13 @@ export interface ListenerDeps extends Pick<ProtocolContext, 'listen' | 'tls' | '
     readonly access: Pick<AccessChecker, 'isOperator'>;
   };
   readonly metrics: Pick<ProtocolMetrics, 'plaintext'>;
+  /** The listening sockets from systemd, if the process was socket-activated. */
+  readonly inheritedSockets?: InheritedSockets | undefined;
 }
 
 /** Starts a client listener. Rejects with the system error if it cannot listen. */
 export async function listenForClients(
-  { listen, service, metrics, tls: configuredTls, logger, time }: ListenerDeps,
+  { listen, service, metrics, tls: configuredTls, logger, time, inheritedSockets }: ListenerDeps,
   { name, protocols, isPlaintextOnly = false, onConnection }: ListenerOptions,
 ): Promise<BoundListener> {
   const tls = isPlaintextOnly ? undefined : configuredTls;
@@ -69,7 +72,7 @@ export async function listenForClients(
       onConnection({ ...acceptedConnection, keep });
     },
   });
-  const { address, close } = await listenOnAll(listen, (socket) => {
+  const accept = (socket: Socket): void => {
     // A socket without a peer was reset while it waited in the accept queue.
     if (socket.remoteAddress === undefined) return void socket.destroy();
     const connection = toAdmittedConnection(socket);
@@ -91,7 +94,8 @@ export async function listenForClients(
         error: connectionLimitError(),
         keep: () => false,
       });
-  });
+  };
+  const { address, close } = await listenOnAll(listen, accept, inheritedSockets);
   return {
     address,
     close: () => {

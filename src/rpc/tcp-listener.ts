@@ -14,12 +14,15 @@ export interface BoundListener {
 
 /**
  * Listens on every address that the host resolves to. Succeeds if at least one can be bound;
- * otherwise rejects with the system error code.
+ * otherwise rejects with the system error code. An inherited socket takes precedence.
  */
 export async function listenOnAll(
   address: string,
   accept: (socket: Socket) => void,
+  inheritedSockets?: { claim(address: string, onSocket: typeof accept): BoundListener | undefined },
 ): Promise<BoundListener> {
+  const inherited = inheritedSockets?.claim(address, accept);
+  if (inherited !== undefined) return inherited;
   const { host, port: requestedPort } = parseHostPort(address)!;
   const listeners: Server[] = [];
   let port = requestedPort;

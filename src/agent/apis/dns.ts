@@ -1,4 +1,5 @@
 /** The agent's DNS listener. It serves the same zones as a member with Consul's API enabled. */
+
 import type { Socket } from 'node:net';
 import { Counter } from 'prom-client';
 import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
@@ -6,6 +7,7 @@ import { listenForClients } from '../../protocols/client-listener.js';
 import { DnsHandler } from '../../protocols/dns/handler.js';
 import { listenUdp, serveTcpConnection } from '../../protocols/dns/sockets.js';
 import { SlowClientMonitor } from '../../protocols/slow-clients.js';
+import { drainConnection } from '../../rpc/connection-drain.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import { AgentDnsBackend } from './dns-backend.js';
@@ -52,16 +54,18 @@ export async function startDns(
       void serveTcpConnection(handler, { socket, address }, slowClients);
     },
   });
-  const udpSockets = await listenUdp(handler, listener.address).catch((error: unknown) => {
+  const fds = context.inheritedSockets?.datagramFds;
+  const udpSockets = await listenUdp(handler, listener.address, fds).catch((error: unknown) => {
     listener.close();
     throw error;
   });
   return {
     address: listener.address,
-    close: async () => {
+    close: async (timeoutMs) => {
       listener.close();
       for (const socket of udpSockets) socket.close();
-      for (const socket of tcpSockets) socket.destroy();
+      const options = { time, timeoutMs, isBusy: () => false };
+      await Promise.all([...tcpSockets].map((socket) => drainConnection(socket, options)));
     },
   };
 }

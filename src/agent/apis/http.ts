@@ -55,9 +55,21 @@ export async function startHttpApi(
     const { metrics } = context;
     return c.body(await metrics.metrics(), 200, { 'content-type': metrics.contentType });
   });
-  app.route('/api/v1', createApi(context, options.catalog, sendBufferBudget));
+  const longPollLimiter = new LongPollLimiter();
+  app.route('/api/v1', createApi(context, options.catalog, sendBufferBudget, longPollLimiter));
   app.notFound(rejectRoute);
-  return startHttpListener(listenerDeps, { name: 'http', fetch: app.fetch, clients });
+  const listener = await startHttpListener(listenerDeps, {
+    name: 'http',
+    fetch: app.fetch,
+    clients,
+  });
+  return {
+    address: listener.address,
+    close: (timeoutMs) => {
+      longPollLimiter.close('the agent is stopping: send the request again');
+      return listener.close(timeoutMs);
+    },
+  };
 }
 
 function rejectRoute(c: Request): Response {
@@ -68,6 +80,7 @@ function createApi(
   context: AgentContext,
   catalog: AgentCatalog,
   sendBufferBudget: SendBufferBudget,
+  longPollLimiter: LongPollLimiter,
 ): Hono<HttpEnv> {
   const { time, logger } = context;
   const requests = new Counter({
@@ -83,7 +96,7 @@ function createApi(
     streams: {
       deps: time,
       ticker: new SharedTicker(time),
-      longPollLimiter: new LongPollLimiter(),
+      longPollLimiter,
       sendBufferBudget,
     },
   };

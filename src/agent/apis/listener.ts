@@ -11,11 +11,15 @@ const BEARER_PATTERN = /^bearer +(\S+)$/i;
 const HOST_ADVICE = 'by the agent: add it to --allowed-hosts, or use localhost or an IP address';
 
 /** Throws INVALID_ARGUMENT unless `listen` is a loopback address. */
-export function createListenerDeps({ logger, time }: AgentContext, listen: string): ListenerDeps {
+export function createListenerDeps(
+  { logger, time, inheritedSockets }: AgentContext,
+  listen: string,
+): ListenerDeps {
   if (!isLoopback(extractHost(listen)))
     throw invalidArgument(`cannot listen on ${listen}: use a loopback address`);
   return {
     listen,
+    inheritedSockets,
     logger,
     time,
     service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },

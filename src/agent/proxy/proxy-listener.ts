@@ -1,9 +1,11 @@
 /** One loopback listener, of the proxy or of a fixed port, and its client connections. */
+
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Cancel } from '../../lib/environment.js';
 import { isLoopback, parseHostPort } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
+import { drainConnection } from '../../rpc/connection-drain.js';
 import { type BoundListener, listenOnAll } from '../../rpc/tcp-listener.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
 import type { Listener } from '../context.js';
@@ -24,6 +26,8 @@ interface Connection {
   readonly socket: Socket;
   /** The request or tunnel that is being forwarded. */
   current: Exchange | Tunnel | undefined;
+  /** The response of the current request. */
+  response: ServerResponse | undefined;
   /** The number of requests whose responses have not ended. */
   requestCount: number;
   /** The bytes that had been sent when the client was last seen reading, and the time of that. */
@@ -44,8 +48,6 @@ export class ProxyListener implements Listener {
   #bound: BoundListener | undefined;
   #removeOwnAddress: Cancel | undefined;
   #cancelSweep: Cancel | undefined;
-  /** Set while the listener is closing. Called when a request or connection has ended. */
-  #onProgress: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(runtime: ProxyRuntime) {
@@ -57,7 +59,11 @@ export class ProxyListener implements Listener {
       throw invalidArgument(
         `the proxy cannot listen on "${address}": use a loopback address, such as 127.0.0.1:8658`,
       );
-    this.#bound = await listenOnAll(address, (socket) => this.#accept(socket));
+    this.#bound = await listenOnAll(
+      address,
+      (socket) => this.#accept(socket),
+      this.#runtime.inheritedSockets,
+    );
     this.address = this.#bound.address;
     this.#removeOwnAddress = this.#runtime.dialer.addOwnAddress(this.address);
   }
@@ -78,7 +84,7 @@ export class ProxyListener implements Listener {
     return deselected.length;
   }
 
-  /** Waits for the requests in progress. Tunnels have no end to wait for, and are closed then. */
+  /** Drains the connections. Upgraded ones have no end to wait for, and are closed at once. */
   close(timeoutMs: number): Promise<void> {
     this.#closed ??= this.#close(timeoutMs);
     return this.#closed;
@@ -87,18 +93,16 @@ export class ProxyListener implements Listener {
   async #close(timeoutMs: number): Promise<void> {
     this.#bound?.close();
     this.#removeOwnAddress?.();
-    const cancelTimer = this.#runtime.time.after(timeoutMs, () => this.#abortAll());
-    await new Promise<void>((resolve) => {
-      this.#onProgress = () => {
-        if (this.#connections.size === 0) resolve();
-        else if (![...this.#connections.values()].some(hasRequestInProgress)) this.#abortAll();
-      };
-      for (const { socket, current } of this.#connections.values())
-        if (current === undefined) socket.destroy();
-      if (timeoutMs === 0) this.#abortAll();
-      this.#onProgress();
-    });
-    cancelTimer();
+    const { time } = this.#runtime;
+    const drain = async (connection: Connection): Promise<void> => {
+      const { socket, current, response } = connection;
+      if (response !== undefined) response.shouldKeepAlive = false;
+      if (timeoutMs === 0 || (current instanceof Exchange && current.isUpgraded)) current?.abort();
+      await drainConnection(socket, { time, timeoutMs, isBusy: () => isBusy(connection) });
+      // After an orderly close, a tunnel may still be sending the client's last bytes.
+      if (!socket.readableEnded) connection.current?.abort();
+    };
+    await Promise.all([...this.#connections.values()].map(drain));
     this.#cancelSweep?.();
     this.#http?.close();
   }
@@ -133,6 +137,7 @@ export class ProxyListener implements Listener {
     const connection: Connection = {
       socket,
       current: undefined,
+      response: undefined,
       requestCount: 0,
       sentBytes: 0,
       sentAtMs: time.nowMs(),
@@ -142,7 +147,6 @@ export class ProxyListener implements Listener {
     socket.once('close', () => {
       this.#connections.delete(socket);
       metrics.connections.dec();
-      this.#onProgress?.();
     });
     return connection;
   }
@@ -204,12 +208,13 @@ export class ProxyListener implements Listener {
       if (connection.socket.destroyed) return;
       const exchange = new Exchange(this.#runtime, request, response);
       connection.current = exchange;
-      if (this.#onProgress !== undefined) response.shouldKeepAlive = false;
+      connection.response = response;
+      if (this.#closed !== undefined) response.shouldKeepAlive = false;
       response.on('close', () => {
         exchange.onClientClosed();
         connection.requestCount--;
         if (connection.current === exchange) connection.current = undefined;
-        if (this.#onProgress !== undefined) connection.socket.destroySoon();
+        if (connection.response === response) connection.response = undefined;
       });
       exchange.start(this.#mode?.route, wantsUpgrade);
     };
@@ -287,6 +292,7 @@ export class ProxyListener implements Listener {
   }
 }
 
-function hasRequestInProgress({ current }: Connection): boolean {
+function isBusy({ current }: Connection): boolean {
+  if (current instanceof Tunnel) return current.isAwaitingResponse;
   return current instanceof Exchange && !current.isUpgraded;
 }

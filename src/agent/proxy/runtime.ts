@@ -1,5 +1,7 @@
 /** The state that the proxy and the fixed ports of one agent share. */
+
 import type { Logger, Time } from '../../lib/environment.js';
+import type { InheritedSockets } from '../../rpc/inherited-sockets.js';
 import type { AgentContext } from '../context.js';
 import { Dialer } from './dialer.js';
 import { ProxyMetrics } from './metrics.js';
@@ -8,6 +10,8 @@ import { ServiceTable } from './services.js';
 export interface ProxyRuntime {
   readonly time: Time;
   readonly logger: Logger;
+  /** The listening sockets from systemd, if the process was socket-activated. */
+  readonly inheritedSockets?: InheritedSockets | undefined;
   /** The name of the sticky header, in lowercase. */
   readonly stickyHeader: string;
   readonly metrics: ProxyMetrics;
@@ -30,6 +34,7 @@ function createRuntime(context: AgentContext): ProxyRuntime {
   return {
     time,
     logger,
+    inheritedSockets: context.inheritedSockets,
     stickyHeader: settings.stickyHeader.toLowerCase(),
     metrics,
     dialer: new Dialer(time),

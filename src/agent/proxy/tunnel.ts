@@ -27,6 +27,8 @@ export interface TunnelHandler {
 }
 
 export class Tunnel implements CallHandler {
+  /** True while connecting, and while the last bytes came from the client. */
+  isAwaitingResponse = true;
   readonly #runtime: ProxyRuntime;
   readonly #client: Socket;
   readonly #handler: TunnelHandler;
@@ -86,6 +88,11 @@ export class Tunnel implements CallHandler {
       this.#upstream = result;
       this.#handler.onConnected();
       splice(this.#client, result);
+      this.isAwaitingResponse = false;
+      for (const socket of [this.#client, result])
+        socket.on('data', () => {
+          this.isAwaitingResponse = socket === this.#client;
+        });
     });
   }
 }

@@ -1,5 +1,10 @@
 /** Serves DNS queries on UDP sockets and TCP connections. */
-import { createSocket, type Socket as PacketSocket, type RemoteInfo } from 'node:dgram';
+import {
+  type BindOptions,
+  createSocket,
+  type Socket as PacketSocket,
+  type RemoteInfo,
+} from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
@@ -17,14 +22,23 @@ const RECEIVE_BUFFER_BYTES = 1024 * 1024;
 
 /**
  * Binds a UDP socket on every address of the host. Rejects with the system error if any bind fails.
+ * An inherited socket with that address takes precedence, and the other inherited ones are closed.
  */
 export async function listenUdp(
   handler: DnsHandler,
   listenAddress: string,
+  inheritedFds: readonly number[] = [],
 ): Promise<readonly PacketSocket[]> {
   const { host, port } = parseHostPort(listenAddress)!;
   const sockets: PacketSocket[] = [];
   try {
+    for (const fd of inheritedFds) {
+      const socket = await listen(handler, { fd, family: 4 });
+      const bound = socket.address();
+      if (bound.address === host && bound.port === port) sockets.push(socket);
+      else socket.close();
+    }
+    if (sockets.length > 0) return sockets;
     for (const { address, family } of await lookup(host, { all: true }))
       sockets.push(await listen(handler, { address, port, family }));
     return sockets;
@@ -34,15 +48,9 @@ export async function listenUdp(
   }
 }
 
-interface BindAddress {
-  readonly address: string;
-  readonly port: number;
-  readonly family: number;
-}
-
 function listen(
   handler: DnsHandler,
-  { address, port, family }: BindAddress,
+  { family, ...bindOptions }: BindOptions & { readonly family: number },
 ): Promise<PacketSocket> {
   const socket = createSocket({
     type: family === 4 ? 'udp4' : 'udp6',
@@ -53,7 +61,7 @@ function listen(
   socket.on('message', (message, remoteInfo) => receive(handler, socket, message, remoteInfo));
   return new Promise((resolve, reject) => {
     socket.once('error', reject);
-    socket.bind({ address, port }, () => {
+    socket.bind(bindOptions, () => {
       socket.off('error', reject);
       // Ignore send errors: the client retries its query.
       socket.on('error', () => {});

@@ -1,10 +1,12 @@
 /** An HTTP/1.1 server on a client listener, with timeouts and limits for slow clients. */
-import { createServer, type Server } from 'node:http';
+
+import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import type { ProtocolServer } from '../../api/protocol-adapter.js';
 import type { Time } from '../../lib/environment.js';
 import { HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
+import { drainConnection } from '../../rpc/connection-drain.js';
 import { type Client, type ListenerDeps, listenForClients } from '../client-listener.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { HTTP_COMPAT_IDLE_MS_MAX } from './limits.js';
@@ -38,6 +40,8 @@ export async function startHttpListener(
   const requestListener = getRequestListener(fetch, { overrideGlobalObjects: false });
   const server = createServer(TIMEOUTS, serializePipelined(requestListener, slowClients));
   server.timeout = HTTP_STALL_TIMEOUT_MS;
+  // Only with inherited sockets can a client send its next request to this address.
+  const drain = deps.inheritedSockets && createDrain(server, clients, time);
   const listener = await listenForClients(deps, {
     name,
     protocols: ['http/1.1'],
@@ -55,8 +59,30 @@ export async function startHttpListener(
     address: listener.address,
     close: async (withinMs) => {
       listener.close();
-      await close(server, clients, { time, withinMs });
+      if (drain !== undefined) await drain(withinMs);
+      else await close(server, clients, { time, withinMs });
     },
+  };
+}
+
+/** Returns a function that closes the server without failing requests on keep-alive connections. */
+function createDrain(server: Server, connections: ReadonlyMap<Socket, unknown>, time: Time) {
+  const lastResponses = new WeakMap<Socket, ServerResponse>();
+  let isDraining = false;
+  server.prependListener('request', ({ socket }, response) => {
+    lastResponses.set(socket, response);
+    if (isDraining) response.shouldKeepAlive = false;
+  });
+  return async (timeoutMs: number): Promise<void> => {
+    isDraining = true;
+    const drains = [...connections.keys()].map((socket) => {
+      const response = lastResponses.get(socket);
+      if (response !== undefined) response.shouldKeepAlive = false;
+      const isBusy = () => lastResponses.get(socket)?.writableEnded === false;
+      return drainConnection(socket, { time, timeoutMs, isBusy });
+    });
+    await Promise.all(drains);
+    server.close();
   };
 }
 

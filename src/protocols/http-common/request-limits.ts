@@ -84,6 +84,7 @@ export class ResponseScheduler {
  */
 export class LongPollLimiter {
   #count = 0;
+  #closeError: RollcallError | undefined;
   /** The number of waiting requests for each quota key (see `admission/fair-share.ts`). */
   readonly #countByQuotaKey = new UsageCounter();
   readonly #closeListeners = new Set<(error: RollcallError) => void>();
@@ -112,6 +113,9 @@ export class LongPollLimiter {
     this.#countByQuotaKey.add(key, 1);
     connection.setTimeout(0);
     this.#closeListeners.add(onClose);
+    const error = this.#closeError;
+    if (error !== undefined)
+      queueMicrotask(() => this.#closeListeners.has(onClose) && onClose(error));
     return () => {
       this.#closeListeners.delete(onClose);
       this.#count--;
@@ -120,9 +124,10 @@ export class LongPollLimiter {
     };
   }
 
-  /** Ends all waits, because the listener is closing. */
-  close(): void {
-    const error = new RollcallError('UNAVAILABLE', 'this member is shutting down: use another one');
+  /** Ends all present and later waits, because the listener is closing. */
+  close(message = 'this member is shutting down: use another one'): void {
+    const error = new RollcallError('UNAVAILABLE', message);
+    this.#closeError = error;
     for (const onClose of [...this.#closeListeners]) onClose(error);
   }
 }

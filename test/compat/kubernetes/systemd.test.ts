@@ -122,7 +122,8 @@ test("systemd-analyze accepts the agent's units", (context) => {
   const hasSystemdAnalyze = spawnSync('systemd-analyze', ['--version']).status === 0;
   skipIfMissing(context, hasSystemdAnalyze ? undefined : 'needs systemd-analyze');
   const directory = createTempDir();
-  const units = ['rollcall-agent.service', 'rollcall-agent-leave.service'].map((name) => {
+  const names = ['rollcall-agent.service', 'rollcall-agent.socket', 'rollcall-agent-leave.service'];
+  const units = names.map((name) => {
     const text = readFileSync(join(UNIT_FILE, '..', name), 'utf8');
     writeFileSync(join(directory, name), text.replaceAll('=rollcall agent', `=${MAIN} agent`));
     return join(directory, name);

@@ -28,7 +28,7 @@ const PORTS = [
 const AGENT_HELP = `
 All ports are on 127.0.0.1. The agent starts and serves its cached catalog while the cluster is down.
 
-SIGHUP reloads the service files. SIGTERM stops the agent and closes proxied connections, but its instances stay
+SIGHUP reloads the service files. SIGTERM stops the agent after the requests in flight, but its instances stay
 registered for --session-timeout, so that a restart removes none. Run \`rollcall agent leave\` before the host shuts down.`;
 
 type PortFlag = number | 'auto' | 'off';

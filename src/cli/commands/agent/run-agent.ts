@@ -1,7 +1,9 @@
 /** Runs the agent for `rollcall agent`: prints one line when it is ready, and handles signals. */
+
 import { Agent, type AgentOptions } from '../../../agent/agent.js';
 import { makeDirectory, PRIVATE_DIR_MODE, restrictToOwner } from '../../../lib/fs/directories.js';
 import { createRepeatSignalDetector, SHUTDOWN_SIGNALS } from '../../../lifecycle/signals.js';
+import { InheritedSockets } from '../../../rpc/inherited-sockets.js';
 import { lockDirectory } from '../../../storage/data-dir-lock.js';
 import { EXIT, Failure } from '../../errors.js';
 import { keepAliveUntilAbort, onSignals } from '../../exec/signals.js';
@@ -22,7 +24,9 @@ export async function runAgent(
   const stopSignal = createStopSignal();
   // A request that arrives during startup waits for it.
   let starting: Promise<Agent> | undefined;
-  const getAgent = () => (starting ??= Agent.start({ ...options, logger }));
+  const start = async () =>
+    Agent.start({ ...options, logger, inheritedSockets: InheritedSockets.take() });
+  const getAgent = () => (starting ??= start());
   const control = await listenForControl(dataDir, async (action) => (await getAgent())[action]());
   onSignals(['SIGHUP'], () => {
     getAgent()
