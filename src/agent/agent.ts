@@ -88,9 +88,12 @@ export class Agent {
     return agent;
   }
 
-  /** Applies the service files. Rejects, and changes nothing, if any of them is invalid. */
-  reload(): Promise<void> {
-    return this.#serialize(async () => {
+  /**
+   * Applies the service files. Rejects, and changes nothing, if any of them is invalid. Also
+   * rejects if a registration is refused; the other changes then stay in effect.
+   */
+  async reload(): Promise<void> {
+    await this.#serialize(async () => {
       if (this.#notReadyReason !== undefined)
         throw new RollcallError('CLOSED', `cannot reload: ${this.#notReadyReason}`);
       const { services, fixedPorts, errors } = await this.#loadConfig();
@@ -102,6 +105,10 @@ export class Agent {
       const fields = { services: services.length, fixedPorts: fixedPorts.length };
       this.#context.logger.info(fields, 'reloaded the service files');
     });
+    const refusals = await this.#registry.findRefusals();
+    if (refusals.length === 0) return;
+    const summary = 'the service files were applied, but registrations were refused:';
+    throw new RollcallError('INVALID_ARGUMENT', [summary, ...refusals].join('\n  '));
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Applies the services of the service files to the instance table. */
+import { sleep } from '../../lib/time/timeout.js';
 import { invalidArgument } from '../../model/errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import {
@@ -11,7 +12,7 @@ import {
   validateRecord,
 } from './instance-record.js';
 import type { InstanceTable } from './instance-table.js';
-import { IDENTITIES_MAX, INSTANCES_MAX } from './limits.js';
+import { IDENTITIES_MAX, INSTANCES_MAX, RELOAD_CONFIRM_MS } from './limits.js';
 import type { ServiceDefinition } from './service-definition.js';
 import type { Sessions } from './sessions.js';
 import type { StateFiles } from './state-files.js';
@@ -28,6 +29,8 @@ export class FileServices {
   readonly #deps: FileServicesDeps;
   /** The records of the previous run, which supply the check results for the first commit. */
   #stored: ReadonlyMap<string, InstanceRecord> | undefined;
+  /** The messages for the services that the agent itself rejected in the latest change. */
+  #rejections: string[] = [];
 
   constructor(deps: FileServicesDeps, stored: readonly InstanceRecord[]) {
     this.#deps = deps;
@@ -44,6 +47,7 @@ export class FileServices {
       throw invalidArgument(
         `the service files use ${tokenCount} tokens, and the limit is ${IDENTITIES_MAX}: let services share a token`,
       );
+    this.#rejections = [];
     const files = new Map<string, string>();
     const valid = services.filter((service) => {
       const key = toKey(service.spec);
@@ -57,6 +61,20 @@ export class FileServices {
       commit: () => this.#deps.table.change(() => this.#commit(valid, keys, invalidFiles)),
       rollback: async () => {},
     };
+  }
+
+  async findRefusals(): Promise<string[]> {
+    const { table, context } = this.#deps;
+    const refusals = [...this.#rejections];
+    const entries = table.entries.filter(({ record }) => record.file !== undefined);
+    const attempts = entries.map(async (entry) => {
+      const error = await table.findRefusal(entry);
+      if (error !== undefined) refusals.push(describeRefusal(entry.record, error.message));
+    });
+    const finished = new AbortController();
+    void Promise.all(attempts).then(() => finished.abort());
+    await sleep(context.time, RELOAD_CONFIRM_MS, finished.signal);
+    return refusals.toSorted();
   }
 
   #validate(service: ServiceDefinition): string | undefined {
@@ -123,9 +141,18 @@ export class FileServices {
   }
 
   #logRejection({ file, spec }: ServiceDefinition, error: string): void {
+    const message = describeRefusal({ file, spec }, error);
+    this.#rejections.push(message);
     this.#deps.context.logger.error(
       { event: 'agent.registration_failed', service: spec.service, id: spec.id, file },
-      `${file}: cannot register ${toKey(spec)}: ${error}`,
+      message,
     );
   }
+}
+
+function describeRefusal(
+  { file, spec }: InstanceRecord | Pick<ServiceDefinition, 'file' | 'spec'>,
+  error: string,
+): string {
+  return `${file}: cannot register ${toKey(spec)}: ${error}`;
 }

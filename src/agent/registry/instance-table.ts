@@ -168,6 +168,13 @@ export class InstanceTable {
     return this.set(record);
   }
 
+  /** Writes an instance again, and resolves with the error if the cluster refuses it. */
+  async findRefusal(entry: Entry): Promise<RollcallError | undefined> {
+    this.#write(entry);
+    const error = await entry.lastWrite;
+    return error !== undefined && isRejection(error) ? error : undefined;
+  }
+
   /** Stops accepting changes, finishes those that were accepted, and stops the checks. */
   async stop(): Promise<void> {
     this.#isStopped = true;

@@ -11,3 +11,6 @@ export const IDENTITIES_MAX = 64;
 export const PENDING_CHANGES_MAX = 1_024;
 /** The number of recently identified tokens that are kept. */
 export const RECENT_TOKENS_MAX = 1_024;
+
+/** How long a reload waits for the cluster. It must also finish while the cluster is down. */
+export const RELOAD_CONFIRM_MS = 5_000;

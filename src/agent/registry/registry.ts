@@ -31,6 +31,11 @@ export interface Registry {
     services: readonly ServiceDefinition[],
     invalidFiles?: readonly string[],
   ): Promise<PreparedChange>;
+  /**
+   * Returns a message for each service of the files that the agent or the cluster has refused. It
+   * waits for the cluster for a limited time, and silence is not a refusal.
+   */
+  findRefusals(): Promise<string[]>;
   /** Stops accepting changes, drains and deregisters. The next start registers the same again. */
   leave(): Promise<void>;
   /** Stops, and leaves the sessions and instances in the cluster for the next start to resume. */
@@ -76,6 +81,7 @@ export async function startRegistry(
     instances: new ApiInstances(context, table, identities),
     identities,
     prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
+    findRefusals: () => fileServices.findRefusals(),
     leave: () => stop('leave'),
     close: () => stop('detach'),
   };

@@ -168,3 +168,20 @@ test('environment variables configure the agent, and flags override them', async
   for (const name of ['ALLOW_LOCAL_REGISTRATION', 'ALOWED_HOSTS', 'DNS_PORT'])
     expect(await start({ [name]: 'no' }).ended).toMatchObject({ code: 2, err: mentioning(name) });
 });
+
+test('a reload fails while the cluster refuses a registration, but not while it is down', async () => {
+  const { cluster, client, agent, listPorts } = await setUp();
+  const holder = await client.register('db', { address: '10.0.0.2', port: 80 }, { id: 'a' });
+  await agent.start();
+  agent.writeFile('db.yaml', { service: 'db', id: 'a', port: 5432 });
+  agent.writeFile('web.yaml', { service: 'web', port: 8001 });
+  const refused = { code: 1, err: expect.stringMatching(/db.yaml.*ID_IN_USE/) };
+  expect(await agent.control('reload')).toMatchObject(refused);
+  expect(await listPorts()).toContain(8001);
+  expect(await agent.control('reload')).toMatchObject(refused);
+  await holder.close();
+  expect((await agent.control('reload')).code).toBe(0);
+  await cluster.killAll();
+  agent.writeFile('web.yaml', { service: 'web', port: 8002 });
+  expect((await agent.control('reload')).code).toBe(0);
+});
