@@ -14,7 +14,7 @@ import { type Exit, Failure, UsageError } from './errors.js';
 import { type Column, printRows, printText } from './output.js';
 
 /** The environment variables that a context sets. */
-const CONTEXT_VARIABLES = [
+export const CONTEXT_VARIABLES = [
   'ROLLCALL_ENDPOINTS',
   'ROLLCALL_CA',
   'ROLLCALL_CERT',

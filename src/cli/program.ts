@@ -2,6 +2,7 @@
  * Assembles the `rollcall` command tree. Building it does not load the server, the SDK or gRPC, so
  * help appears instantly.
  */
+
 import { resolve } from 'node:path';
 import { type Help, Option } from 'commander';
 import { DEFAULT_CA } from '../client/find-endpoints.js';
@@ -17,6 +18,7 @@ import {
 } from './help.js';
 import { parseEndpoints } from './option-parsers.js';
 import { printableError } from './output.js';
+import { useSystemAgentSettings } from './system-agent.js';
 
 type CommandRegistrar = (program: Command) => void;
 
@@ -200,7 +202,7 @@ function addCredentialOptions(program: Command): void {
     .on('option:insecure', () => setVariable('ROLLCALL_INSECURE', 'true'))
     .on('option:namespace', (name: string) => setVariable('ROLLCALL_NAMESPACE', name))
     .on('option:context', (name: string) => setVariable('ROLLCALL_CONTEXT', name))
-    .hook('preAction', (_, { parent }) => {
+    .hook('preAction', (_, command) => {
       const { ROLLCALL_CONTEXT: name } = process.env;
       // Precedence: a flag overrides the context. A context selected by `--context` overrides
       // environment variables, but one selected by ROLLCALL_CONTEXT does not.
@@ -208,7 +210,8 @@ function addCredentialOptions(program: Command): void {
         variablesFromFlags.has('ROLLCALL_CONTEXT')
           ? variablesFromFlags.has(variable)
           : Boolean(process.env[variable]);
-      if (name && parent?.name() !== 'context') useContext(name, overridesContext);
+      if (name && command.parent?.name() !== 'context') useContext(name, overridesContext);
+      else useSystemAgentSettings(command as Command);
     });
 }
 

@@ -18,10 +18,17 @@ const WRITABLE_BY_OTHERS = 0o022;
  * Returns the endpoints as comma-separated HOST:PORT values. `warn` is called with the reason if an
  * endpoint file is not trusted.
  */
-export function findEndpoints(warn: (reason: string) => void = () => {}): string {
+export function findEndpoints(warn?: (reason: string) => void): string {
+  return findConfiguredEndpoints(warn) ?? ENDPOINT_DEFAULT;
+}
+
+/** Like `findEndpoints`, but without the default. */
+export function findConfiguredEndpoints(
+  warn: (reason: string) => void = () => {},
+): string | undefined {
   const envEndpoints = process.env.ROLLCALL_ENDPOINTS;
   if (envEndpoints !== undefined && envEndpoints.trim() !== '') return envEndpoints;
-  return findEndpointFile(process.cwd(), warn) ?? ENDPOINT_DEFAULT;
+  return findEndpointFile(process.cwd(), warn);
 }
 
 function findEndpointFile(startDir: string, warn: (reason: string) => void): string | undefined {

@@ -131,6 +131,18 @@ async function expectSecured(site: Site): Promise<void> {
   ]);
 }
 
+/** Commands need no flags beside an agent, and its ports stay open while it is not running. */
+async function expectAgentOperable(site: Site): Promise<void> {
+  const run = (script: string) => site.run('host2', script);
+  expect(await run('rollcall agent reload && rollcall instances web')).toContain('host1-8000');
+  const asNobody = 'cd / && setpriv --reuid 65534 rollcall instances web 2>&1 || echo failed';
+  expect(await run(`(${asNobody})`)).toMatch(/--token-file.*failed/s);
+  const upgrade = 'cp /usr/local/bin/rollcall new && install -m 755 new /usr/local/bin/rollcall';
+  expect(await run(`${upgrade} && systemctl restart rollcall-agent && ${CALL_WEB}`)).toContain(
+    'hello from',
+  );
+}
+
 /** Erases all members' data, and restores the guide's backup with the runbook's command. */
 async function expectRestorable(site: Site): Promise<void> {
   const [, restore] = /systemd \| `(rollcall backup restore .*)`/.exec(
@@ -163,6 +175,8 @@ test('the production guide yields a secured cluster with a service, alerts and b
     await site.untilOutput('host1', CALL_WEB, `hello from ${host}`);
     await site.untilOutput(host, 'ls /var/backups/rollcall', '.backup');
   }
+
+  await expectAgentOperable(site);
 
   // At boot, systemd applies tmpfiles.conf again, now to the agent's files too.
   const restart = 'systemctl restart rollcall rollcall-agent';

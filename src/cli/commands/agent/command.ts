@@ -1,5 +1,6 @@
 /** `rollcall agent`: runs the agent of this host. Its code is loaded only when it starts. */
 
+import { existsSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
@@ -11,6 +12,7 @@ import { type Command, getExplicitEndpoints } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { parseHost, parseName, parsePort } from '../../option-parsers.js';
 import { note, printLine } from '../../output.js';
+import { SYSTEM_AGENT_DATA_DIR } from '../../system-agent.js';
 import { addVariables, checkVariables } from './environment.js';
 
 const SESSION_TIMEOUT_MS_DEFAULT = 30_000;
@@ -96,13 +98,16 @@ export function addAgent(program: Command): void {
 function addControl(parent: Command, action: 'reload' | 'leave', description: string): void {
   const command: Command = parent
     .child(action, description)
-    .option('--data-dir <dir>', DATA_DIR_HELP)
+    .option(
+      '--data-dir <dir>',
+      "the agent's data directory (default: that of your own agent, else of the systemd unit)",
+    )
     .action(async () => {
       const { sendControl } = await import('./control-socket.js');
-      await sendControl(getDataDir(command), action);
+      await sendControl(findRunningDataDir(command), action);
       printLine(action === 'reload' ? 'reloaded' : 'left');
     })
-    .examples([['--data-dir /var/lib/rollcall-agent', 'for the agent of the systemd unit']]);
+    .examples([['', 'for the agent of this host']]);
 }
 
 async function start(command: Command, flags: AgentFlags): Promise<void> {
@@ -146,6 +151,14 @@ function getDataDir(command: Command): string {
   const { dataDir } = command.optsWithGlobals<{ readonly dataDir?: string }>();
   const stateHome = process.env.XDG_STATE_HOME || join(homedir(), '.local', 'state');
   return resolve(dataDir ?? join(stateHome, 'rollcall', 'agent'));
+}
+
+/** The user's own agent takes precedence. It removes its control socket when it stops. */
+function findRunningDataDir(command: Command): string {
+  const dataDir = getDataDir(command);
+  const isExplicit = command.optsWithGlobals().dataDir !== undefined;
+  if (isExplicit || existsSync(join(dataDir, 'control.sock'))) return dataDir;
+  return existsSync(SYSTEM_AGENT_DATA_DIR) ? SYSTEM_AGENT_DATA_DIR : dataDir;
 }
 
 function parsePortFlag(text: string): PortFlag {
