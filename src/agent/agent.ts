@@ -9,6 +9,7 @@ import { connectInternal } from '../client/connect.js';
 import { findTls } from '../client/find-endpoints.js';
 import type { ClientOptions } from '../client/index.js';
 import type { Logger } from '../lib/environment.js';
+import { extractHost, parseHostPort } from '../lib/net/address.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { RollcallError } from '../model/errors.js';
 import { formatAgentLabel } from '../model/session.js';
@@ -17,7 +18,10 @@ import { listenOnAll } from '../rpc/tcp-listener.js';
 import { AgentCatalog } from './catalog/agent-catalog.js';
 import { type ConfigError, loadConfig } from './config/load-config.js';
 import type { AgentContext, AgentSettings, Listener, PreparedChange } from './context.js';
+import type { LocalIdentities } from './local-instances.js';
+import { createNetworkContext, type NetworkOptions, openTokenFile } from './network-context.js';
 import { FixedPorts } from './proxy/fixed-ports.js';
+import { RecentIdentities } from './registry/identities.js';
 import { type Registry, startRegistry } from './registry/registry.js';
 
 export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
@@ -30,11 +34,23 @@ export interface AgentOptions {
   readonly clientOptions?: ClientOptions;
   /** The loopback port of each listener. 0 picks a free port, and an omitted one stays closed. */
   readonly ports: Partial<Record<AgentListenerName, number>>;
+  /** Another address on which the same ports are opened. */
+  readonly network?: NetworkOptions | undefined;
+  /** The HOST:PORT of a listener for only metrics and probes. */
+  readonly metricsListen?: string | undefined;
   readonly logger: Logger;
   /** The listening sockets from systemd, if the process was socket-activated. */
   readonly inheritedSockets?: InheritedSockets | undefined;
 }
 
+/** What the listeners of one IP address share. */
+interface AddressDeps {
+  readonly context: AgentContext;
+  readonly catalog: AgentCatalog;
+  readonly identities: LocalIdentities;
+}
+
+const LOOPBACK = '127.0.0.1';
 /** The time that requests in flight get to finish when the agent stops. */
 const CLOSE_TIMEOUT_MS = 5_000;
 
@@ -47,6 +63,7 @@ export class Agent {
   readonly #fixedPorts: FixedPorts;
   readonly #listeners: Listener[] = [];
   readonly #configErrors: Gauge;
+  #network: AddressDeps | undefined;
   /** Reloads, leaves and the shutdown run one at a time. */
   #lastOperation: Promise<unknown> = Promise.resolve();
   #notReadyReason: string | undefined = 'the agent is starting';
@@ -78,7 +95,7 @@ export class Agent {
     const agent = new Agent(context, registry);
     try {
       await agent.#applyInitialConfig();
-      await agent.#listen(options.ports);
+      await agent.#listen(options);
     } catch (error) {
       await agent.close();
       throw error;
@@ -137,7 +154,8 @@ export class Agent {
       await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
       await this.#registry.close();
       await this.#catalog.close();
-      await this.#context.client.close();
+      this.#network?.catalog.close();
+      await Promise.all([this.#context.client.close(), this.#network?.context.client.close()]);
     });
   }
 
@@ -176,11 +194,38 @@ export class Agent {
     }
   }
 
-  async #listen(ports: AgentOptions['ports']): Promise<void> {
-    const [context, catalog] = [this.#context, this.#catalog];
-    const { instances, identities } = this.#registry;
+  async #listen({ ports, network, metricsListen }: AgentOptions): Promise<void> {
+    const registries = [this.#context.metrics];
+    const { identities } = this.#registry;
+    const local = this.#createStarters(
+      { context: this.#context, catalog: this.#catalog, identities },
+      registries,
+    );
+    this.#network = network && createNetworkDeps(this.#context, network);
+    if (this.#network !== undefined) registries.push(this.#network.context.metrics);
+    const remote = this.#network && this.#createStarters(this.#network, registries);
+    for (const name of AGENT_LISTENERS) {
+      if (ports[name] === undefined) continue;
+      const listener = await openPort(name, LOOPBACK, ports[name], local[name]);
+      this.#listeners.push(listener);
+      this.addresses[name] = listener.address;
+      const { port } = parseHostPort(listener.address)!;
+      if (network && remote)
+        this.#listeners.push(await openPort(name, network.host, port, remote[name]));
+    }
+    if (metricsListen === undefined) return;
+    const { startMetricsApi } = await import('./apis/http.js');
+    const options = { listen: metricsListen, registries, getReadiness: () => this.#notReadyReason };
+    this.#listeners.push(await startMetricsApi(this.#context, options));
+  }
+
+  #createStarters(
+    { context, catalog, identities }: AddressDeps,
+    registries: readonly MetricsRegistry[],
+  ): Record<AgentListenerName, (listen: string) => Promise<Listener>> {
+    const { instances } = this.#registry;
     const getReadiness = () => this.#notReadyReason;
-    const starters: Record<AgentListenerName, (listen: string) => Promise<Listener>> = {
+    return {
       proxy: async (listen) => (await import('./proxy/proxy.js')).startProxy(context, { listen }),
       consul: async (listen) => {
         const { startConsulApi } = await import('./apis/consul.js');
@@ -191,38 +236,41 @@ export class Agent {
         (await import('./apis/xds.js')).startXds(context, { listen, catalog, identities }),
       http: async (listen) => {
         const { startHttpApi } = await import('./apis/http.js');
-        return startHttpApi(context, { listen, catalog, identities, getReadiness });
+        return startHttpApi(context, { listen, catalog, identities, getReadiness, registries });
       },
     };
-    for (const name of AGENT_LISTENERS) {
-      if (ports[name] === undefined) continue;
-      const listener = await openPort(name, ports[name], starters[name]);
-      this.#listeners.push(listener);
-      this.addresses[name] = listener.address;
-    }
   }
+}
+
+function createNetworkDeps(agentContext: AgentContext, options: NetworkOptions): AddressDeps {
+  const context = createNetworkContext(agentContext, options);
+  const identities = new RecentIdentities();
+  return { context, identities, catalog: new AgentCatalog(context, identities) };
 }
 
 /**
  * Fails before any session is resumed. Otherwise an agent in a crash loop would keep its instances
  * registered without checking them.
  */
-async function checkPrerequisites({
-  settings,
-  ports,
-  inheritedSockets,
-}: AgentOptions): Promise<void> {
+async function checkPrerequisites(options: AgentOptions): Promise<void> {
+  const { settings, ports, inheritedSockets, network, metricsListen } = options;
+  const hosts = network === undefined ? [LOOPBACK] : [LOOPBACK, network.host];
+  if (network !== undefined) openTokenFile(network.tokenFile);
   if (settings.servicesDir !== undefined)
     requireDirectory((await loadConfig(settings.servicesDir, settings)).errors, settings);
-  const exposed = inheritedSockets?.unclaimed.find((address) => !address.startsWith('127.0.0.1:'));
+  const exposed = inheritedSockets?.unclaimed.find(
+    (address) => address !== metricsListen && !hosts.includes(extractHost(address)),
+  );
   if (exposed !== undefined)
     throw new Error(
-      `cannot serve the socket ${exposed} from systemd: use ListenStream=127.0.0.1:PORT`,
+      `cannot serve the socket ${exposed} from systemd: use 127.0.0.1:PORT, or the address of --listen`,
     );
   const bind = (listen: string) =>
     listenOnAll(listen, (socket) => socket.destroy(), inheritedSockets);
   for (const name of AGENT_LISTENERS)
-    if (ports[name] !== undefined) (await openPort(name, ports[name], bind)).close();
+    for (const host of hosts)
+      if (ports[name] !== undefined) (await openPort(name, host, ports[name], bind)).close();
+  if (metricsListen !== undefined) (await bind(metricsListen)).close();
 }
 
 function startInheritedSockets({ inheritedSockets, logger }: AgentContext): void {
@@ -242,11 +290,16 @@ function requireDirectory(errors: readonly ConfigError[], { servicesDir }: Agent
 
 function openPort<Result>(
   name: AgentListenerName,
+  host: string,
   port: number,
   open: (listen: string) => Promise<Result>,
 ): Promise<Result> {
-  return open(`127.0.0.1:${port}`).catch((cause: Error) => {
-    const text = `cannot open the ${name} port ${port}: ${cause.message}; set --${name}-port to another port, or to off`;
+  return open(`${host}:${port}`).catch((cause: NodeJS.ErrnoException) => {
+    const advice =
+      cause.code === 'EADDRNOTAVAIL'
+        ? 'set --listen to an address of this host'
+        : `set --${name}-port to another port, or to off`;
+    const text = `cannot open the ${name} port ${port}: ${cause.message}; ${advice}`;
     throw new Error(text, { cause });
   });
 }

@@ -1,5 +1,6 @@
 /** The settings and dependencies that all parts of the agent share. */
 
+import type { Socket } from 'node:net';
 import type { Registry } from 'prom-client';
 import type { InternalClient } from '../client/api/internal.js';
 import type { ClientOptions } from '../client/index.js';
@@ -25,7 +26,17 @@ export interface AgentSettings {
   readonly stickyHeader: string;
 }
 
+/** The restriction of listeners whose clients are not trusted like programs on loopback. */
+export interface NetworkAccess {
+  /** Comma-separated CIDR ranges. */
+  readonly allowedNetworks: string;
+  /** Returns whether the client is in those ranges, and rejects its connection otherwise. */
+  admit(socket: Socket): boolean;
+}
+
 export interface AgentContext {
+  /** Set for the `--listen` address, where `client` and `connect` have that address's token. */
+  readonly network?: NetworkAccess | undefined;
   readonly settings: AgentSettings;
   readonly time: Time;
   readonly logger: Logger;

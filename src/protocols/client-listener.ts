@@ -39,13 +39,24 @@ export interface ListenerDeps extends Pick<ProtocolContext, 'listen' | 'tls' | '
     readonly access: Pick<AccessChecker, 'isOperator'>;
   };
   readonly metrics: Pick<ProtocolMetrics, 'plaintext'>;
+  /** Returns false if it has rejected the connection, which then counts against no limit. */
+  readonly admit?: ((socket: Socket) => boolean) | undefined;
   /** The listening sockets from systemd, if the process was socket-activated. */
   readonly inheritedSockets?: InheritedSockets | undefined;
 }
 
 /** Starts a client listener. Rejects with the system error if it cannot listen. */
 export async function listenForClients(
-  { listen, service, metrics, tls: configuredTls, logger, time, inheritedSockets }: ListenerDeps,
+  {
+    listen,
+    service,
+    metrics,
+    tls: configuredTls,
+    logger,
+    time,
+    inheritedSockets,
+    admit,
+  }: ListenerDeps,
   { name, protocols, isPlaintextOnly = false, onConnection }: ListenerOptions,
 ): Promise<BoundListener> {
   const tls = isPlaintextOnly ? undefined : configuredTls;
@@ -75,6 +86,7 @@ export async function listenForClients(
   const accept = (socket: Socket): void => {
     // A socket without a peer was reset while it waited in the accept queue.
     if (socket.remoteAddress === undefined) return void socket.destroy();
+    if (admit?.(socket) === false) return;
     const connection = toAdmittedConnection(socket);
     if (connections.admit(connection)) {
       const origin = formatRemoteAddress(socket);

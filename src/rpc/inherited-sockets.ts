@@ -5,7 +5,9 @@
  * A listener gets the socket that has its address. No connection is accepted before `start` or
  * after `stop`, because the next process can serve it.
  */
+import { fstatSync, readFileSync } from 'node:fs';
 import { createServer, type Server, Socket } from 'node:net';
+import { endianness } from 'node:os';
 import { formatHostPort } from '../lib/net/address.js';
 import { LISTEN_BACKLOG } from '../model/limits.js';
 import type { BoundListener } from './tcp-listener.js';
@@ -18,8 +20,8 @@ interface StreamSocket {
 }
 
 export class InheritedSockets {
-  /** The descriptors that are not TCP sockets. Node.js tells their address only once it reads. */
-  readonly datagramFds: number[] = [];
+  /** The descriptors of the unclaimed UDP sockets, by address. */
+  readonly #datagrams = new Map<string, number>();
   readonly #streams = new Map<string, StreamSocket>();
   readonly #servers: Server[] = [];
 
@@ -41,7 +43,7 @@ export class InheritedSockets {
       handle = new Socket({ fd, readable: false, writable: false });
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_INVALID_FD_TYPE') throw error;
-      return void this.datagramFds.push(fd);
+      return void this.#datagrams.set(readUdpAddress(fd), fd);
     }
     const { localAddress, localPort } = handle;
     if (localAddress === undefined || localPort === undefined)
@@ -49,9 +51,19 @@ export class InheritedSockets {
     this.#streams.set(formatHostPort(localAddress, localPort), { handle, accept: undefined });
   }
 
-  /** The addresses of the TCP sockets that no listener has claimed. */
+  /** The addresses of the sockets that no listener has claimed. */
   get unclaimed(): string[] {
-    return [...this.#streams].flatMap(([address, { accept }]) => (accept ? [] : [address]));
+    const streams = [...this.#streams].flatMap(([address, { accept }]) =>
+      accept ? [] : [address],
+    );
+    return [...new Set([...streams, ...this.#datagrams.keys()])];
+  }
+
+  /** Returns the descriptor of the UDP socket with the address, which the caller then owns. */
+  claimDatagram(address: string): number | undefined {
+    const fd = this.#datagrams.get(address);
+    this.#datagrams.delete(address);
+    return fd;
   }
 
   /**
@@ -83,4 +95,17 @@ export class InheritedSockets {
   stop(): void {
     for (const server of this.#servers.splice(0)) server.close();
   }
+}
+
+/** Asks the kernel, because Node.js tells a UDP socket's address only once it consumes datagrams. */
+function readUdpAddress(fd: number): string {
+  const inode = String(fstatSync(fd).ino);
+  const rows = readFileSync('/proc/self/net/udp', 'utf8').split('\n');
+  const fields = rows.map((row) => row.trim().split(/ +/)).find((row) => row[9] === inode);
+  const [ip, port] = fields?.[1]?.split(':') ?? [];
+  if (ip === undefined || port === undefined)
+    throw new Error(`socket ${fd} from systemd is not TCP or UDP over IPv4: use 127.0.0.1:PORT`);
+  const bytes = Buffer.from(ip, 'hex');
+  if (endianness() === 'LE') bytes.reverse();
+  return formatHostPort(bytes.join('.'), Number.parseInt(port, 16));
 }

@@ -17,7 +17,7 @@ import { createClusterAccess } from './consul-cluster.js';
 import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
 
 export interface ConsulApiOptions {
-  /** A loopback address, as HOST:PORT. */
+  /** The address, as HOST:PORT. */
   readonly listen: string;
   readonly catalog: AgentCatalog;
   readonly instances: LocalInstances;
@@ -43,6 +43,17 @@ const MEMBER_ROUTES: readonly CompatRoute<unknown>[] = (
   },
 }));
 
+/** A registration would make the agent run checks from inside the host, against any address. */
+const LOOPBACK_ROUTES: readonly CompatRoute<unknown>[] = (['GET', 'PUT'] as const).map((verb) => ({
+  verb,
+  path: '/v1/agent/*',
+  handle: () => {
+    const text =
+      '/v1/agent is served only on 127.0.0.1: register with a service file, or with a member';
+    throw new RollcallError('DENIED', text);
+  },
+}));
+
 export async function startConsulApi(
   context: AgentContext,
   options: ConsulApiOptions,
@@ -50,7 +61,7 @@ export async function startConsulApi(
   return startCompatListener(createBackend(context, options), {
     ...CONSUL_PROTOCOL,
     routes: [
-      ...(await createAgentRoutes(context, options.instances)),
+      ...(context.network ? LOOPBACK_ROUTES : await createAgentRoutes(context, options.instances)),
       ...createCatalogRoutes(createClusterAccess(context, options.catalog)),
       ...MEMBER_ROUTES,
       ...SESSION_ROUTES,

@@ -34,6 +34,7 @@ export async function startDns(
     backend: new AgentDnsBackend(catalog, extractHost(listen)),
     metrics: { dnsQuery: (result) => queries.inc({ result }) },
     logger,
+    settings: context.network ? { from: context.network.allowedNetworks } : {},
     enabledProtocols: ['consul'],
     deps: time,
   });
@@ -54,8 +55,8 @@ export async function startDns(
       void serveTcpConnection(handler, { socket, address }, slowClients);
     },
   });
-  const fds = context.inheritedSockets?.datagramFds;
-  const udpSockets = await listenUdp(handler, listener.address, fds).catch((error: unknown) => {
+  const fd = context.inheritedSockets?.claimDatagram(listener.address);
+  const udpSockets = await listenUdp(handler, listener.address, fd).catch((error: unknown) => {
     listener.close();
     throw error;
   });

@@ -1,7 +1,7 @@
 /** The agent's HTTP listener: the read and watch routes of the REST API, metrics and probes. */
 import type { Socket } from 'node:net';
 import { Hono, type MiddlewareHandler } from 'hono';
-import { Counter } from 'prom-client';
+import { AggregatorRegistry, Counter, type Registry } from 'prom-client';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { SharedTicker } from '../../api/shared-ticker.js';
 import { unmapIpv4 } from '../../lib/net/address.js';
@@ -20,10 +20,12 @@ import { AGENT_ROUTES, type AgentRouteDeps, createMembersOnlyError } from './htt
 import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
 
 export interface HttpApiOptions {
-  /** A loopback address, as HOST:PORT. */
+  /** The address, as HOST:PORT. */
   readonly listen: string;
   readonly catalog: AgentCatalog;
   readonly identities: LocalIdentities;
+  /** The registries whose sum `/metrics` serves. Default: that of the context. */
+  readonly registries?: readonly Registry[];
   /** Returns the reason why the agent is not ready, or undefined if it is. */
   getReadiness(): string | undefined;
 }
@@ -44,17 +46,10 @@ export async function startHttpApi(
   const onFault = createFaultHandler(context.logger);
   const app = new Hono<HttpEnv>();
   app.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : onFault(error)));
-  app.get('/livez', (c) => c.text('ok\n'));
-  app.get('/readyz', (c) => {
-    const reason = options.getReadiness();
-    return reason === undefined ? c.text('ok\n') : c.text(`${reason}\n`, 503);
-  });
+  addProbes(app, options);
   app.use(createClientMiddleware(context, options, clients, sendBufferBudget));
   app.get('/', (c) => c.text(GUIDE));
-  app.get('/metrics', async (c) => {
-    const { metrics } = context;
-    return c.body(await metrics.metrics(), 200, { 'content-type': metrics.contentType });
-  });
+  if (context.network === undefined) addMetrics(app, options.registries ?? [context.metrics]);
   const longPollLimiter = new LongPollLimiter();
   app.route('/api/v1', createApi(context, options.catalog, sendBufferBudget, longPollLimiter));
   app.notFound(rejectRoute);
@@ -70,6 +65,42 @@ export async function startHttpApi(
       return listener.close(timeoutMs);
     },
   };
+}
+
+/** Serves only metrics and probes, to any client that can reach the address. */
+export function startMetricsApi(
+  context: AgentContext,
+  options: Required<Pick<HttpApiOptions, 'listen' | 'registries' | 'getReadiness'>>,
+): Promise<Listener> {
+  const network = { allowedNetworks: '0.0.0.0/0,::/0', admit: () => true };
+  const deps = createListenerDeps({ ...context, network }, options.listen);
+  const hostCheck = createHostCheck(context);
+  const clients = new Map<Socket, Client>();
+  const app = new Hono<HttpEnv>();
+  addProbes(app, options);
+  app.use(async (c, next) => {
+    const request = c.env.incoming!;
+    const error = clients.get(request.socket)?.error ?? hostCheck.validate(request);
+    return error === undefined ? next() : problemResponse(c, error);
+  });
+  addMetrics(app, options.registries);
+  return startHttpListener(deps, { name: 'metrics', fetch: app.fetch, clients });
+}
+
+function addProbes(app: Hono<HttpEnv>, options: Pick<HttpApiOptions, 'getReadiness'>): void {
+  app.get('/livez', (c) => c.text('ok\n'));
+  app.get('/readyz', (c) => {
+    const reason = options.getReadiness();
+    return reason === undefined ? c.text('ok\n') : c.text(`${reason}\n`, 503);
+  });
+}
+
+function addMetrics(app: Hono<HttpEnv>, registries: readonly Registry[]): void {
+  app.get('/metrics', async (c) => {
+    const values = await Promise.all(registries.map((registry) => registry.getMetricsAsJSON()));
+    const sum = AggregatorRegistry.aggregate(values);
+    return c.body(await sum.metrics(), 200, { 'content-type': sum.contentType });
+  });
 }
 
 function rejectRoute(c: Request): Response {
@@ -125,7 +156,12 @@ function createClientMiddleware(
     const identities = [`ip:${address}`];
     const hasCredential = authorization !== undefined;
     if (hasCredential) identities.push(localIdentities.identify(parseBearerToken(authorization)));
-    c.set('client', { identities, address, isLocalClient: true, hasCredential });
+    c.set('client', {
+      identities,
+      address,
+      isLocalClient: context.network === undefined,
+      hasCredential,
+    });
     c.set('responseScheduler', responseScheduler);
     await next();
   };

@@ -10,15 +10,16 @@ import type { AgentContext } from '../context.js';
 const BEARER_PATTERN = /^bearer +(\S+)$/i;
 const HOST_ADVICE = 'by the agent: add it to --allowed-hosts, or use localhost or an IP address';
 
-/** Throws INVALID_ARGUMENT unless `listen` is a loopback address. */
+/** Throws INVALID_ARGUMENT unless `listen` is a loopback address or its clients are restricted. */
 export function createListenerDeps(
-  { logger, time, inheritedSockets }: AgentContext,
+  { logger, time, inheritedSockets, network }: AgentContext,
   listen: string,
 ): ListenerDeps {
-  if (!isLoopback(extractHost(listen)))
+  if (network === undefined && !isLoopback(extractHost(listen)))
     throw invalidArgument(`cannot listen on ${listen}: use a loopback address`);
   return {
     listen,
+    admit: network?.admit,
     inheritedSockets,
     logger,
     time,

@@ -13,7 +13,7 @@ import type { LocalIdentities } from '../local-instances.js';
 import { createListenerDeps, parseBearerToken } from './listener.js';
 
 interface XdsOptions {
-  /** A loopback address, as HOST:PORT. */
+  /** The address, as HOST:PORT. */
   readonly listen: string;
   readonly catalog: AgentCatalog;
   readonly identities: LocalIdentities;

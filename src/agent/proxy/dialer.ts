@@ -19,9 +19,12 @@ const LOOPBACK_BY_WILDCARD = new Map([
 
 export class Dialer {
   readonly #time: Time;
+  readonly #allowsLocalhost: boolean;
   readonly #ownAddresses = new Set<string>();
 
-  constructor(time: Time) {
+  /** Whoever can register an instance at localhost could reach the agent's own ports through it. */
+  constructor(time: Time, allowsLocalhost: boolean) {
+    this.#allowsLocalhost = allowsLocalhost;
     this.#time = time;
   }
 
@@ -77,6 +80,11 @@ export class Dialer {
   }
 
   #findLoop(ips: readonly string[], port: number): ProxyError | undefined {
+    if (!this.#allowsLocalhost && ips.some(mayBeLocalhost))
+      return new ProxyError(
+        'denied',
+        `clients of the --listen address cannot reach port ${port} of localhost: register the instance with another address`,
+      );
     const ip = ips.find((candidate) => this.#ownAddresses.has(toKey(candidate, port)));
     if (ip === undefined) return undefined;
     return new ProxyError(
@@ -88,6 +96,10 @@ export class Dialer {
 
 function normalizeIp(ip: string): string {
   return parseIp(ip)?.join('.') ?? '';
+}
+
+function mayBeLocalhost(host: string): boolean {
+  return isIP(host) !== 0 && ['', ...LOOPBACK_BY_WILDCARD].flat().includes(normalizeIp(host));
 }
 
 function toKey(ip: string, port: number): string {

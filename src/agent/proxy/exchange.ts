@@ -22,7 +22,7 @@ import {
   hasBody,
 } from './headers.js';
 import * as limits from './limits.js';
-import { ProxyError, toProxyError } from './proxy-error.js';
+import { createNotAServiceError, ProxyError, toProxyError } from './proxy-error.js';
 import { forwardTrailers, RequestBody } from './request-body.js';
 import {
   type Endpoint,
@@ -91,6 +91,8 @@ export class Exchange implements CallHandler {
     this.#wantsUpgrade = wantsUpgrade;
     try {
       const target = parseTarget(url!, headers, route?.service);
+      if (target.service === undefined && this.#runtime.network)
+        throw createNotAServiceError(target.endpoint.host);
       this.#target = target;
       if (target.service === undefined)
         return this.#connect(target.endpoint, limits.EXTERNAL_CONNECT_TIMEOUT_MS);

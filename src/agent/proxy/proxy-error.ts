@@ -60,3 +60,8 @@ export function toProxyError(error: unknown): ProxyError {
   if (isRollcallError(error, 'DENIED')) return new ProxyError('denied', message);
   return new ProxyError('unavailable', message);
 }
+
+export function createNotAServiceError(host: string): ProxyError {
+  const text = `"${host}" is not a service, and the --listen address forwards only to services: use SERVICE.rollcall.internal, or add the host to no_proxy`;
+  return new ProxyError('denied', text);
+}

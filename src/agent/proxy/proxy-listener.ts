@@ -55,7 +55,7 @@ export class ProxyListener implements Listener {
   }
 
   async bind(address: string): Promise<void> {
-    if (!isLoopback(parseHostPort(address)?.host ?? ''))
+    if (this.#runtime.network === undefined && !isLoopback(parseHostPort(address)?.host ?? ''))
       throw invalidArgument(
         `the proxy cannot listen on "${address}": use a loopback address, such as 127.0.0.1:8658`,
       );
@@ -117,6 +117,7 @@ export class ProxyListener implements Listener {
   #accept(socket: Socket): void {
     // An error closes the socket, which is handled below.
     socket.on('error', () => {});
+    if (this.#runtime.network?.admit(socket) === false) return;
     const mode = this.#mode;
     if (mode === undefined) return void socket.destroy();
     if (this.#connections.size >= limits.CONNECTIONS_MAX) {

@@ -3,7 +3,7 @@ import type { AgentContext, Listener } from '../context.js';
 import { ProxyListener } from './proxy-listener.js';
 import { getRuntime } from './runtime.js';
 
-/** Starts the proxy. `listen` is HOST:PORT with a loopback host. */
+/** Starts the proxy. `listen` is HOST:PORT. */
 export async function startProxy(
   context: AgentContext,
   { listen }: { readonly listen: string },

@@ -2,7 +2,7 @@
 
 import type { Logger, Time } from '../../lib/environment.js';
 import type { InheritedSockets } from '../../rpc/inherited-sockets.js';
-import type { AgentContext } from '../context.js';
+import type { AgentContext, NetworkAccess } from '../context.js';
 import { Dialer } from './dialer.js';
 import { ProxyMetrics } from './metrics.js';
 import { ServiceTable } from './services.js';
@@ -15,6 +15,7 @@ export interface ProxyRuntime {
   /** The name of the sticky header, in lowercase. */
   readonly stickyHeader: string;
   readonly metrics: ProxyMetrics;
+  readonly network: NetworkAccess | undefined;
   readonly dialer: Dialer;
   readonly services: ServiceTable;
 }
@@ -37,7 +38,8 @@ function createRuntime(context: AgentContext): ProxyRuntime {
     inheritedSockets: context.inheritedSockets,
     stickyHeader: settings.stickyHeader.toLowerCase(),
     metrics,
-    dialer: new Dialer(time),
+    network: context.network,
+    dialer: new Dialer(time, context.network === undefined),
     services: new ServiceTable(context, metrics),
   };
 }

@@ -4,7 +4,7 @@ import type { Instance } from '../../client/index.js';
 import type { Cancel } from '../../lib/environment.js';
 import { Call, type CallHandler, type CallOptions } from './call.js';
 import { CONNECT_TIMEOUT_MS, EXTERNAL_CONNECT_TIMEOUT_MS } from './limits.js';
-import { ProxyError, toProxyError } from './proxy-error.js';
+import { createNotAServiceError, ProxyError, toProxyError } from './proxy-error.js';
 import type { Endpoint } from './request-target.js';
 import type { ProxyRuntime } from './runtime.js';
 
@@ -60,6 +60,7 @@ export class Tunnel implements CallHandler {
   }
 
   connectToHost(endpoint: Endpoint): void {
+    if (this.#runtime.network) return this.fail(createNotAServiceError(endpoint.host));
     this.#connect(endpoint, EXTERNAL_CONNECT_TIMEOUT_MS);
   }
 

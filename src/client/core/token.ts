@@ -93,7 +93,7 @@ function createRefreshingSource(
 /**
  * Returns a function that reads the file, caching its contents until the modification time changes.
  */
-function createCachedFileReader(path: string): () => string {
+export function createCachedFileReader(path: string): () => string {
   let cachedMtimeMs: number | undefined;
   let content = '';
   return () => {

@@ -22,23 +22,17 @@ const RECEIVE_BUFFER_BYTES = 1024 * 1024;
 
 /**
  * Binds a UDP socket on every address of the host. Rejects with the system error if any bind fails.
- * An inherited socket with that address takes precedence, and the other inherited ones are closed.
+ * An inherited IPv4 socket takes precedence.
  */
 export async function listenUdp(
   handler: DnsHandler,
   listenAddress: string,
-  inheritedFds: readonly number[] = [],
+  inheritedFd?: number,
 ): Promise<readonly PacketSocket[]> {
+  if (inheritedFd !== undefined) return [await listen(handler, { fd: inheritedFd, family: 4 })];
   const { host, port } = parseHostPort(listenAddress)!;
   const sockets: PacketSocket[] = [];
   try {
-    for (const fd of inheritedFds) {
-      const socket = await listen(handler, { fd, family: 4 });
-      const bound = socket.address();
-      if (bound.address === host && bound.port === port) sockets.push(socket);
-      else socket.close();
-    }
-    if (sockets.length > 0) return sockets;
     for (const { address, family } of await lookup(host, { all: true }))
       sockets.push(await listen(handler, { address, port, family }));
     return sockets;

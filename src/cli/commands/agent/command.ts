@@ -14,6 +14,7 @@ import { parseHost, parseName, parsePort } from '../../option-parsers.js';
 import { note, printLine } from '../../output.js';
 import { SYSTEM_AGENT_DATA_DIR } from '../../system-agent.js';
 import { addVariables, checkVariables } from './environment.js';
+import { addListenFlags, type ListenFlags, toNetworkOptions } from './listen-flags.js';
 
 const SESSION_TIMEOUT_MS_DEFAULT = 30_000;
 const DATA_DIR_HELP =
@@ -28,23 +29,24 @@ const PORTS = [
 ] as const;
 
 const AGENT_HELP = `
-All ports are on 127.0.0.1. The agent starts and serves its cached catalog while the cluster is down.
+Without --listen, all ports are on 127.0.0.1. The agent starts and serves its cached catalog while the cluster is down.
 
 SIGHUP reloads the service files. SIGTERM stops the agent after the requests in flight, but its instances stay
 registered for --session-timeout, so that a restart removes none. Run \`rollcall agent leave\` before the host shuts down.`;
 
 type PortFlag = number | 'auto' | 'off';
-type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> & {
-  readonly services?: string;
-  readonly name?: string;
-  readonly address?: string;
-  readonly zone?: string;
-  readonly sessionTimeout: number;
-  readonly allowLocalRegistration?: true;
-  readonly allowedHosts?: readonly string[];
-  readonly stickyHeader: string;
-  readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
-};
+type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> &
+  ListenFlags & {
+    readonly services?: string;
+    readonly name?: string;
+    readonly address?: string;
+    readonly zone?: string;
+    readonly sessionTimeout: number;
+    readonly allowLocalRegistration?: true;
+    readonly allowedHosts?: readonly string[];
+    readonly stickyHeader: string;
+    readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
+  };
 
 export function addAgent(program: Command): void {
   const command: Command = program
@@ -81,6 +83,7 @@ export function addAgent(program: Command): void {
       parsePortFlag,
       port,
     );
+  addListenFlags(command);
   const levels = ['debug', 'info', 'warn', 'error'];
   command
     .addOption(new Option('--log-level <level>', 'log level').choices(levels).default('info'))
@@ -139,6 +142,8 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
   await runAgent(
     {
       settings,
+      network: toNetworkOptions(flags),
+      metricsListen: flags.metricsListen,
       endpoints: getExplicitEndpoints(command) ?? findEndpoints(note),
       clientOptions: zone === undefined ? {} : { locality: { zone } },
       ports: Object.fromEntries(ports),
