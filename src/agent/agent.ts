@@ -20,6 +20,7 @@ import { type ConfigError, loadConfig } from './config/load-config.js';
 import type { AgentContext, AgentSettings, Listener, PreparedChange } from './context.js';
 import type { LocalIdentities } from './local-instances.js';
 import { createNetworkContext, type NetworkOptions, openTokenFile } from './network-context.js';
+import { monitorProblems } from './problems.js';
 import { FixedPorts } from './proxy/fixed-ports.js';
 import { RecentIdentities } from './registry/identities.js';
 import { type Registry, startRegistry } from './registry/registry.js';
@@ -63,6 +64,7 @@ export class Agent {
   readonly #fixedPorts: FixedPorts;
   readonly #listeners: Listener[] = [];
   readonly #configErrors: Gauge;
+  readonly #getWarnings: () => string[];
   #network: AddressDeps | undefined;
   /** Reloads, leaves and the shutdown run one at a time. */
   #lastOperation: Promise<unknown> = Promise.resolve();
@@ -73,6 +75,9 @@ export class Agent {
     this.#registry = registry;
     this.#catalog = new AgentCatalog(context, registry.identities);
     this.#fixedPorts = new FixedPorts(context);
+    const isStale = () =>
+      [context, this.#network?.context].some((each) => each?.client.state === 'DEGRADED');
+    this.#getWarnings = monitorProblems(context, registry, isStale);
     this.#configErrors = new Gauge({
       name: 'rollcall_agent_config_errors',
       help: 'Errors in the service files at the last start or reload.',
@@ -215,7 +220,12 @@ export class Agent {
     }
     if (metricsListen === undefined) return;
     const { startMetricsApi } = await import('./apis/http.js');
-    const options = { listen: metricsListen, registries, getReadiness: () => this.#notReadyReason };
+    const options = {
+      listen: metricsListen,
+      registries,
+      getReadiness: () => this.#notReadyReason,
+      getWarnings: this.#getWarnings,
+    };
     this.#listeners.push(await startMetricsApi(this.#context, options));
   }
 
@@ -236,7 +246,14 @@ export class Agent {
         (await import('./apis/xds.js')).startXds(context, { listen, catalog, identities }),
       http: async (listen) => {
         const { startHttpApi } = await import('./apis/http.js');
-        return startHttpApi(context, { listen, catalog, identities, getReadiness, registries });
+        return startHttpApi(context, {
+          listen,
+          catalog,
+          identities,
+          getReadiness,
+          getWarnings: this.#getWarnings,
+          registries,
+        });
       },
     };
   }

@@ -28,6 +28,8 @@ export interface HttpApiOptions {
   readonly registries?: readonly Registry[];
   /** Returns the reason why the agent is not ready, or undefined if it is. */
   getReadiness(): string | undefined;
+  /** Returns the problems that do not affect readiness. */
+  getWarnings?(): readonly string[];
 }
 
 type SendBufferBudget = ListenerDeps['service']['connections']['sendBufferBudget'];
@@ -70,7 +72,7 @@ export async function startHttpApi(
 /** Serves only metrics and probes, to any client that can reach the address. */
 export function startMetricsApi(
   context: AgentContext,
-  options: Required<Pick<HttpApiOptions, 'listen' | 'registries' | 'getReadiness'>>,
+  options: Required<Pick<HttpApiOptions, 'listen' | 'registries' | 'getReadiness' | 'getWarnings'>>,
 ): Promise<Listener> {
   const network = { allowedNetworks: '0.0.0.0/0,::/0', admit: () => true };
   const deps = createListenerDeps({ ...context, network }, options.listen);
@@ -87,11 +89,15 @@ export function startMetricsApi(
   return startHttpListener(deps, { name: 'metrics', fetch: app.fetch, clients });
 }
 
-function addProbes(app: Hono<HttpEnv>, options: Pick<HttpApiOptions, 'getReadiness'>): void {
+function addProbes(
+  app: Hono<HttpEnv>,
+  options: Pick<HttpApiOptions, 'getReadiness' | 'getWarnings'>,
+): void {
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
     const reason = options.getReadiness();
-    return reason === undefined ? c.text('ok\n') : c.text(`${reason}\n`, 503);
+    const warnings = (options.getWarnings?.() ?? []).map((text) => `warning: ${text}\n`);
+    return c.text(`${reason ?? 'ok'}\n${warnings.join('')}`, reason === undefined ? 200 : 503);
   });
 }
 

@@ -1,5 +1,8 @@
 /** The agent's registry: the instances of this host, their health checks and their sessions. */
+
 import { runPeriodically } from '../../health/check-loop.js';
+import type { ErrorCode } from '../../model/errors.js';
+import { isRejection } from '../../model/registration-errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { ApiInstances } from './api-instances.js';
@@ -36,6 +39,8 @@ export interface Registry {
    * waits for the cluster for a limited time, and silence is not a refusal.
    */
   findRefusals(): Promise<string[]>;
+  /** Returns the error code of each registration whose latest attempt the cluster has refused. */
+  getRefusalCodes(): ErrorCode[];
   /** Stops accepting changes, drains and deregisters. The next start registers the same again. */
   leave(): Promise<void>;
   /** Stops, and leaves the sessions and instances in the cluster for the next start to resume. */
@@ -82,6 +87,11 @@ export async function startRegistry(
     identities,
     prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
     findRefusals: () => fileServices.findRefusals(),
+    getRefusalCodes: () =>
+      table.entries
+        .flatMap(({ registration }) => registration?.error ?? [])
+        .filter(isRejection)
+        .map(({ code }) => code),
     leave: () => stop('leave'),
     close: () => stop('detach'),
   };
