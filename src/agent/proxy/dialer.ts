@@ -20,7 +20,8 @@ const LOOPBACK_BY_WILDCARD = new Map([
 export class Dialer {
   readonly #time: Time;
   readonly #allowsLocalhost: boolean;
-  readonly #ownAddresses = new Set<string>();
+  /** For each address of a listener, whether it is a fixed port. */
+  readonly #ownAddresses = new Map<string, boolean>();
 
   /** Whoever can register an instance at localhost could reach the agent's own ports through it. */
   constructor(time: Time, allowsLocalhost: boolean) {
@@ -29,10 +30,10 @@ export class Dialer {
   }
 
   /** Refuses connections to a listener's HOST:PORT until the returned function is called. */
-  addOwnAddress(address: string): Cancel {
+  addOwnAddress(address: string, isFixedPort: boolean): Cancel {
     const { host, port } = parseHostPort(address)!;
     const keys = (isIP(host) === 0 ? ['127.0.0.1', '::1'] : [host]).map((ip) => toKey(ip, port));
-    for (const key of keys) this.#ownAddresses.add(key);
+    for (const key of keys) this.#ownAddresses.set(key, isFixedPort);
     return () => {
       for (const key of keys) this.#ownAddresses.delete(key);
     };
@@ -66,26 +67,31 @@ export class Dialer {
     return () => settle();
   }
 
-  #open({ host, port, isSecure }: Endpoint): Socket {
-    const loopError = this.#findLoop([host], port);
+  #open(endpoint: Endpoint): Socket {
+    const { host, port, isSecure } = endpoint;
+    const loopError = this.#findLoop([host], endpoint);
     if (loopError !== undefined) throw loopError;
     const lookupWithoutLoop: LookupFunction = (name, options, callback) =>
       lookup(name, options, (error, result, family) => {
         const ips = Array.isArray(result) ? result.map(({ address }) => address) : [result];
-        callback(error ?? this.#findLoop(ips, port) ?? null, result, family);
+        callback(error ?? this.#findLoop(ips, endpoint) ?? null, result, family);
       });
     const options = { host, port, lookup: lookupWithoutLoop };
     if (!isSecure) return connect(options);
     return connectTls(isIP(host) === 0 ? { ...options, servername: host } : options);
   }
 
-  #findLoop(ips: readonly string[], port: number): ProxyError | undefined {
+  #findLoop(ips: readonly string[], { port, isExternal }: Endpoint): ProxyError | undefined {
     if (!this.#allowsLocalhost && ips.some(mayBeLocalhost))
       return new ProxyError(
         'denied',
         `clients of the --listen address cannot reach port ${port} of localhost: register the instance with another address`,
       );
-    const ip = ips.find((candidate) => this.#ownAddresses.has(toKey(candidate, port)));
+    const ip = ips.find((candidate) => {
+      const isFixedPort = this.#ownAddresses.get(toKey(candidate, port));
+      // A fixed port connects only to instances, so a client's request for it cannot loop.
+      return isFixedPort !== undefined && !(isFixedPort && isExternal);
+    });
     if (ip === undefined) return undefined;
     return new ProxyError(
       'loop',

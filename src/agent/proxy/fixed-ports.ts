@@ -83,7 +83,7 @@ export class FixedPorts {
       if (count === 0) return;
       this.#runtime.logger.info(
         { service, port: listen, count },
-        `closed the connections of port ${listen} to instances of ${service} that left or changed their role`,
+        `closed the connections of port ${listen} to the former primary of ${service}`,
       );
     });
   }

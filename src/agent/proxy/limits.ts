@@ -23,6 +23,8 @@ export const EXTERNAL_CONNECT_TIMEOUT_MS = 30_000;
 export const RESPONSE_TIMEOUT_MS = 60_000;
 /** A client is disconnected after it has read nothing of a pending response for this long. */
 export const SEND_TIMEOUT_MS = 60_000;
+/** How long a tunnel of a fixed port outlives its instance. It equals the default of AWS's ELB. */
+export const DRAIN_TIMEOUT_MS = 300_000;
 /** Keep-alive timeout of client connections. It is long so that clients close them first. */
 export const CLIENT_IDLE_MS = 300_000;
 /** Idle time before TCP keep-alive probes start, which detect hosts that have disappeared. */

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import type { Cancel } from '../../lib/environment.js';
 import { isLoopback, parseHostPort } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
+import { PRIMARY_ROLE } from '../../model/primary.js';
 import { drainConnection } from '../../rpc/connection-drain.js';
 import { type BoundListener, listenOnAll } from '../../rpc/tcp-listener.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
@@ -33,6 +34,8 @@ interface Connection {
   /** The bytes that had been sent when the client was last seen reading, and the time of that. */
   sentBytes: number;
   sentAtMs: number;
+  /** The time since which the route has not allowed the instance of the tunnel. */
+  deselectedAtMs?: number | undefined;
 }
 
 const CONNECTED = 'HTTP/1.1 200 Connection Established\r\n\r\n';
@@ -65,7 +68,9 @@ export class ProxyListener implements Listener {
       this.#runtime.inheritedSockets,
     );
     this.address = this.#bound.address;
-    this.#removeOwnAddress = this.#runtime.dialer.addOwnAddress(this.address);
+    // Only the proxy has a mode before it is bound.
+    const isFixedPort = this.#mode === undefined;
+    this.#removeOwnAddress = this.#runtime.dialer.addOwnAddress(this.address, isFixedPort);
   }
 
   /** Sets the mode, and closes the connections that were accepted in another one. */
@@ -74,11 +79,18 @@ export class ProxyListener implements Listener {
     this.#mode = mode;
   }
 
-  /** Closes the connections to instances that the route no longer allows. Returns their number. */
+  /**
+   * Closes the connections to a former primary, which must get no more writes, and returns their
+   * number. Connections to other instances that the route no longer allows are drained.
+   */
   closeDeselected(): number {
     const selection = this.#mode?.route?.selection;
+    if (selection?.role !== PRIMARY_ROLE) {
+      if (this.#connections.size > 0) this.#scheduleSweep();
+      return 0;
+    }
     const deselected = [...this.#connections.values()].filter(
-      ({ current }) => current?.instance !== undefined && !selection?.allows(current.instance),
+      ({ current }) => current?.instance !== undefined && !selection.allows(current.instance),
     );
     for (const { current } of deselected) current!.abort();
     return deselected.length;
@@ -278,9 +290,19 @@ export class ProxyListener implements Listener {
     });
   }
 
+  /** Closes a tunnel whose instance has left. Unlike a request, it has no end to wait for. */
+  #checkDrainTimeout(connection: Connection, nowMs: number): void {
+    const instance = connection.current?.instance;
+    const isDeselected = instance && this.#mode?.route?.selection.allows(instance) === false;
+    connection.deselectedAtMs = isDeselected ? (connection.deselectedAtMs ?? nowMs) : undefined;
+    if (nowMs - (connection.deselectedAtMs ?? nowMs) >= limits.DRAIN_TIMEOUT_MS)
+      connection.current?.abort();
+  }
+
   #checkTimeouts(connection: Connection, nowMs: number): void {
     const { socket, current } = connection;
-    if (current instanceof Tunnel || current?.isUpgraded) return;
+    if (current instanceof Tunnel || current?.isUpgraded)
+      return this.#checkDrainTimeout(connection, nowMs);
     current?.checkTimeout(nowMs);
     const sentBytes = socket.bytesWritten - socket.writableLength;
     if (socket.writableLength === 0 || sentBytes !== connection.sentBytes) {

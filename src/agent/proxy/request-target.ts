@@ -9,6 +9,8 @@ export interface Endpoint {
   readonly host: string;
   readonly port: number;
   readonly isSecure: boolean;
+  /** True if the client has named the endpoint, which is then not an instance. */
+  readonly isExternal?: boolean;
 }
 
 export interface ServiceTarget {
@@ -71,7 +73,7 @@ function parseAbsoluteUrl(url: string): ExternalTarget {
   if (address === undefined)
     throw new ProxyError('bad_request', `"${url}" is not a path or an http URL without a user`);
   const path = rest.startsWith('/') ? rest : `/${rest}`;
-  return { endpoint: { ...address, isSecure }, authority, path };
+  return { endpoint: { ...address, isSecure, isExternal: true }, authority, path };
 }
 
 function parseAuthority(authority: string, defaultPort = 80) {

@@ -61,7 +61,7 @@ export class Tunnel implements CallHandler {
 
   connectToHost(endpoint: Endpoint): void {
     if (this.#runtime.network) return this.fail(createNotAServiceError(endpoint.host));
-    this.#connect(endpoint, EXTERNAL_CONNECT_TIMEOUT_MS);
+    this.#connect({ ...endpoint, isExternal: true }, EXTERNAL_CONNECT_TIMEOUT_MS);
   }
 
   onPick({ address: host, port }: Instance): void {

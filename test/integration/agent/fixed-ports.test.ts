@@ -1,8 +1,10 @@
 /** Tests the agent's fixed ports. */
+
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, expect, test } from 'vitest';
 import type { FixedPort } from '../../../src/agent/context.js';
+import { DRAIN_TIMEOUT_MS, SWEEP_MS } from '../../../src/agent/proxy/limits.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import {
   connectRaw,
@@ -155,6 +157,50 @@ test('an HTTP port follows the primary, ends its requests to the old one, and re
   expect((await send(port, { headers })).body).toBe('b');
   expect((await send(port, { headers: { host: 'example.com' } })).status).toBe(421);
 });
+
+test.each([undefined, 'replica'])(
+  'with select: %s, a connection to a deregistered instance is closed only after the drain timeout',
+  async (select) => {
+    const registration = await addInstance('a', { role: 'replica' });
+    await apply(define(select === undefined ? {} : { select }));
+    const raw = await connectTo('a');
+    await registration.close();
+    await fixture.waitForInstances('db', ({ length }) => length === 0);
+    await expectOpen(raw);
+    await fixture.time.advance(DRAIN_TIMEOUT_MS + 2 * SWEEP_MS);
+    await raw.closed;
+  },
+);
+
+test('a request in flight to a deregistered instance finishes, however long it takes', async () => {
+  const registration = await fixture.register(
+    'db',
+    await serveHttp((request, response) => request.pipe(response)),
+  );
+  await apply(define({ protocol: 'http' }));
+  const request = openRequest(port, { method: 'POST' });
+  request.write('a');
+  const response = await getResponse(request);
+  await registration.close();
+  await fixture.waitForInstances('db', ({ length }) => length === 0);
+  await fixture.time.advance(600_000);
+  request.end('b');
+  expect(await text(response)).toBe('ab');
+});
+
+test.each(['tcp', 'http'] as const)(
+  'a client with http_proxy reaches a fixed %s port',
+  async (protocol) => {
+    await fixture.register('db', await serveHttp((_, response) => response.end('<a>')));
+    await apply(define({ protocol }));
+    for (const host of [`127.0.0.1:${port}`, `localhost:${port}`]) {
+      expect((await fixture.send({ path: `http://${host}/` })).body).toBe('<a>');
+      const raw = connectRaw(fixture.port);
+      raw.socket.write(`CONNECT ${host} HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
+      await raw.waitFor('<a>');
+    }
+  },
+);
 
 test('an instance whose address is a fixed port is not connected to', async () => {
   await fixture.register('db', port);
