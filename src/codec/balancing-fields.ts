@@ -117,6 +117,16 @@ export const SPLIT_WEIGHT_REQUIREMENT = 'a number from 0 to 100 with at most two
 /** Describes a valid subset size, for error messages. */
 export const SUBSET_REQUIREMENT = `an integer from 0 to ${COUNT_MAX}`;
 
+/** The settings that the agents' HTTP proxies and fixed HTTP ports apply to a service. */
+export const PROXY_FIELDS = {
+  rewriteHost: 'proxy.rewriteHost',
+  responseTimeoutMs: 'proxy.responseTimeoutMs',
+  allowedOrigins: 'proxy.allowedOrigins',
+  stickyCookie: 'proxy.stickyCookie',
+} as const;
+/** How long an instance may take to send its response headers. The default equals nginx's. */
+export const RESPONSE_TIMEOUT_RANGE: SettingRange = [60_000, 1_000, MS_MAX];
+
 type FieldValidator = (value: string) => string | undefined;
 
 const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
@@ -134,6 +144,16 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
     (value) => (value === OFF ? undefined : createRangeValidator(BOUNDED_LOAD_RANGE)(value)),
   ],
   ['failover', validateFailover],
+  [PROXY_FIELDS.rewriteHost, validateOnOff],
+  [PROXY_FIELDS.responseTimeoutMs, createRangeValidator(RESPONSE_TIMEOUT_RANGE)],
+  [
+    PROXY_FIELDS.allowedOrigins,
+    (value) =>
+      parseOrigins(value)
+        ? undefined
+        : '* or a list of origins in lowercase, such as https://a.example,http://b.example:8080',
+  ],
+  [PROXY_FIELDS.stickyCookie, validateOnOff],
   [FAIL_OPEN_FIELD, validateOnOff],
   [SINGLE_PRIMARY_FIELD, validateOnOff],
   [SUSPECT_TIMEOUT_FIELD, createRangeValidator(SUSPECT_TIMEOUT_RANGE)],
@@ -203,6 +223,7 @@ export function listEditableFields(): EditableField[] {
   const groups: Readonly<Record<string, Readonly<Record<string, SettingRange>>>> = {
     ...SETTING_RANGES,
     root: { ...SETTING_RANGES.root, boundedLoad: BOUNDED_LOAD_RANGE },
+    proxy: { responseTimeoutMs: RESPONSE_TIMEOUT_RANGE },
     '': { [SUSPECT_TIMEOUT_FIELD]: SUSPECT_TIMEOUT_RANGE },
   };
   return [...FIELD_VALIDATORS]
@@ -269,6 +290,13 @@ export function getSuspectTimeoutMs(fields: Readonly<Record<string, string>>): n
 /** Returns whether the cluster records one primary for the service, which is the default. */
 export function isSinglePrimary(fields: Readonly<Record<string, string>>): boolean {
   return fields[SINGLE_PRIMARY_FIELD] !== OFF;
+}
+
+/** Parses a comma-separated list of web origins, or `*`. Returns undefined if it is malformed. */
+export function parseOrigins(text: string): string[] | undefined {
+  const origins = text.split(',').map((origin) => origin.trim());
+  const pattern = /^[a-z][a-z\d+.-]*:\/\/([a-z\d_.-]+|\[[a-f\d:]+\])(:\d+)?$/;
+  return text === '*' || origins.every((origin) => pattern.test(origin)) ? origins : undefined;
 }
 
 function isCount(value: string): boolean {

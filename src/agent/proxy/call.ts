@@ -2,7 +2,7 @@
  * One request or TCP connection across its attempts. The SDK's load balancer picks the instance of
  * each attempt, enforces the retry budget, and receives each result.
  */
-import type { CallResult, Instance, PickHandle } from '../../client/index.js';
+import type { AcquireOptions, CallResult, Instance, PickHandle } from '../../client/index.js';
 import { findResourceLimitHint, wasLastAttempt } from '../../model/error-classification.js';
 import { LOAD_TIMEOUT_MS } from './limits.js';
 import { ProxyError, toProxyError } from './proxy-error.js';
@@ -12,13 +12,16 @@ import type { Service } from './services.js';
 
 export interface CallOptions {
   readonly service: string;
-  readonly key?: string | undefined;
   readonly selection?: Selection | undefined;
   /** True for a tunnel, whose requests and responses the proxy does not see. */
   readonly connectOnly?: boolean | undefined;
 }
 
+export type Affinity = Pick<AcquireOptions, 'key' | 'prefer'>;
+
 export interface CallHandler {
+  /** Called before the first pick, when the service's settings are known. Throws to reject the call. */
+  prepare?(service: Service): Affinity;
   /** Starts an attempt. It must end with `report`, `retry` or `end`. */
   onPick(instance: Instance): void;
   fail(error: ProxyError): void;
@@ -32,6 +35,7 @@ export class Call {
   readonly #options: CallOptions;
   readonly #handler: CallHandler;
   readonly #triedIds: string[] = [];
+  #affinity: Affinity | undefined;
   #refusedCount = 0;
   #pick: PickHandle | undefined;
   #hasEnded = false;
@@ -73,7 +77,11 @@ export class Call {
     const attempts = { made: this.#triedIds.length, refused: this.#refusedCount };
     const message = `${this.#options.service}, instance ${this.instance!.id}: ${cause.message}`;
     const error = new ProxyError(cause.reason, message);
-    if (outcome === 'final' || isLocalFailure || wasLastAttempt(this.service.maxAttempts, attempts))
+    if (
+      outcome === 'final' ||
+      isLocalFailure ||
+      wasLastAttempt(this.service.config.maxAttempts, attempts)
+    )
       this.#fail(error);
     else this.#startAttempt(outcome === 'repeatable', error);
   }
@@ -88,12 +96,14 @@ export class Call {
 
   #startAttempt(repeated: boolean, previousError?: ProxyError): void {
     if (this.#hasEnded) return;
-    const { service, key, selection, connectOnly } = this.#options;
+    const { service, selection, connectOnly } = this.#options;
     const tried = this.#triedIds;
     const attempt = tried.length + 1;
     try {
+      this.#affinity ??= this.#handler.prepare?.(this.service);
       const options = {
-        key,
+        key: this.#affinity?.key,
+        prefer: this.#affinity?.prefer,
         role: selection?.role,
         exclude: tried,
         attempt,

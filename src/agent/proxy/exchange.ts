@@ -2,10 +2,11 @@
  * Forwards one HTTP request and its response. As in the SDK's dispatcher, an attempt is reported
  * when its response has ended, with the time to the response headers as its latency.
  */
+
 import { type ClientRequest, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
-import { rewriteLocation, rewriteLocationHeaders } from '../../integrations/http/address.js';
+import { rewriteLocationHeaders } from '../../integrations/http/address.js';
 import { ResponseWait } from '../../integrations/http/response-wait.js';
 import type { Cancel } from '../../lib/environment.js';
 import {
@@ -13,7 +14,9 @@ import {
   classifyHttpStatus,
   IDEMPOTENT_METHODS,
 } from '../../model/error-classification.js';
-import { Call, type CallHandler, type CallOptions } from './call.js';
+import { needsOwnHost } from '../host-header.js';
+import { type Affinity, Call, type CallHandler, type CallOptions } from './call.js';
+import { FORWARDED_HEADERS, getForwardedHeaders, toCallerLocation } from './forwarding.js';
 import {
   flushHeaders,
   formatHead,
@@ -25,6 +28,7 @@ import * as limits from './limits.js';
 import { createNotAServiceError, ProxyError, toProxyError } from './proxy-error.js';
 import { forwardTrailers, RequestBody } from './request-body.js';
 import {
+  checkOrigin,
   type Endpoint,
   type ExternalTarget,
   HOPS_HEADER,
@@ -33,7 +37,9 @@ import {
 } from './request-target.js';
 import type { ProxyRuntime } from './runtime.js';
 import type { Selection } from './selection.js';
+import type { Service } from './services.js';
 import type { SocketPool } from './socket-pool.js';
+import { StickyCookie } from './sticky-cookie.js';
 import { splice } from './tunnel.js';
 
 /** The destination of all requests of a fixed port. */
@@ -41,7 +47,7 @@ export interface FixedRoute extends CallOptions {
   readonly selection: Selection;
 }
 
-const REPLACED_FOR_SERVICE = ['host', HOPS_HEADER];
+const REPLACED_FOR_SERVICE = ['host', HOPS_HEADER, ...FORWARDED_HEADERS];
 const REPLACED_FOR_EXTERNAL = ['host'];
 const NO_HEADERS: readonly string[] = [];
 
@@ -57,6 +63,7 @@ export class Exchange implements CallHandler {
   #wantsUpgrade = false;
   #target!: ServiceTarget | ExternalTarget;
   #call: Call | undefined;
+  #cookie: StickyCookie | undefined;
   #pool: SocketPool | undefined;
   #cancelConnect: Cancel | undefined;
   /** The request of the current attempt. Events of any other are ignored. */
@@ -96,13 +103,23 @@ export class Exchange implements CallHandler {
       this.#target = target;
       if (target.service === undefined)
         return this.#connect(target.endpoint, limits.EXTERNAL_CONNECT_TIMEOUT_MS);
-      const key = headers[this.#runtime.stickyHeader]?.toString() || undefined;
-      const options = { ...route, service: target.service, key };
+      const options = { ...route, service: target.service };
       this.#call = new Call(this.#runtime, options, this);
     } catch (error) {
       return this.fail(toProxyError(error));
     }
     this.#call.start();
+  }
+
+  prepare({ config, discovery }: Service): Affinity {
+    const { headers } = this.#request;
+    checkOrigin(headers, config.allowedOrigins);
+    const key = headers[this.#runtime.stickyHeader]?.toString() || undefined;
+    if (!config.hasStickyCookie) return { key };
+    const cookie = new StickyCookie(discovery.service, headers.cookie);
+    this.#cookie = cookie;
+    const prefer = discovery.instances.find((instance) => cookie.names(instance))?.id;
+    return { key: key ?? cookie.key, prefer };
   }
 
   onPick(instance: Instance): void {
@@ -154,8 +171,9 @@ export class Exchange implements CallHandler {
     const { byteCount = 0, isWaitingForClient = false } = this.#body ?? {};
     if (isWaitingForClient || byteCount !== this.#progressBytes) this.#progressAtMs = nowMs;
     this.#progressBytes = byteCount;
-    if (nowMs - this.#progressAtMs < limits.RESPONSE_TIMEOUT_MS) return;
-    const message = `no response within ${limits.RESPONSE_TIMEOUT_MS / 1000} s`;
+    const timeoutMs = this.#call?.service.config.responseTimeoutMs ?? Number.POSITIVE_INFINITY;
+    if (nowMs - this.#progressAtMs < timeoutMs) return;
+    const message = `no response within ${timeoutMs / 1000} s: to wait longer, set proxy.responseTimeoutMs`;
     this.#call?.retry(new ProxyError('timeout', message), 'final');
   }
 
@@ -174,7 +192,7 @@ export class Exchange implements CallHandler {
       upstream = request({
         method: this.#request.method,
         path: this.#getPath(),
-        headers: this.#getRequestHeaders() as never,
+        headers: this.#getRequestHeaders(socket) as never,
         createConnection: () => socket,
       });
     } catch (error) {
@@ -202,17 +220,28 @@ export class Exchange implements CallHandler {
     return this.#pool === undefined || path === '*' ? path : this.#pool.address.base + path;
   }
 
-  #getRequestHeaders(): string[] {
+  #getHost(): string {
+    const call = this.#call;
+    const rewritesHost = call && (call.service.config.rewritesHost ?? needsOwnHost(call.instance!));
+    return rewritesHost ? this.#pool!.address.authority : this.#target.authority;
+  }
+
+  #getRequestHeaders(socket: Socket): string[] {
     const target = this.#target;
     const { rawHeaders, headers, method } = this.#request;
     const isExternal = target.service === undefined;
     const forwarded = [
       'Host',
-      isExternal ? target.authority : this.#pool!.address.authority,
+      this.#getHost(),
       ...getEndToEndHeaders(rawHeaders, isExternal ? REPLACED_FOR_EXTERNAL : REPLACED_FOR_SERVICE),
       ...getFramingHeader(this.#request, method!),
     ];
-    if (!isExternal) forwarded.push(HOPS_HEADER, String(target.hops));
+    if (!isExternal)
+      forwarded.push(
+        HOPS_HEADER,
+        String(target.hops),
+        ...getForwardedHeaders(this.#request, target.authority, socket),
+      );
     if (this.#wantsUpgrade) forwarded.push('Connection', 'Upgrade', 'Upgrade', headers.upgrade!);
     else forwarded.push('Connection', isExternal ? 'close' : 'keep-alive');
     return forwarded;
@@ -292,10 +321,11 @@ export class Exchange implements CallHandler {
 
   #getResponseHeaders({ rawHeaders, headers }: IncomingMessage): string[] {
     const forwarded = getEndToEndHeaders(rawHeaders, NO_HEADERS);
+    if (this.#cookie !== undefined) forwarded.push(...this.#cookie.getHeader(this.instance!));
     const address = this.#pool?.address;
     if (address === undefined || headers.location === undefined) return forwarded;
-    const path = this.#getPath();
-    return rewriteLocationHeaders(forwarded, (url) => rewriteLocation(url, address, path));
+    const sent = { authority: this.#target.authority, path: this.#getPath() };
+    return rewriteLocationHeaders(forwarded, (url) => toCallerLocation(url, address, sent));
   }
 
   #onUpgrade({ rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
@@ -309,7 +339,8 @@ export class Exchange implements CallHandler {
     this.#upgradedSocket = socket;
     this.isUpgraded = true;
     this.#call?.report('ok');
-    client.write(Buffer.concat([formatHead('HTTP/1.1 101 Switching Protocols', rawHeaders), head]));
+    const headers = [...rawHeaders, ...(this.#cookie?.getHeader(this.instance!) ?? [])];
+    client.write(Buffer.concat([formatHead('HTTP/1.1 101 Switching Protocols', headers), head]));
     splice(client, socket);
   }
 }

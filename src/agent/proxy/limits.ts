@@ -19,8 +19,6 @@ export const HOPS_MAX = 16;
 export const CONNECT_TIMEOUT_MS = 2_000;
 /** Timeout for connecting to a host that is not a service, which may be far away. */
 export const EXTERNAL_CONNECT_TIMEOUT_MS = 30_000;
-/** How long an instance may take to send its response headers. It equals nginx's default. */
-export const RESPONSE_TIMEOUT_MS = 60_000;
 /** A client is disconnected after it has read nothing of a pending response for this long. */
 export const SEND_TIMEOUT_MS = 60_000;
 /** How long a tunnel of a fixed port outlives its instance. It equals the default of AWS's ELB. */

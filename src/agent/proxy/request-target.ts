@@ -15,6 +15,8 @@ export interface Endpoint {
 
 export interface ServiceTarget {
   readonly service: string;
+  /** The Host that the caller has used. */
+  readonly authority: string;
   readonly path: string;
   /** The number of times that the request has passed through an agent, including this time. */
   readonly hops: number;
@@ -62,8 +64,11 @@ export function parseTarget(
       'unknown_host',
       `the host "${authority}" does not name a service: use SERVICE.localhost or SERVICE.rollcall.internal`,
     );
-  checkOrigin(headers);
-  return { service, path, hops: countHops(headers, service) };
+  // Reading a service's allowed origins takes a subscription and a file in the disk cache, which a
+  // website must not cause. It cannot set this header without a preflight request.
+  if (fixedService === undefined && headers['x-forwarded-host'] === undefined)
+    checkOrigin(headers, []);
+  return { service, authority, path, hops: countHops(headers, service) };
 }
 
 function parseAbsoluteUrl(url: string): ExternalTarget {
@@ -87,13 +92,16 @@ function isLocalHost(authority: string): boolean {
 
 /**
  * Rejects the requests that a browser sends for a website, which could otherwise call every service.
- * Images and links have no Origin header, but are marked as cross-site.
+ * Images and links have no Origin header, but are marked as cross-site. They may lead to an allowed site.
  */
-function checkOrigin({ origin, 'sec-fetch-site': site }: IncomingHttpHeaders): void {
+export function checkOrigin(headers: IncomingHttpHeaders, allowedOrigins: readonly string[]): void {
+  const { origin, 'sec-fetch-site': site, 'x-forwarded-host': host = headers.host } = headers;
   if (origin === undefined ? site !== 'cross-site' : isLocalOrigin(origin)) return;
+  const origins = origin === undefined ? [`https://${host}`, `http://${host}`] : [origin];
+  if (allowedOrigins.some((allowed) => allowed === '*' || origins.includes(allowed))) return;
   throw new ProxyError(
     'foreign_origin',
-    `browser requests from ${origin ?? 'another site'} are not allowed: a gateway that forwards them must remove the Origin and Sec-Fetch-Site headers`,
+    `browser requests from ${origin ?? 'another site'} are not allowed: add the site to the service's setting proxy.allowedOrigins, and let the gateway send X-Forwarded-Host`,
   );
 }
 

@@ -1,6 +1,6 @@
 /** The services that are called through the proxy, each with its load balancer and socket pools. */
+
 import { UNSET_SETTINGS } from '../../catalog/service-view.js';
-import { resolveBalancingConfig } from '../../client/discovery/balancing-config.js';
 import type { Discovery, Instance } from '../../client/index.js';
 import { getPoolKey, shouldKeepSockets } from '../../integrations/http/address.js';
 import type { Cancel, Time } from '../../lib/environment.js';
@@ -9,6 +9,7 @@ import { type DiscoveryLease, leaseDiscovery } from '../shared-discovery.js';
 import { SERVICE_IDLE_MS, SERVICES_MAX, SOCKET_IDLE_MS } from './limits.js';
 import type { ProxyMetrics } from './metrics.js';
 import { ProxyError } from './proxy-error.js';
+import { resolveServiceConfig, type ServiceConfig } from './service-config.js';
 import { SocketPool } from './socket-pool.js';
 
 export class Service {
@@ -18,6 +19,7 @@ export class Service {
   readonly #pools = new Map<string, SocketPool>();
   /** A cache of `#pools`, which saves computing the pool key for each request. */
   readonly #poolByInstance = new WeakMap<Instance, SocketPool>();
+  #resolved: { readonly settings: object; readonly config: ServiceConfig } | undefined;
   #userCount = 0;
   #releasedAtMs = 0;
 
@@ -28,10 +30,11 @@ export class Service {
     lease.subscribe(({ instances }) => this.#retainPools(instances));
   }
 
-  /** The maximum number of attempts of one call, from the service's settings. */
-  get maxAttempts(): number {
+  get config(): ServiceConfig {
     const settings = this.discovery.settings ?? UNSET_SETTINGS;
-    return resolveBalancingConfig({}, settings, '').retry?.maxAttempts ?? 1;
+    if (this.#resolved?.settings !== settings)
+      this.#resolved = { settings, config: resolveServiceConfig(settings) };
+    return this.#resolved.config;
   }
 
   /** The time since the last user released the service, or undefined while it has users. */

@@ -396,6 +396,11 @@ export interface AcquireOptions extends PickOptions {
    * the service's health, but not as a request, so a rollout does not advance on it.
    */
   readonly connectOnly?: boolean | undefined;
+  /**
+   * The ID of an instance to use for session affinity. It is ignored unless the policy could pick
+   * that instance too, given its state, health, role, zone and version.
+   */
+  readonly prefer?: string | undefined;
 }
 
 export type { CallResult };

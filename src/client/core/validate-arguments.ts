@@ -321,6 +321,7 @@ const OPTIONS_BY_CALL = {
     attempt: true,
     repeated: true,
     connectOnly: true,
+    prefer: true,
   } satisfies OptionSchemaFor<api.AcquireOptions>,
   run: {
     ...PICK_OPTIONS,

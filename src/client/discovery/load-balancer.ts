@@ -95,6 +95,7 @@ interface PickerSet {
   readonly tier: string;
   /** The instances that receive calls if subsetting is enabled; otherwise empty. */
   readonly instances: readonly Instance[];
+  readonly inUse: Selection['inUse'];
 }
 
 /** The criteria that a set of pickers is built for. */
@@ -238,13 +239,19 @@ export class LoadBalancer {
    * instance. Throws OVERLOADED if limits, circuit breakers or the retry budget block the call.
    */
   acquire(options: api.AcquireOptions = NO_PICK_OPTIONS): api.PickHandle | undefined {
-    const { attempt = 1, repeated = false } = options;
+    const { attempt = 1, repeated = false, prefer } = options;
     if (attempt === 1) this.#budget.recordCall(this.nowMs());
     if (repeated && !this.#budget.tryAcquire(this.nowMs()))
       throw this.#rejectOverloaded(attempt, 'the retry budget is exhausted');
     const isNew = this.#routesToNewVersion(options);
-    const { isPanic, lastResortPicker } = this.#getPickerSet(options, isNew);
+    const { isPanic, lastResortPicker, inUse } = this.#getPickerSet(options, isNew);
     const exclude = [...(options.exclude ?? [])];
+    const preferred =
+      prefer === undefined || exclude.includes(prefer)
+        ? undefined
+        : inUse.find(({ instance }) => instance.id === prefer);
+    if (preferred !== undefined && this.#tryAdmit(preferred, isPanic))
+      return new CountedPick(preferred, this, options);
     let rejections = 0;
     for (; rejections < PICK_REJECTIONS_MAX; rejections++) {
       const pickOptions = rejections === 0 ? options : { ...options, exclude };
@@ -407,7 +414,16 @@ export class LoadBalancer {
       this.#config.subset === 0 ? [] : selection.inUse.map(({ instance }) => instance);
     let lastResort: Picker | undefined;
     const lastResortPicker = (): Picker => (lastResort ??= this.#buildLastResortPicker(criteria));
-    return { picker, fallbackPicker, healthyPicker, lastResortPicker, isPanic, tier, instances };
+    return {
+      picker,
+      fallbackPicker,
+      healthyPicker,
+      lastResortPicker,
+      isPanic,
+      tier,
+      instances,
+      inUse: selection.inUse,
+    };
   }
 
   /** Builds a picker over the endpoints that a call could use if none had failed. */

@@ -51,6 +51,7 @@ async function addInstancesThatFailOnce(count: number) {
   return seen;
 }
 
+const RESPONSE_TIMEOUT_MS = 60_000;
 const GET = 'GET / HTTP/1.1\r\nHost: web.localhost\r\n\r\n';
 
 describe('forwarding', () => {
@@ -67,7 +68,10 @@ describe('forwarding', () => {
         url: '/v2/a?b',
         body: 'hello',
         headers: {
-          host: `127.0.0.1:${port}`,
+          host,
+          'x-forwarded-for': '127.0.0.1',
+          'x-forwarded-host': host,
+          'x-forwarded-proto': 'http',
           connection: 'keep-alive',
           'content-length': '5',
           'rollcall-hops': '1',
@@ -78,8 +82,11 @@ describe('forwarding', () => {
   );
 
   test('a response keeps its repeated headers and trailers, and its redirect stays in the proxy', async () => {
-    await addInstance(({ headers }, response) => {
-      response.writeHead(302, { location: `http://${headers.host}/b`, 'set-cookie': ['a', 'b'] });
+    await addInstance(({ socket }, response) => {
+      response.writeHead(302, {
+        location: `http://127.0.0.1:${socket.localPort}/b`,
+        'set-cookie': ['a', 'b'],
+      });
       response.addTrailers({ checksum: '7' });
       response.end('moved');
     });
@@ -177,7 +184,7 @@ describe('forwarding', () => {
     const [accepted, rejected] = [connectRaw(fixture.port), connectRaw(fixture.port)];
     accepted.socket.write(`GET / ${head}early `);
     await accepted.waitFor('early');
-    await fixture.time.advance(2 * limits.RESPONSE_TIMEOUT_MS);
+    await fixture.time.advance(2 * RESPONSE_TIMEOUT_MS);
     accepted.socket.end('late');
     expect(await accepted.closed).toMatch(/^HTTP\/1.1 101.*websocket\r\n\r\nhello early late$/s);
     rejected.socket.write(`GET /no ${head}`);
@@ -422,10 +429,10 @@ describe('bad input', () => {
     const response = getResponse(request);
     request.write('x');
     const [upstream] = await nextRequest();
-    await fixture.time.advance(2 * limits.RESPONSE_TIMEOUT_MS);
+    await fixture.time.advance(2 * RESPONSE_TIMEOUT_MS);
     request.end('y');
     expect(await text(upstream)).toBe('xy');
-    await fixture.time.advance(limits.RESPONSE_TIMEOUT_MS + limits.SWEEP_MS);
+    await fixture.time.advance(RESPONSE_TIMEOUT_MS + limits.SWEEP_MS);
     expect((await response).statusCode).toBe(504);
     expect(await fixture.readMetric('attempts_total', 'error')).toBe(1);
   });

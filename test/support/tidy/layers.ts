@@ -126,7 +126,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'prom-client node:',
   },
   'agent/registry': {
-    imports: 'model admission codec catalog lib health client/discovery protocols/consul-common',
+    imports:
+      'model admission codec catalog lib health client/discovery client/registration protocols/consul-common',
     types: 'api client agent/*',
     packages: 'prom-client node:',
   },
@@ -136,7 +137,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'valibot yaml node:',
   },
   'agent/proxy': {
-    imports: 'model catalog rpc security client/discovery integrations/http agent/*',
+    imports: 'model codec catalog rpc security client/discovery integrations/http agent/*',
     types: 'client',
     packages: 'prom-client node:',
   },

@@ -32,6 +32,7 @@ const GROUP_TITLES: Readonly<Record<string, string>> = {
   serviceBreaker: 'Circuit breaker of the service',
   limits: 'Concurrency limits',
   retry: 'Retries',
+  proxy: 'HTTP proxy of the agents',
   custom: 'Custom fields',
 };
 
