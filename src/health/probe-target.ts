@@ -45,12 +45,20 @@ export function parseProbeUrl(
   return { ...settings, kind: 'http', url: `${isTls ? 'https' : 'http'}://${hostPort}${path}` };
 }
 
+/** Returns whether a URL has no host, and so refers to the instance. */
+export function isRelativeProbeUrl(text: string): boolean {
+  return RELATIVE_URL_PATTERN.test(text);
+}
+
 /** Stands in for the instance where a URL is validated before the instance's address is known. */
 export const PLACEHOLDER_ENDPOINT: InstanceEndpoint = {
   address: 'localhost',
   port: 80,
   protocol: 'http',
 };
+
+/** Stands in for an agent's advertised address, which the agent fills in before each probe. */
+export const OWN_HOST = 'this-host.invalid';
 
 function toProbeTarget(url: URL, settings: ProbeSettings): ProbeTarget | undefined {
   if (url.hostname === '') return undefined;

@@ -1,10 +1,13 @@
 /** The native format of service files. Its keys are named after the flags of `rollcall register`. */
+
 import * as v from 'valibot';
 import { isSeq, LineCounter, parseAllDocuments } from 'yaml';
 import { applySpecDefaults } from '../../catalog/registration-spec.js';
 import { toProbeSettings } from '../../health/local/check-options.js';
 import {
   type InstanceEndpoint,
+  isRelativeProbeUrl,
+  OWN_HOST,
   PROBE_URL_FORMS,
   parseProbeUrl,
   validateProbeTarget,
@@ -17,6 +20,7 @@ import type { Probe } from '../../model/health-check.js';
 import { validateName } from '../../model/path.js';
 import { toDefaultCheckId } from '../../protocols/consul/registration-parser.js';
 import type { AgentSettings, FixedPort } from '../context.js';
+import { needsOwnHost } from '../host-header.js';
 import type { LocalCheck } from '../registry/service-definition.js';
 import {
   type ConfigEntry,
@@ -176,7 +180,12 @@ function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry
     basePath,
     ports: entry['named-ports'],
   });
-  const endpoint = { ...spec, address: entry.address ?? settings.address ?? 'localhost' };
+  const address = entry.address ?? settings.address;
+  const hostHeader =
+    address !== undefined && needsOwnHost({ ...spec, address })
+      ? `${address}:${spec.port}`
+      : `${spec.service}.rollcall.internal`;
+  const endpoint = { ...spec, address: entry.address ?? OWN_HOST, hostHeader };
   // The checks are parsed second, so that an invalid address is not reported as an invalid URL.
   requireValidService({ id, service: { spec, checks: [] } });
   const checks = entry.checks.map((check, i) =>
@@ -189,7 +198,12 @@ function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry
   return serviceEntry;
 }
 
-function parseCheck(input: unknown, defaultId: string, endpoint: InstanceEndpoint): LocalCheck {
+interface CheckedEndpoint extends InstanceEndpoint {
+  /** The Host that the instance gets from the proxy. */
+  readonly hostHeader: string;
+}
+
+function parseCheck(input: unknown, defaultId: string, endpoint: CheckedEndpoint): LocalCheck {
   const initial = { status: 'critical', output: '' } as const;
   const definition = { deregisterAfterMs: 0, protocolData: '' };
   if (hasKey(input, 'ttl')) {
@@ -226,10 +240,19 @@ function toSchedule(
 
 function parseTarget(
   { url, method, headers }: v.InferOutput<typeof URL_CHECK>,
-  endpoint: InstanceEndpoint,
+  endpoint: CheckedEndpoint,
 ): Probe['target'] {
+  const hasHost = Object.keys(headers ?? {}).some((name) => name.toLowerCase() === 'host');
+  const allHeaders =
+    isRelativeProbeUrl(url) && !hasHost ? { ...headers, host: endpoint.hostHeader } : headers;
   // A server is usually checked at an address that its certificate does not name.
-  const settings = toProbeSettings({ id: '', probe: url, method, headers, tlsSkipVerify: true });
+  const settings = toProbeSettings({
+    id: '',
+    probe: url,
+    method,
+    headers: allHeaders,
+    tlsSkipVerify: true,
+  });
   const target = parseProbeUrl(url, endpoint, settings);
   // The URL is not quoted, because it may contain a password.
   if (target === undefined) throw invalidArgument(`url must be ${PROBE_URL_FORMS}`);

@@ -1,6 +1,6 @@
 /** Runs the probes of one instance, and times its TTLs and its deregistration. */
 import { isDeepStrictEqual } from 'node:util';
-import { type Check, runCheck, runPeriodically } from '../../health/check-loop.js';
+import { runCheck, runPeriodically } from '../../health/check-loop.js';
 import { ResultStreak } from '../../health/result-streak.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import type { CheckResult, HealthCheck, Probe } from '../../model/health-check.js';
@@ -85,11 +85,10 @@ export class InstanceChecks {
 
   #runProbe(id: string, probe: Probe | CommandProbe, signal: AbortSignal): Promise<void> {
     const streak = new ResultStreak(probe);
-    let check: Check | undefined;
     let couldRun = true;
     const run = async (): Promise<void> => {
       try {
-        check ??= await this.#deps.loadCheck(probe);
+        const check = await this.#deps.loadCheck(probe);
         const result = await runCheck(check, probe.timeoutMs, signal, this.#deps.checkTimers);
         couldRun = true;
         if (streak.record(result)) await this.#deps.onResult(id, result, () => !signal.aborted);

@@ -2,20 +2,24 @@
  * The instances of this host. It stores each one, runs its checks and keeps it registered. Changes
  * run one at a time, and none of them waits for the cluster.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { isRoutable } from '../../catalog/routing.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
+import type { Check } from '../../health/check-loop.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
 import { findCheck, getMaintenanceReason } from '../../model/extension-changes.js';
-import { type CheckResult, pickResult } from '../../model/health-check.js';
+import { type CheckResult, type Probe, pickResult } from '../../model/health-check.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { InstanceChecks } from './instance-checks.js';
 import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';
 import { PENDING_CHANGES_MAX } from './limits.js';
 import type { RegistryMetrics, RemovalReason } from './metrics.js';
+import { isOwnHostProbe, withAddress } from './own-host.js';
 import type { RegistryContext } from './registry-deps.js';
 import { RemovedInstances } from './removed-instances.js';
+import type { CommandProbe } from './service-definition.js';
 import type { IdentitySession, PendingRegistration, Sessions } from './sessions.js';
 import type { StateFiles } from './state-files.js';
 import { type StoredInstance, toStoredInstance } from './stored-instance.js';
@@ -50,6 +54,8 @@ export class InstanceTable {
   /** The deregistrations in progress, by key. */
   readonly #removals = new Map<string, Promise<void>>();
   #hostMaintenance: string | undefined;
+  /** The address with which an instance of this host was last seen registered. */
+  #detectedAddress: string | undefined;
   #incarnation = 0;
   #lastChange: Promise<unknown> = Promise.resolve();
   #pendingChanges = 0;
@@ -58,10 +64,10 @@ export class InstanceTable {
   constructor(deps: InstanceTableDeps, hostMaintenance: string | undefined) {
     this.#deps = deps;
     this.#hostMaintenance = hostMaintenance;
-    const { time, loadCheck, checkTimers } = deps.context;
+    const { time, checkTimers } = deps.context;
     this.removed = new RemovedInstances({
       time,
-      loadCheck,
+      loadCheck: (probe) => this.#loadCheck(probe),
       checkTimers,
       enqueue: (change) => this.#enqueue(change),
       restore: (record) => this.#restore(record),
@@ -199,11 +205,11 @@ export class InstanceTable {
   }
 
   #createEntry(record: InstanceRecord, session: IdentitySession): Entry {
-    const { time, logger, loadCheck, checkTimers } = this.#deps.context;
+    const { time, logger, checkTimers } = this.#deps.context;
     const { service, id } = record.spec;
     const checks = new InstanceChecks({
       time,
-      loadCheck,
+      loadCheck: (probe) => this.#loadCheck(probe, entry),
       checkTimers,
       onResult: (checkId, result, isCurrent) =>
         this.#changeEntry(entry, () => {
@@ -228,6 +234,18 @@ export class InstanceTable {
     const entry: Entry = { record, session, pendingRegistration, checks };
     void this.#watchRegistration(entry);
     return entry;
+  }
+
+  /** A path check uses loopback if the advertised address is unknown or not this host's own. */
+  async #loadCheck(probe: Probe | CommandProbe, entry?: Entry): Promise<Check> {
+    const { loadCheck, isLocalAddress, settings } = this.#deps.context;
+    if (!isOwnHostProbe(probe)) return loadCheck(probe);
+    // The first registration detects the address.
+    if ((settings.address ?? this.#detectedAddress) === undefined) await entry?.lastWrite;
+    if (entry?.registration?.revision) this.#detectedAddress = entry.registration.instance.address;
+    const address = settings.address ?? this.#detectedAddress;
+    const isLocal = address !== undefined && (await isLocalAddress(address));
+    return loadCheck(withAddress(probe, isLocal ? address : 'localhost'));
   }
 
   /** Hands the entry's record to its registration, which retries until the cluster has it. */

@@ -1,4 +1,5 @@
 /** What the registry needs from its host. The simulator replaces it with a host in memory. */
+
 import { readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { CHECK_TIMERS, type Check, type CheckTimers } from '../../health/check-loop.js';
@@ -8,6 +9,7 @@ import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs
 import { systemRandom } from '../../lib/system-random.js';
 import type { Probe } from '../../model/health-check.js';
 import type { AgentContext } from '../context.js';
+import { isLocalAddress } from './own-host.js';
 import type { CommandProbe } from './service-definition.js';
 
 /** Private text files. A write or removal is atomic, and durable when it resolves. */
@@ -30,6 +32,8 @@ export interface RegistryDeps {
   readonly checkTimers: CheckTimers;
   /** Returns an ID that changes when the host reboots, or an empty string if it has none. */
   readBootId(): Promise<string>;
+  /** Returns whether an address or name belongs to this host, as opposed to a NAT gateway. */
+  isLocalAddress(address: string): Promise<boolean>;
   loadCheck(probe: Probe | CommandProbe): Promise<Check>;
 }
 
@@ -46,6 +50,7 @@ export const systemRegistryDeps: RegistryDeps = {
   random: systemRandom,
   checkTimers: CHECK_TIMERS,
   readBootId: () => readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => ''),
+  isLocalAddress,
   // An agent that has only TTL checks does not load the probes.
   async loadCheck(probe) {
     if ('args' in probe)

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ServiceEntry } from '../../../src/agent/config/config-entry.js';
 import { parseConsulFile } from '../../../src/agent/config/consul-format.js';
 import { parseYamlFile } from '../../../src/agent/config/yaml-format.js';
+import { OWN_HOST } from '../../../src/health/probe-target.js';
 
 const parseYaml = (text: string, address?: string) => parseYamlFile(text, { host: 'h1', address });
 const parseService = (text: string, address?: string) =>
@@ -53,8 +54,8 @@ describe('the YAML format', () => {
   });
 
   test.each([
-    ['', undefined, 'localhost'],
-    ['', '10.0.0.1', '10.0.0.1'],
+    ['', undefined, OWN_HOST],
+    ['', '10.0.0.1', OWN_HOST],
     ['address: 10.0.0.2,', '10.0.0.1', '10.0.0.2'],
   ])('with "%s" on an agent at %s, a path is checked at %s', (field, address, host) => {
     const { checks } = parseService(`{ service: a, port: 80, ${field} checks: [/up] }`, address);

@@ -151,6 +151,7 @@ function createRegistryDeps({ truth, host, disk, program }: SimAgentDeps): Regis
     random: program.random,
     checkTimers: program.time,
     readBootId: async () => `${host.name} ${disk.bootCount}`,
+    isLocalAddress: async (address) => address === host.address,
     loadCheck: async (probe) =>
       createSimProbe((probe as Probe).target, (endpoint) => truth.respond(endpoint, 'check')),
   };
