@@ -56,7 +56,7 @@ export const SLICES = {
   },
   'compat/consul': { debian: ['golang-go'] },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
-  'compat/frameworks': { debian: JAVA },
+  'compat/frameworks': { debian: [...JAVA, 'golang-go', 'nginx-light', 'caddy', 'curl'] },
   'compat/kubernetes': { debian: ['iproute2'], pypi: ['kubernetes-validate==1.37.0'] },
   'compat/languages': {
     debian: ['zsh', 'fish', 'protobuf-compiler', ...PYTHON_GRPC, ...GO_GRPC, ...JAVA, ...JAVA_GRPC],
@@ -69,7 +69,7 @@ export const SLICES = {
   'compat/production': {
     debian: ['iproute2', 'systemd', 'curl', 'prometheus', 'prometheus-alertmanager'],
   },
-  'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'bind9-dnsutils'] },
+  'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'curl', 'bind9-dnsutils'] },
   'compat/rollouts': { debian: ['golang-go'] },
   'compat/secured': {
     debian: [

@@ -3,7 +3,14 @@
  * when its response has ended, with the time to the response headers as its latency.
  */
 
-import { type ClientRequest, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import {
+  type ClientRequest,
+  type IncomingMessage,
+  type InformationEvent,
+  request,
+  type ServerResponse,
+  STATUS_CODES,
+} from 'node:http';
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
 import { rewriteLocationHeaders } from '../../integrations/http/address.js';
@@ -22,6 +29,7 @@ import {
   formatHead,
   getEndToEndHeaders,
   getFramingHeader,
+  getTrailerHeader,
   hasBody,
 } from './headers.js';
 import * as limits from './limits.js';
@@ -193,6 +201,7 @@ export class Exchange implements CallHandler {
         method: this.#request.method,
         path: this.#getPath(),
         headers: this.#getRequestHeaders(socket) as never,
+        maxHeaderSize: limits.HEADER_BYTES_MAX,
         createConnection: () => socket,
       });
     } catch (error) {
@@ -202,6 +211,7 @@ export class Exchange implements CallHandler {
     }
     // Without an `Agent`, Node.js closes the socket after the response unless this is set.
     upstream.shouldKeepAlive = this.#pool !== undefined;
+    upstream.maxHeadersCount = 0;
     this.#upstream = upstream;
     this.#progressAtMs = this.#runtime.time.nowMs();
     upstream.on('response', (response) => this.#onResponse(upstream, response));
@@ -209,6 +219,7 @@ export class Exchange implements CallHandler {
       if (this.#upstream !== upstream || this.#response.headersSent) return;
       this.#onError(error, isReused && socket.bytesRead === bytesRead);
     });
+    upstream.on('information', (interim) => this.#onInterimResponse(interim));
     upstream.on('upgrade', (response, _, head) => this.#onUpgrade(response, socket, head));
     if (this.#body === undefined) return void upstream.end();
     upstream.on('continue', () => this.#onContinue());
@@ -235,7 +246,9 @@ export class Exchange implements CallHandler {
       this.#getHost(),
       ...getEndToEndHeaders(rawHeaders, isExternal ? REPLACED_FOR_EXTERNAL : REPLACED_FOR_SERVICE),
       ...getFramingHeader(this.#request, method!),
+      ...getTrailerHeader(this.#request),
     ];
+    if (headers.te?.includes('trailers')) forwarded.push('TE', 'trailers');
     if (!isExternal)
       forwarded.push(
         HOPS_HEADER,
@@ -251,6 +264,14 @@ export class Exchange implements CallHandler {
     if (this.#hasContinued || this.#request.headers.expect === undefined) return;
     this.#hasContinued = true;
     this.#response.writeContinue();
+  }
+
+  /** Forwards a response such as 103 Early Hints. It is optional, so a slow client gets none. */
+  #onInterimResponse({ statusCode, rawHeaders }: InformationEvent): void {
+    const { socket, httpVersion } = this.#request;
+    if (statusCode === 100 || httpVersion !== '1.1' || socket.writableNeedDrain) return;
+    const statusLine = `HTTP/1.1 ${statusCode} ${STATUS_CODES[statusCode] ?? ''}`;
+    socket.write(formatHead(statusLine, getEndToEndHeaders(rawHeaders, NO_HEADERS)));
   }
 
   /** Handles an error before the response. `mayBeStale`: a reused connection returned no byte. */
@@ -294,8 +315,10 @@ export class Exchange implements CallHandler {
     }
     this.#upstreamResponse = source.on('resume', this.#wait.restart);
     this.#wait.onHeaders(classifyHttpStatus(status), source.headers);
-    // The first chunk of a stream may come much later than its headers.
-    if (source.headers['content-length'] === undefined) flushHeaders(response);
+    // The first chunk of a body may come much later than its headers.
+    process.nextTick(() => {
+      if (this.#upstream === upstream && !source.complete) flushHeaders(response);
+    });
     let lastChunk: Buffer | undefined;
     source.on('data', (chunk: Buffer) => {
       this.#wait.restart();
@@ -319,8 +342,12 @@ export class Exchange implements CallHandler {
     });
   }
 
-  #getResponseHeaders({ rawHeaders, headers }: IncomingMessage): string[] {
+  #getResponseHeaders(source: IncomingMessage): string[] {
+    const { rawHeaders, headers, statusCode } = source;
+    const { method, httpVersion } = this.#request;
     const forwarded = getEndToEndHeaders(rawHeaders, NO_HEADERS);
+    const hasContent = method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
+    if (hasContent && httpVersion === '1.1') forwarded.push(...getTrailerHeader(source));
     if (this.#cookie !== undefined) forwarded.push(...this.#cookie.getHeader(this.instance!));
     const address = this.#pool?.address;
     if (address === undefined || headers.location === undefined) return forwarded;

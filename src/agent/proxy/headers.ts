@@ -60,6 +60,12 @@ export function getFramingHeader({ headers }: Message, method: string): string[]
   return isFramed ? [] : ['Content-Length', '0'];
 }
 
+/** Returns the announcement of a chunked message's trailers. Node.js rejects it on any other. */
+export function getTrailerHeader({ headers }: Message): string[] {
+  const { trailer, 'transfer-encoding': encoding } = headers;
+  return trailer !== undefined && encoding === 'chunked' ? ['Trailer', trailer] : [];
+}
+
 const NO_BYTES = Buffer.alloc(0);
 
 /** Sends the headers before the body. Node's `flushHeaders` corrupts those that are not ASCII. */

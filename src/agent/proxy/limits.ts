@@ -10,6 +10,8 @@ export const SERVICES_MAX = 256;
 export const SERVICE_IDLE_MS = 600_000;
 /** How long a request waits for the first instance list of its service. */
 export const LOAD_TIMEOUT_MS = 5_000;
+/** Maximum size of the headers of a request or response. Kerberos tickets take up to 64,000 bytes. */
+export const HEADER_BYTES_MAX = 64 * 1024;
 /** Maximum size of a request body that is buffered so that it can be sent again. */
 export const REPLAY_BYTES_MAX = 64 * 1024;
 /** Maximum number of times that a request may pass through agents. More indicates a loop. */

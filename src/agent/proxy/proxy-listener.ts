@@ -193,6 +193,7 @@ export class ProxyListener implements Listener {
       requestTimeout: 0,
       headersTimeout: limits.CLIENT_IDLE_MS,
       keepAliveTimeout: limits.CLIENT_IDLE_MS,
+      maxHeaderSize: limits.HEADER_BYTES_MAX,
       requireHostHeader: false,
     });
     // Forward all headers. Their total size is still limited.

@@ -147,6 +147,24 @@ describe('forwarding', () => {
     expect(await text(response)).toBe('last');
   });
 
+  test('the headers of a response with a length do not wait for its body', async () => {
+    await addInstance((_, reply) => reply.writeHead(200, { 'content-length': 2 }).flushHeaders());
+    expect((await getResponse(openRequest(fixture.port).end())).statusCode).toBe(200);
+  });
+
+  test.each(['HEAD / HTTP/1.1', 'GET / HTTP/1.0'])(
+    '%s gets a response that announces trailers',
+    async (line) => {
+      const head = 'HTTP/1.1 200 OK\r\nTrailer: a\r\nTransfer-Encoding: chunked\r\n\r\n';
+      const response = line.startsWith('HEAD') ? head : `${head}0\r\na: 1\r\n\r\n`;
+      const server = net.createServer((socket) => socket.once('data', () => socket.end(response)));
+      await fixture.register('web', await listen(server));
+      const raw = connectRaw(fixture.port);
+      raw.socket.write(GET.replace('GET / HTTP/1.1', line));
+      expect(await raw.waitFor('\r\n')).toMatch(/^HTTP\/1.1 200/);
+    },
+  );
+
   test('large bodies pass intact in both directions', async () => {
     await addInstance((request, response) => request.pipe(response));
     const body = '0123456789'.repeat(2_000_000);
