@@ -18,6 +18,7 @@ export interface ReaderOptions<State extends object> {
   readonly authorizer: Lease<TokenAuthorizer> | undefined;
   /** The node that the client must be allowed to read. */
   readonly path: string;
+  readonly isOutage: () => boolean;
   readonly onChange?: (() => void) | undefined;
 }
 
@@ -47,7 +48,7 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
   }
 
   async ready(): Promise<void> {
-    await this.#waitUntil(() => this.view.isReady);
+    await this.#waitUntil(() => this.view.isReady(this.#options.isOutage));
     await this.awaitGrants();
   }
 

@@ -3,7 +3,7 @@
  * It keeps the last known instances through any loss of connection. `reduceCacheState` decides
  * which source the list comes from. Load balancing is done elsewhere.
  *
- * This is the only place that decides when a stale list may be used: a new cache stays PENDING until
+ * It also decides when the disk cache may be used: a new cache stays PENDING until
  * the cluster has supplied the list, has denied it, or has been silent for DISK_CACHE_DELAY_MS. The
  * addresses in the disk cache may belong to other services by now.
  */
