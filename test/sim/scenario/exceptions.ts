@@ -2,11 +2,13 @@
  * The exceptions to the invariants, as predicates over the ground truth. Each is one row of the
  * table in docs/internals/guarantees.md, which gives its reason.
  */
+
 import type { Defect } from './scenario.js';
 import {
   DEREGISTER_AFTER_MS,
   getPeriod,
   respondToCall,
+  respondToCheck,
   type Server,
   type Service,
 } from './truth/servers.js';
@@ -70,9 +72,17 @@ export function isUnservedSuspect(truth: Truth, server: Server): boolean {
 
 /** Returns whether the cluster may take one of the service's instances for healthy. */
 export function mayHaveHealthyInstance(truth: Truth, { servers }: Service): boolean {
+  // The only member that has a route may be the one that probes the server.
+  const mayPassProbe = (server: Server) =>
+    server.kind === 'consul-probe' &&
+    truth.reachesQuorum(server.host) &&
+    respondToCheck(server) === 'ok';
   return servers.some(
     (server) =>
-      (getPeriod(server).condition === 'passing' || isFaultHidden(server) || server.isRestored) &&
+      (getPeriod(server).condition === 'passing' ||
+        mayPassProbe(server) ||
+        isFaultHidden(server) ||
+        server.isRestored) &&
       truth.drains.getServerState(server) !== 'drained',
   );
 }
