@@ -23,7 +23,7 @@ export class Dialer {
   /** For each address of a listener, whether it is a fixed port. */
   readonly #ownAddresses = new Map<string, boolean>();
 
-  /** Whoever can register an instance at localhost could reach the agent's own ports through it. */
+  /** A client that registers an instance at localhost could reach the agent's ports through it. */
   constructor(time: Time, allowsLocalhost: boolean) {
     this.#allowsLocalhost = allowsLocalhost;
     this.#time = time;

@@ -14,7 +14,7 @@ import { freePorts } from '../../support/network/ports.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
-const [BRIDGE, CONTAINER, STRANGER, SERVER] = ['127.0.1.1', '127.0.1.2', '127.0.2.2', '127.0.3.1'];
+const [BRIDGE, CONTAINER, EXTERNAL, SERVER] = ['127.0.1.1', '127.0.1.2', '127.0.2.2', '127.0.3.1'];
 const LISTEN = ['--listen', BRIDGE, '--allowed-networks', '127.0.1.0/24'];
 const LOCAL = { host: '127.0.0.1', localAddress: '127.0.0.1' };
 
@@ -79,10 +79,10 @@ test("clients of --listen reach only services, and never with the agent's token"
   for (const args of listRequests('web')) expect(await send(...args)).toMatch(/^200/);
   expect(await resolve(dns, 'web', CONTAINER)).toEqual([SERVER]);
 
-  const stranger = { localAddress: STRANGER };
+  const external = { localAddress: EXTERNAL };
   for (const listener of [proxy, consul, dns, xds, http])
-    expect(await send(listener, '/', stranger)).toMatch(/^403.*--allowed-networks/);
-  await expect(resolve(dns, 'web', STRANGER)).rejects.toMatchObject({ code: 'EREFUSED' });
+    expect(await send(listener, '/', external)).toMatch(/^403.*--allowed-networks/);
+  await expect(resolve(dns, 'web', EXTERNAL)).rejects.toMatchObject({ code: 'EREFUSED' });
 
   expect(await send(proxy, `http://${SERVER}:${port}/`, LOCAL)).toBe('200 ok');
   expect(await send(proxy, `http://${SERVER}:${port}/`)).toMatch(/^403/);
@@ -94,8 +94,8 @@ test("clients of --listen reach only services, and never with the agent's token"
   }
 
   expect(await send(http, '/metrics')).toMatch(/^501/);
-  expect(await send(metrics, '/metrics', stranger)).toContain('service="web"');
-  expect(await send(metrics, '/readyz', stranger)).toMatch(/^200/);
+  expect(await send(metrics, '/metrics', external)).toContain('service="web"');
+  expect(await send(metrics, '/readyz', external)).toMatch(/^200/);
   expect(await send(metrics, '/api/v1/services/web')).toMatch(/^404/);
 
   await client.admin.access.remove('token', 'containers');

@@ -1,5 +1,5 @@
 /**
- * The versions of one service in the ground truth. It is told the progress of splits and rollouts,
+ * The versions of one service in the ground truth. It receives the progress of splits and rollouts,
  * as commands display it, and derives by itself which servers are retired or await a rollout.
  */
 import type { Server } from './servers.js';
