@@ -66,7 +66,7 @@ test('the audit log has the steps of the leader, with old and new values', async
     [
       "rollout version=8: none → running; split version=8: none → 0 %; old version: none → version=7; steps: none → 30, 100 %",
       "split version=8: 0 % → 30 %",
-      "rollout version=8: running → held (no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot); wait, or use \`rollcall rollout resume\` with --verify)",
+      "rollout version=8: running → held (no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot, and others need the report permission); wait, or use \`rollcall rollout resume\` with --verify)",
       "rollout version=8: held → rolled back (slow); split version=8: 30 % → none; retirement version=8: none → rolled back",
     ]
   `);
