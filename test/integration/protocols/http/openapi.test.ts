@@ -261,7 +261,13 @@ test('random requests get responses that match the OpenAPI document, and the mem
   );
   succeededOperations.clear();
   const numRuns = scaled(1_000, 50_000);
-  await fc.assert(fc.asyncProperty(arbitraryRequest(), check), { numRuns });
+  const property = fc.asyncProperty(arbitraryRequest(), check);
+  const { seed = 0 } = fc.readConfigureGlobal();
+  const minOperations = listOperations().length * 0.7;
+  // Many operations succeed only on an instance that an earlier request has registered, so the
+  // number of requests that it takes to cover them depends on the seed.
+  for (let round = 0; round < 20 && succeededOperations.size <= minOperations; round++)
+    await fc.assert(property, { numRuns, seed: seed + round });
   expect(http.harness.member.service.status().hasQuorum).toBe(true);
-  expect(succeededOperations.size).toBeGreaterThan(listOperations().length * 0.7);
+  expect(succeededOperations.size).toBeGreaterThan(minOperations);
 });
