@@ -134,6 +134,15 @@ export interface RestoreRow {
   readonly time: number;
 }
 
+/**
+ * The log time, in Unix milliseconds, of the first command after the last restore or recovery. It
+ * is 0 until that command.
+ */
+export interface EpochStartRow {
+  readonly table: 'epochStart';
+  readonly time: number;
+}
+
 export type RecordRow =
   | OverrideRow
   | QuotaRow
@@ -142,6 +151,7 @@ export type RecordRow =
   | RuleRow
   | PrimaryRow
   | RestoreRow
+  | EpochStartRow
   | SuspectRow
   | ExtensionRow
   | HostMaintenanceRow
@@ -254,6 +264,10 @@ const ROW_CODECS: {
     structCodec<Pick<RuleRow, 'rule'>>({ rule: RULE }),
   ],
   primary: [PATH_KEY, structCodec<Pick<PrimaryRow, 'record'>>({ record: PRIMARY_RECORD })],
+  epochStart: [
+    { write: () => {}, read: () => ({}) },
+    structCodec<Omit<EpochStartRow, 'table'>>({ time: COUNT }),
+  ],
   restore: [
     { write: () => {}, read: () => ({}) },
     structCodec<Omit<RestoreRow, 'table'>>({ revision: COUNT, time: COUNT }),

@@ -139,6 +139,7 @@ const RECORD_TABLES = {
   host: 15,
   primary: 16,
   restore: 17,
+  epochStart: 18,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

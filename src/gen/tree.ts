@@ -577,6 +577,11 @@ export interface Snapshot {
    * The client must discard all state from that epoch.
    */
   readonly epochChanged: boolean;
+  /**
+   * Milliseconds since the cluster resumed after its last restore or recovery; 0 if it had none.
+   * During the first minute, a client's earlier list of instances may be better than the snapshot.
+   */
+  readonly epochAgeMs: number;
 }
 
 export interface SnapshotNode {

@@ -536,6 +536,8 @@ export type Delivery =
       readonly resync: boolean;
       /** True if this is a resync because the requested revision is from another cluster epoch. */
       readonly isEpochChanged: boolean;
+      /** The time since the cluster resumed after its last restore or recovery, if it had one. */
+      readonly epochAgeMs?: number;
       /** True if the snapshot restarted, so that earlier pages must be discarded. */
       readonly restarted: boolean;
     }

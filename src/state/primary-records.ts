@@ -1,8 +1,8 @@
 /**
- * The tables behind the primaries of services. A record is stored apart from its service's node, so
+ * The table behind the primaries of services. A record is stored apart from its service's node, so
  * that it outlives the instances and the node itself.
  */
-import type { PrimaryRow, RestoreRow } from '../codec/auxiliary-table-rows.js';
+import type { PrimaryRow } from '../codec/auxiliary-table-rows.js';
 import type { PrimaryRecord } from '../model/primary.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { PRIMARY_RECORDS_MAX } from './limits.js';
@@ -27,36 +27,5 @@ export class PrimaryTable extends PathTable<RetainedRow<PrimaryRow>> {
     const retainedRow = new RetainedRow(`P${row.path}`, row);
     this.byPath.set(row.path, retainedRow);
     return retainedRow;
-  }
-}
-
-/**
- * The last restore from a backup. It concerns services without a record too, whose first claims
- * were made after the backup. No row exists in a cluster that was never restored.
- */
-export class LastRestore {
-  readonly #tracker: DirtyTracker;
-  #record: RetainedRow<RestoreRow> | undefined;
-
-  constructor(tracker: DirtyTracker) {
-    this.#tracker = tracker;
-  }
-
-  get(): RestoreRow | undefined {
-    return this.#record?.row;
-  }
-
-  set({ revision, time }: Omit<RestoreRow, 'table'>): void {
-    if (this.#record !== undefined) this.#tracker.markRemoved(this.#record);
-    this.#tracker.markCreated(this.load({ table: 'restore', revision, time }));
-  }
-
-  load(row: RestoreRow): TrackedRow {
-    this.#record = new RetainedRow('R', row);
-    return this.#record;
-  }
-
-  records(): Iterable<TrackedRow> {
-    return this.#record === undefined ? [] : [this.#record];
   }
 }

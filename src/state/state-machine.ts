@@ -123,6 +123,7 @@ export class Tree extends TreeView {
     this.advance(context.revision);
     const { envelope, body, bodyHash } = command;
     if (!this.state.origins.accept(envelope.origin)) return SKIPPED;
+    if (this.state.epochStart.get()?.time === 0) this.#setEpochStart(context.time);
     const applyContext = new ApplyContext(this.state, envelope, context);
     const earlyResult = admitRequest(applyContext, bodyHash);
     const commandResult = earlyResult ?? this.#execute(body, bodyHash, applyContext);
@@ -194,12 +195,18 @@ export class Tree extends TreeView {
     return this.#finish(earlyResult ?? { outcome, revision: context.revision }, applyContext);
   }
 
-  /** Applies a membership change. It affects the state only by adding an audit log entry. */
+  /** Applies a membership change, which is recorded in the audit log. */
   reconfigure({ change }: Configuration, { revision, time }: EntryContext): void {
     this.advance(revision);
     if (change === undefined) return;
     this.state.audit.add({ ...change, revision, time });
+    if (change.action === 'recover') this.#setEpochStart(0);
     this.state.tracker.flush();
+  }
+
+  /** A restore or recovery runs offline, so its own time does not say when the cluster resumed. */
+  #setEpochStart(time: number): void {
+    this.state.epochStart.set({ table: 'epochStart', time });
   }
 
   /**
@@ -210,6 +217,7 @@ export class Tree extends TreeView {
   applyRestore(context: EntryContext): string[] {
     this.advance(context.revision);
     const applyContext = endAllSessions(this.state, context);
+    this.#setEpochStart(0);
     distrustPrimaries(applyContext);
     updateAnnotations(applyContext);
     this.state.tracker.flush();

@@ -220,6 +220,15 @@ export class TreeView {
   }
 
   /**
+   * Returns for how long the cluster has been running since its last restore or recovery, at a time
+   * in Unix milliseconds. Returns 0 if there was none.
+   */
+  getEpochAgeMs(wallMs: number): number {
+    const startTime = this.state.epochStart.get()?.time ?? 0;
+    return startTime === 0 ? 0 : Math.max(0, Math.floor(wallMs - startTime));
+  }
+
+  /**
    * The cluster version, which determines the formats that may be written to the log and the state
    * (`model/cluster-version.ts`).
    */

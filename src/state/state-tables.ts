@@ -4,6 +4,7 @@
  */
 
 import { encodeAuthor } from '../codec/author.js';
+import type { EpochStartRow, RestoreRow } from '../codec/auxiliary-table-rows.js';
 import { ByteWriter } from '../codec/byte-buffer.js';
 import type { OriginRow, VersionRow } from '../codec/checkpoint-row.js';
 import { isInstancePath } from '../codec/instance.js';
@@ -45,10 +46,11 @@ import {
   type StoredRow,
 } from './node-row-allocator.js';
 import { type NodeRecord, NodeTable } from './node-table.js';
-import { LastRestore, PrimaryTable } from './primary-records.js';
+import { PrimaryTable } from './primary-records.js';
 import { QuotaTable } from './quotas.js';
 import { RbacPolicy } from './rbac/policy.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
+import { SingleRowTable } from './single-row-table.js';
 import { SuspectTable } from './suspect-instances.js';
 import { ValueHistory } from './value-history.js';
 
@@ -108,7 +110,9 @@ export class TreeState {
   readonly hosts = new HostTable(this.tracker);
   readonly hostIndex = new HostIndex(this.nodes);
   readonly primaries = new PrimaryTable(this.tracker);
-  readonly lastRestore = new LastRestore(this.tracker);
+  /** The last restore from a backup, which may have missed the promotion of any primary. */
+  readonly lastRestore = new SingleRowTable<RestoreRow>(this.tracker, 'R');
+  readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
@@ -121,6 +125,7 @@ export class TreeState {
     rule: this.rbac,
     primary: this.primaries,
     restore: this.lastRestore,
+    epochStart: this.epochStart,
     suspect: this.suspects,
     extension: this.extensions,
     hostMaintenance: this.hostMaintenance,

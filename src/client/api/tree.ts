@@ -297,6 +297,8 @@ export type WatchEvent =
       readonly nodes: readonly TreeNode[];
       readonly resync: boolean;
       readonly clusterEpoch?: ClusterEpoch | undefined;
+      /** The time since the cluster resumed after its last restore or recovery, if it had one. */
+      readonly epochAgeMs?: number | undefined;
     }
   /** All changes of one revision. Revisions are delivered in order, without gaps or duplicates. */
   | {

@@ -365,6 +365,7 @@ interface PendingSnapshot {
   wasChanged: boolean;
   isComplete: boolean;
   resync: boolean;
+  epochAgeMs?: number;
 }
 
 /**
@@ -525,6 +526,7 @@ export class WatchAssembler {
     }
     pendingSnapshot.isComplete = complete;
     pendingSnapshot.resync ||= resync;
+    pendingSnapshot.epochAgeMs = snapshot.epochAgeMs;
     return this.#emitSnapshotIfCaughtUp(revision);
   }
 
@@ -543,7 +545,9 @@ export class WatchAssembler {
     this.#isNextSnapshotResync = true;
     this.#revision = revision;
     const clusterEpoch = this.#options.getEpoch();
-    return [{ type: 'snapshot', revision, nodes, resync, clusterEpoch }];
+    const { epochAgeMs = 0 } = pendingSnapshot;
+    const age = epochAgeMs > 0 && { epochAgeMs };
+    return [{ type: 'snapshot', revision, nodes, resync, clusterEpoch, ...age }];
   }
 
   /**

@@ -245,7 +245,7 @@ export class ServiceCache {
     const { clusterEpoch } = this.#sourceList;
     const isDifferentCluster = !isSameCluster(clusterEpoch, event.clusterEpoch);
     const isEmptied = this.#nodes.replace(event);
-    const isRestoreActive = this.#detectRestore(clusterEpoch);
+    const isRestoreActive = this.#detectRestore(clusterEpoch, event.epochAgeMs);
     this.#refreshSettings();
     if (isRestoreActive) return this.#publish();
     if (this.#cacheState.source.type === 'saved') this.#dropDiskListIfCaughtUp();
@@ -264,7 +264,7 @@ export class ServiceCache {
    * true while the client's earlier instance list takes precedence over the restored data.
    * `previousEpoch` is the cluster epoch of the published list.
    */
-  #detectRestore(previousEpoch: string | undefined): boolean {
+  #detectRestore(previousEpoch: string | undefined, epochAgeMs = 0): boolean {
     const isSameEpoch = isCompatibleEpoch(previousEpoch, this.#view.clusterEpoch);
     const { source } = this.#cacheState;
     if (source.type === 'restored') {
@@ -277,10 +277,14 @@ export class ServiceCache {
         this.#view.instances.some(({ restored }) => restored));
     const isCacheTooOld = source.type === 'saved' && this.ageMs > DISK_CACHE_MAX_AGE_MS;
     if (!isRestored || isCacheTooOld || this.#lastList.instances.length === 0) return false;
-    const preRestoreList = new PreRestoreList(this.#lastList.instances, this.#deps.time, () => {
+    // Servers have been registering again since the cluster resumed, even if this client was away.
+    const remainingMs = RESTORED_SESSION_MS - epochAgeMs;
+    if (remainingMs <= 0) return false;
+    const cancelExpiry = this.#deps.time.after(remainingMs, () => {
       this.#switchToWatch();
       this.#publish();
     });
+    const preRestoreList = new PreRestoreList(this.#lastList.instances, cancelExpiry);
     this.#dispatch({ type: 'restored', preRestoreList });
     return true;
   }
@@ -574,8 +578,9 @@ export function toDiscoveryState({ source, isStale, isClosed }: CacheState): Dis
 }
 
 /**
- * The instance list that a client had before its cluster was restored from a backup. For one minute
- * it is preferred to the backup, which is older. Invariant: instances that have re-registered use
+ * The instance list that a client had before its cluster was restored from a backup. In the restored
+ * cluster's first minute it is preferred to the backup, which is older.
+ * Invariant: instances that have re-registered use
  * their new data, explicitly deregistered ones are removed, and instances known only from the
  * backup are hidden.
  */
@@ -586,12 +591,10 @@ export class PreRestoreList {
   #lastCatalogList: readonly Instance[] | undefined;
   #list: readonly Instance[] = [];
 
-  /**
-   * `onExpire` is called when the pre-restore list expires and the catalog becomes authoritative.
-   */
-  constructor(instances: readonly Instance[], time: Time, onExpire: () => void) {
+  /** `cancelExpiry` cancels the timer that makes the catalog authoritative. */
+  constructor(instances: readonly Instance[], cancelExpiry: Cancel) {
     this.#unconfirmed = new Map(instances.map((instance) => [instance.id, instance]));
-    this.#cancel = time.after(RESTORED_SESSION_MS, onExpire);
+    this.#cancel = cancelExpiry;
   }
 
   /**

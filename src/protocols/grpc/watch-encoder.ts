@@ -62,7 +62,7 @@ export function encodeWatchSnapshot(
   snapshot: SnapshotDelivery,
   { filter, withProtocolData }: WatchFormat = {},
 ): Buffer[] {
-  const { revision, resync, isEpochChanged: epochChanged, restarted } = snapshot;
+  const { revision, resync, isEpochChanged: epochChanged, restarted, epochAgeMs = 0 } = snapshot;
   const parts = chunkByBytes(filter?.nodes(snapshot.nodes) ?? snapshot.nodes);
   const toMessage = withProtocolData
     ? (node: TreeNode) => addProtocolData(toSnapshotNodeMessage(node), node)
@@ -70,7 +70,7 @@ export function encodeWatchSnapshot(
   return parts.map((nodes, i) => {
     const complete = snapshot.complete && i === parts.length - 1;
     const flags = { complete, resync, epochChanged, restarted: restarted && i === 0 };
-    const message = { nodes: nodes.map(toMessage), revision, ...flags };
+    const message = { nodes: nodes.map(toMessage), revision, epochAgeMs, ...flags };
     return codec('WatchResponse').encode({ snapshot: message });
   });
 }

@@ -71,7 +71,7 @@ export function createClientSubsystem(
   const { state, clock, events } = deps;
   const { wake, isUnhealthy } = events;
   const connections = new Set<ClientConnection>();
-  const watches = new WatchHub(state.tree, watchFanOutMax);
+  const watches = new WatchHub(state.tree, () => clock.wallMs(), watchFanOutMax);
   const reports = new SessionReporter(boot, () => state.tree.revision);
   const heartbeats = new CheckHeartbeatSender(state, boot);
   const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);

@@ -40,6 +40,7 @@ export class WatchHub {
   /** Number of subtree watches that cover all services of a namespace, by watched path. */
   readonly #catalogWatchCounts = new UsageCounter();
   readonly #fanOutMax: number;
+  readonly #wallMs: () => number;
   #aclFilter: WatchAclFilter;
   #catchUp: WatchCatchUp;
   #count = 0;
@@ -48,7 +49,8 @@ export class WatchHub {
   resyncs = 0;
   #hasPublished = false;
 
-  constructor(tree: Tree, fanOutMax = WATCHES_NOTIFIED_AT_ONCE_MAX) {
+  constructor(tree: Tree, wallMs: () => number, fanOutMax = WATCHES_NOTIFIED_AT_ONCE_MAX) {
+    this.#wallMs = wallMs;
     this.#fanOutMax = fanOutMax;
     this.managedInstances = new ManagedInstanceFeed(tree);
     this.#aclFilter = new WatchAclFilter(tree);
@@ -169,7 +171,7 @@ export class WatchHub {
   }
 
   #createCatchUp(tree: Tree): WatchCatchUp {
-    return new WatchCatchUp(tree, this.#aclFilter, () => void this.resyncs++);
+    return new WatchCatchUp(tree, this.#aclFilter, this.#wallMs, () => void this.resyncs++);
   }
 
   #getOrCreateChannel({ path, scope }: WatchStart): Channel {
@@ -269,8 +271,10 @@ class WatchCatchUp {
   readonly #tree: Tree;
   readonly #aclFilter: WatchAclFilter;
   readonly #onResync: () => void;
+  readonly #wallMs: () => number;
 
-  constructor(tree: Tree, aclFilter: WatchAclFilter, onResync: () => void) {
+  constructor(tree: Tree, aclFilter: WatchAclFilter, wallMs: () => number, onResync: () => void) {
+    this.#wallMs = wallMs;
     this.#tree = tree;
     this.#aclFilter = aclFilter;
     this.#onResync = onResync;
@@ -401,7 +405,16 @@ class WatchCatchUp {
     const { nodes, next } = readPage(this.#tree, channel, cursor, subscriber.binding);
     const { revision } = this.#tree;
     const complete = next === undefined;
-    const snapshotPage = { nodes, revision, complete, resync, isEpochChanged, restarted };
+    const epochAgeMs = this.#tree.getEpochAgeMs(this.#wallMs());
+    const snapshotPage = {
+      nodes,
+      revision,
+      complete,
+      resync,
+      isEpochChanged,
+      restarted,
+      ...(epochAgeMs > 0 && { epochAgeMs }),
+    };
     subscriber.pushPage({ type: 'snapshot', watch: id, ...snapshotPage }, estimateBytes(nodes));
     watch.scan = complete ? undefined : { cursor: next, resync, isEpochChanged, restarted: false };
     if (complete) return markCaughtUp(watch);

@@ -68,7 +68,7 @@ export function updatePrimaries(context: ApplyContext): void {
 /** Stops trusting the records of a restored state, which may have missed later promotions. */
 export function distrustPrimaries(context: ApplyContext): void {
   const { primaries, lastRestore, nodes } = context.state;
-  lastRestore.set(context);
+  lastRestore.set({ table: 'restore', revision: context.revision, time: context.time });
   for (const path of [...primaries.records()].map(({ row }) => row.path).sort(comparePaths)) {
     const record = primaries.get(path)!;
     if (record.primary === undefined) continue;

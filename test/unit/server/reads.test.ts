@@ -21,7 +21,7 @@ class Fixture {
   constructor(ordered = false) {
     this.link = createStandaloneConnection(ordered);
     const tree = new Tree();
-    const watches = new WatchHub(tree);
+    const watches = new WatchHub(tree, () => 0);
     const eventLoop = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
     const { readIndexRounds } = this;
     const state = { tree };

@@ -20,7 +20,7 @@ const PER_BATCH_MS = 0.1;
  */
 class WatcherGroup {
   readonly driver = new Driver();
-  readonly hub = new WatchHub(this.driver.tree);
+  readonly hub = new WatchHub(this.driver.tree, () => 0);
   /** The revisions delivered to each connection's watches, indexed by connection. */
   readonly deliveredRevisions: number[][] = [];
   readonly #flushing: ConnectionFlusher;

@@ -73,7 +73,7 @@ export class WatchFixture {
   constructor(historyEventsMax = 100_000, fanOutMax?: number) {
     this.driver = new Driver(new Tree({ historyEventsMax }));
     this.driver.checksInvariants = false;
-    this.hub = new WatchHub(this.driver.tree, fanOutMax);
+    this.hub = new WatchHub(this.driver.tree, () => 0, fanOutMax);
   }
 
   addWatcher(path = '/a', scope: WatchScope = 'children', start: WatchStart = 'now'): TestWatcher {
