@@ -26,11 +26,12 @@ function startLiveView(ids: string, history = RESTORED_EPOCHS[0]!) {
   view.watch.receive(snapshot(90, nodes(ids)));
   view.watch.confirm(90);
   view.observedStates.length = 0;
-  const restore = (restoredNodes: readonly wire.Node[]): void => {
+  const restore = (restoredNodes: readonly wire.Node[], epochAgeMs = 0): void => {
     view.stream.clusterEpoch = history;
     view.watch.markStale(2_500);
     view.watch.assembler.resetForNewEpoch();
-    view.watch.receive(snapshot(2 ** 50, restoredNodes));
+    const response = snapshot(2 ** 50, restoredNodes);
+    view.watch.receive({ ...response, snapshot: { ...response.snapshot!, epochAgeMs } });
     view.watch.confirm(2 ** 50);
   };
   return { ...view, restore };
@@ -115,3 +116,18 @@ test('after a restore, the service cache keeps its earlier instance list as STAL
   watch.confirm(6);
   expect(formatCache(known)).toBe('STALE acd');
 });
+
+test.each(RESTORED_EPOCHS)(
+  'a caller that reconnects late keeps its list only for the rest of the minute (cluster epoch %s)',
+  async (epoch) => {
+    const late = startLiveView('ac', epoch);
+    late.restore([node('a'), suspectNode('b')], 45_000);
+    await late.time.advance(14_999);
+    expect(formatCache(late.known)).toBe('LIVE ac');
+    await late.time.advance(1);
+    expect(formatCache(late.known)).toBe('LIVE ab');
+    const later = startLiveView('ac', epoch);
+    later.restore([node('a'), suspectNode('b')], 60_000);
+    expect(formatCache(later.known)).toBe('LIVE ab');
+  },
+);

@@ -397,6 +397,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
       promotionRevision: toRevision(60),
     },
   },
+  'the start of the epoch': { table: 'epochStart', time: 1_790_000_060_000 },
   'the last restore': { table: 'restore', revision: toRevision(70), time: 1_790_000_000_000 },
 };
 
