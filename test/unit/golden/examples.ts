@@ -397,8 +397,8 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
       promotionRevision: toRevision(60),
     },
   },
-  'the start of the epoch': { table: 'epochStart', time: 1_790_000_060_000 },
   'the last restore': { table: 'restore', revision: toRevision(70), time: 1_790_000_000_000 },
+  'the start of the epoch': { table: 'epochStart', time: 1_790_000_060_000 },
 };
 
 export function encodeRow(row: StateRow): Row {
