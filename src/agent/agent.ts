@@ -68,6 +68,7 @@ export class Agent {
   #network: AddressDeps | undefined;
   /** Reloads, leaves and the shutdown run one at a time. */
   #lastOperation: Promise<unknown> = Promise.resolve();
+  #closed: Promise<void> | undefined;
   #notReadyReason: string | undefined = 'the agent is starting';
 
   private constructor(context: AgentContext, registry: Registry) {
@@ -153,7 +154,7 @@ export class Agent {
   /** Stops the agent. Its instances stay registered until their sessions time out. */
   close(): Promise<void> {
     this.#notReadyReason = 'the agent is stopping';
-    return this.#serialize(async () => {
+    this.#closed ??= this.#serialize(async () => {
       this.#context.inheritedSockets?.stop();
       const listeners = [...this.#listeners, this.#fixedPorts];
       await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
@@ -162,6 +163,7 @@ export class Agent {
       this.#network?.catalog.close();
       await Promise.all([this.#context.client.close(), this.#network?.context.client.close()]);
     });
+    return this.#closed;
   }
 
   #serialize(operation: () => Promise<void>): Promise<void> {
