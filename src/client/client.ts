@@ -264,6 +264,14 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return this.#callStats.forward(report);
   }
 
+  getUnconfirmedMs(): number {
+    return this.#context.connection.watches.unconfirmedMs;
+  }
+
+  get diskCache(): DiskCache | undefined {
+    return this.#diskCache;
+  }
+
   async cachedServices(): Promise<readonly string[]> {
     return (await this.#diskCache?.listServices()) ?? [];
   }
@@ -302,6 +310,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         zone: this.#context.zone ?? '',
         getSubsetSeed: () => (this.#subsetSeed ??= this.#context.random.below(SUBSET_SEED_COUNT)),
         diskCache: this.#diskCache,
+        getUnconfirmedMs: () => this.getUnconfirmedMs(),
         calls: this.#callStats,
         watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
         read: (name) => this.instances(name),

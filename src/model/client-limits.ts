@@ -122,7 +122,7 @@ export const DISK_CACHE_FILE_BYTES_MAX = 16 * 1024 * 1024;
 export const DISK_CACHE_FILES_MAX = 4096;
 
 /**
- * How long the cluster must have been silent before a new view uses the disk cache. It covers a
+ * How long the cluster must have been silent before a new view uses a stale list. It covers a
  * connection to a distant member or an election, and is below the timeouts of DNS resolvers.
  */
-export const DISK_CACHE_DELAY_MS = 2_000;
+export const STALE_LIST_DELAY_MS = 2_000;

@@ -198,14 +198,14 @@ export class AgentCatalog implements CatalogReader<Principal> {
     yield* this.#catalog;
   }
 
-  readonly #isOutage = (): boolean => {
+  #isOutage(): boolean {
     let isOutage = false;
     for (const view of this.#getViews()) {
       if (view.isCurrent) return false;
       isOutage ||= view.isDisconnected;
     }
     return isOutage;
-  };
+  }
 
   #openService(service: string, principal: Principal, onChange?: () => void) {
     requireServiceName(service);
@@ -236,7 +236,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
     const view = acquireView();
     try {
       const authorizer = this.#acquireAuthorizer(principal);
-      return { time: this.#context.time, view, authorizer, isOutage: this.#isOutage };
+      return { time: this.#context.time, view, authorizer };
     } catch (error) {
       view.release();
       throw error;

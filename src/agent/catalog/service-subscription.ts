@@ -32,6 +32,10 @@ export class ServiceSubscription extends SharedView<ServiceState> {
     return Math.round(this.#lease?.discovery.ageMs ?? 0);
   }
 
+  protected override get isLoaded(): boolean {
+    return super.isLoaded && this.#lease?.discovery.state !== 'PENDING';
+  }
+
   override getState(): ServiceState {
     const state = super.getState();
     this.#hasServedStale ||= state.staleMs !== undefined;

@@ -1,9 +1,7 @@
 /** The base of the views that all local clients share: freshness, failure and listeners. */
-
 import { POLLERS_PER_SERVICE_MAX } from '../../api/limits.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { DISK_CACHE_DELAY_MS } from '../../model/client-limits.js';
 import { RollcallError } from '../../model/errors.js';
 import type { PooledResource } from './pool.js';
 
@@ -22,8 +20,8 @@ export abstract class SharedView<State extends object> implements PooledResource
   readonly #subject: string;
   /** Time of each polling client's last poll, keyed by its identities. */
   readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
-  #timers: readonly Cancel[] = [];
-  #phase: 'starting' | 'fallback' | 'timed-out' = 'starting';
+  #cancelTimer: Cancel | undefined;
+  #hasTimedOut = false;
 
   constructor(time: Time, subject: string) {
     this.time = time;
@@ -45,7 +43,7 @@ export abstract class SharedView<State extends object> implements PooledResource
 
   /** True if the cluster has failed to respond in time, as opposed to rejecting the view. */
   get isDisconnected(): boolean {
-    return this.#phase !== 'starting' && this.error === undefined && !this.isCurrent;
+    return this.isReady && this.error === undefined && !this.isCurrent;
   }
 
   /** A stale view is kept, because the disk cache may not have its data. */
@@ -53,13 +51,14 @@ export abstract class SharedView<State extends object> implements PooledResource
     return this.state !== undefined && this.isDisconnected;
   }
 
-  /**
-   * Returns whether a read should respond now. `isOutage` is asked only if there is stale data. A
-   * client keeps a response, so the list of a member that is catching up waits like a saved one.
-   */
-  isReady(isOutage: () => boolean): boolean {
-    if (this.isCurrent || this.error !== undefined || this.#phase === 'timed-out') return true;
-    return this.state !== undefined && (this.#phase === 'fallback' || isOutage());
+  /** True if a read should respond now. The SDK decides when a stale list may be used. */
+  get isReady(): boolean {
+    return this.isLoaded || this.error !== undefined || this.#hasTimedOut;
+  }
+
+  /** True if the current subscription has supplied a state. */
+  protected get isLoaded(): boolean {
+    return this.state !== undefined;
   }
 
   getState(): State & { readonly staleMs?: number } {
@@ -80,19 +79,14 @@ export abstract class SharedView<State extends object> implements PooledResource
   }
 
   start(): this {
-    this.#cancelTimers();
-    this.#phase = 'starting';
+    this.#cancelTimer?.();
+    this.#hasTimedOut = false;
     this.error = undefined;
     this.hasEnded = false;
-    const enterAfter = (delayMs: number, phase: 'fallback' | 'timed-out') =>
-      this.time.after(delayMs, () => {
-        this.#phase = phase;
-        this.notify();
-      });
-    this.#timers = [
-      enterAfter(DISK_CACHE_DELAY_MS, 'fallback'),
-      enterAfter(LOAD_TIMEOUT_MS, 'timed-out'),
-    ];
+    this.#cancelTimer = this.time.after(LOAD_TIMEOUT_MS, () => {
+      this.#hasTimedOut = true;
+      this.notify();
+    });
     this.subscribe();
     return this;
   }
@@ -102,7 +96,7 @@ export abstract class SharedView<State extends object> implements PooledResource
   }
 
   close(): void {
-    this.#cancelTimers();
+    this.#cancelTimer?.();
     this.unsubscribe();
     this.end(createClosedError());
   }
@@ -115,10 +109,6 @@ export abstract class SharedView<State extends object> implements PooledResource
 
   protected notify(): void {
     for (const listener of [...this.listeners]) listener();
-  }
-
-  #cancelTimers(): void {
-    for (const cancel of this.#timers) cancel();
   }
 }
 

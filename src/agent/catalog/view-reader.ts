@@ -18,7 +18,6 @@ export interface ReaderOptions<State extends object> {
   readonly authorizer: Lease<TokenAuthorizer> | undefined;
   /** The node that the client must be allowed to read. */
   readonly path: string;
-  readonly isOutage: () => boolean;
   readonly onChange?: (() => void) | undefined;
 }
 
@@ -48,7 +47,7 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
   }
 
   async ready(): Promise<void> {
-    await this.#waitUntil(() => this.view.isReady(this.#options.isOutage));
+    await this.#waitUntil(() => this.view.isReady);
     await this.awaitGrants();
   }
 

@@ -1,6 +1,7 @@
 /** The part of the client that only the agent uses. The package does not export it. */
 
 import type { ServiceReport } from '../../model/call-stats.js';
+import type { InstanceListCache } from '../discovery/disk-cache.js';
 import type { RegisterOptions } from './catalog.js';
 import type { Client } from './client.js';
 import type { CallOptions } from './tree.js';
@@ -36,6 +37,9 @@ export interface InternalClient extends Client {
    * It retries after every error, and resolves when the signal aborts. Needs a `sessionStore`.
    */
   announceHost(options: AnnounceHostOptions): Promise<void>;
+  /** Returns how long the watches have been without a confirmation from a leader. */
+  getUnconfirmedMs(): number;
+  readonly diskCache: InstanceListCache | undefined;
   /** Returns the names of the services in the disk cache, without contacting the cluster. */
   cachedServices(): Promise<readonly string[]>;
   /**

@@ -260,6 +260,11 @@ export class WatchSet implements WatchConnection {
     if (ageMs !== undefined) this.markStale(ageMs);
   }
 
+  /** The time since the last leader confirmation, or since the first watch if there was none. */
+  get unconfirmedMs(): number {
+    return this.#options.time.nowMs() - this.#options.activity.confirmedAtMs;
+  }
+
   markStale(ageMs: number): void {
     for (const watch of this.#getAllWatches()) watch.markStale(ageMs);
   }

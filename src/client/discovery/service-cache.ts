@@ -3,17 +3,15 @@
  * It keeps the last known instances through any loss of connection. `reduceCacheState` decides
  * which source the list comes from. Load balancing is done elsewhere.
  *
- * It also decides when the disk cache may be used: a new cache stays PENDING until
- * the cluster has supplied the list, has denied it, or has been silent for DISK_CACHE_DELAY_MS. The
- * addresses in the disk cache may belong to other services by now.
+ * A new cache stays PENDING until the cluster has supplied a current list, has denied it, or
+ * `StaleListDelay` allows a stale one.
  */
 
 import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
 import type { InstanceChange } from '../../catalog/instance-changes.js';
 import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import { unreachable } from '../../lib/assert.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { DISK_CACHE_DELAY_MS } from '../../model/client-limits.js';
+import type { Cancel } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
@@ -25,9 +23,9 @@ import type * as api from '../types.js';
 import type { DiscoveryState, RevisionNumber } from '../types.js';
 import type { CachedInstanceList, CacheHandle, InstanceListCache } from './disk-cache.js';
 import { QuorumRead } from './quorum-read.js';
+import { StaleListDelay, type StaleListDelayDeps } from './stale-list-delay.js';
 
-export interface ServiceCacheDeps {
-  readonly time: Time;
+export interface ServiceCacheDeps extends StaleListDelayDeps {
   /** Watches the node at `path` and all of its descendants. */
   watch(path: string, signal: AbortSignal | undefined): TreeWatch;
   /** Reads the service's instances with a linearizable read. */
@@ -86,8 +84,7 @@ export class ServiceCache {
   #cacheState: CacheState = INITIAL_CACHE_STATE;
   /** The list of the latest snapshot, even if that snapshot was withheld. */
   #lastList = NO_LIST;
-  /** Set while a stale list is withheld, because the cluster may still respond. */
-  #cancelWait: Cancel | undefined;
+  readonly #staleListDelay: StaleListDelay;
   /** Time at which the list was last known to be current. */
   #currentAtMs: number;
   /** The error that ended the watch, if it failed. */
@@ -124,8 +121,7 @@ export class ServiceCache {
     this.#diskCacheHandle
       ?.load()
       .then((cachedList) => cachedList && this.#onDiskCacheLoaded(cachedList));
-    if (deps.diskCache !== undefined)
-      this.#cancelWait = deps.time.after(DISK_CACHE_DELAY_MS, () => this.#allowStaleList());
+    this.#staleListDelay = new StaleListDelay(deps, () => this.#publishWithheldList());
     this.#watch = deps.watch(this.#nodes.path, signal);
     this.#watch.deliverTo({
       onEvent: (event) => this.#onEvent(event),
@@ -167,31 +163,25 @@ export class ServiceCache {
   }
 
   get #isWithheld(): boolean {
-    return this.#cancelWait !== undefined && toDiscoveryState(this.#cacheState) === 'STALE';
+    return this.#staleListDelay.isActive && toDiscoveryState(this.#cacheState) === 'STALE';
   }
 
-  #stopWaiting(): void {
-    this.#cancelWait?.();
-    this.#cancelWait = undefined;
-  }
-
-  #allowStaleList(): void {
-    const wasWithheld = this.#isWithheld;
-    this.#stopWaiting();
-    if (!wasWithheld) return;
+  #publishWithheldList(): void {
+    if (toDiscoveryState(this.#cacheState) !== 'STALE') return;
+    this.#publishedSettings = this.#settings;
     this.#listener.onInstances();
     this.snapshots.set(this.#recordSnapshot());
   }
 
   #dispatch(event: CacheEvent): void {
     this.#cacheState = reduceCacheState(this.#cacheState, event);
-    if (this.#isCurrent || this.#cacheState.isClosed) this.#stopWaiting();
+    if (this.#isCurrent || this.#cacheState.isClosed) this.#staleListDelay.stop();
   }
 
   /** Handles a permission error. The cached list is kept and becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
     if (this.#authErrors.lastError !== undefined || this.#cacheState.isClosed) return;
-    this.#allowStaleList();
+    this.#staleListDelay.expire();
     this.#authErrors.recordIfAuthError(error);
     this.snapshots.set(this.#recordSnapshot());
   }
@@ -216,7 +206,7 @@ export class ServiceCache {
       case 'stale':
         if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs() - event.ageMs;
         this.#dispatch({ type: 'stale' });
-        if (event.ageMs >= DISK_CACHE_DELAY_MS) this.#allowStaleList();
+        this.#staleListDelay.onStale(event.ageMs);
         this.#publish();
         return;
       default:

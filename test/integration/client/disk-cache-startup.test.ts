@@ -7,7 +7,7 @@ import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CacheFileStore } from '../../../src/client/discovery/disk-cache.js';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
-import { DISK_CACHE_DELAY_MS } from '../../../src/model/client-limits.js';
+import { STALE_LIST_DELAY_MS } from '../../../src/model/client-limits.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { CACHE_KEY, createCacheDir } from '../../support/client/disk-cache-setup.js';
@@ -76,7 +76,7 @@ describe('with no reachable member', () => {
       const cacheDir = createCacheDir();
       await populateCache(cacheDir);
       const discovery = createClient(UNREACHABLE_ENDPOINT, { cacheDir, ...options }).discover('s');
-      await expect(discovery.ready({ timeoutMs: DISK_CACHE_DELAY_MS + 200 })).rejects.toMatchObject(
+      await expect(discovery.ready({ timeoutMs: STALE_LIST_DELAY_MS + 200 })).rejects.toMatchObject(
         { code: 'TIMEOUT' },
       );
       expect(discovery.instances).toEqual([]);

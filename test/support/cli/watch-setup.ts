@@ -30,6 +30,7 @@ export function startWatchService(service: string) {
     random: firstChoice,
     getSubsetSeed: () => 0,
     watch: () => watch,
+    getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
     read: () => new Promise((resolve, reject) => reads.push({ resolve, reject })),
     onClosed: ignore,
     zone: '',

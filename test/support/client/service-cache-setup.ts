@@ -47,12 +47,14 @@ export function setUp(
     startWatch: ignore,
     stopWatch: ignore,
     checkStaleness: ignore,
+    unconfirmedMs: Number.POSITIVE_INFINITY,
   };
   const watches: TreeWatch[] = [];
   const deps = {
     time,
     log,
     diskCache,
+    getUnconfirmedMs: () => stream.unconfirmedMs,
     watch: (path: string, signal: AbortSignal | undefined) => {
       watches.push(new TreeWatch(stream, path, { scope: 'subtree', signal }));
       return watches[0]!;

@@ -121,7 +121,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: '@grpc/grpc-js @hono/node-server node:',
   },
   'agent/catalog': {
-    imports: 'model codec catalog api agent/*',
+    imports: 'model codec catalog api client/discovery agent/*',
     types: 'client',
     packages: 'prom-client node:',
   },

@@ -2,6 +2,7 @@
  * Tests which instances a discovery view reports after connection losses, resyncs and empty
  * responses.
  */
+
 import { describe, expect, test } from 'vitest';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { toTreeNode } from '../../../src/client/core/operation.js';
@@ -10,6 +11,7 @@ import { ServiceDiscovery } from '../../../src/client/discovery/discovery.js';
 import type { DiscoveryState, InstanceFilter, InstanceList } from '../../../src/client/index.js';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
+import { STALE_LIST_DELAY_MS } from '../../../src/model/client-limits.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asRevision } from '../../../src/model/id-types.js';
 import type { InstanceState } from '../../../src/model/instance.js';
@@ -37,6 +39,7 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
       watch = new TreeWatch(calls, path, { scope: 'subtree', signal });
       return watch;
     },
+    getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
     read: () =>
       new Promise<InstanceList>((resolve, reject) => {
         reads.push({ resolve, reject });
@@ -106,11 +109,14 @@ describe('discovery view', () => {
     expect(discovery.state).toBe('LIVE');
   });
 
-  test('a view whose first snapshot comes from a leaderless member starts as STALE', () => {
-    const { discovery, watch } = setUp();
+  test('a view whose first snapshot comes from a leaderless member waits, and then starts as STALE', async () => {
+    const { discovery, watch, time } = setUp();
     watch.markStale(1_600);
     expect(discovery.state).toBe('PENDING');
     watch.receive(snapshot(5, [node('a')]));
+    await time.advance(STALE_LIST_DELAY_MS - 1);
+    expect([discovery.state, discovery.instances]).toEqual(['PENDING', []]);
+    await time.advance(1);
     expect(discovery.state).toBe('STALE');
   });
 

@@ -9,7 +9,7 @@ import {
   type CachedInstanceList,
   CacheFileStore,
 } from '../../../src/client/discovery/disk-cache.js';
-import { DISK_CACHE_DELAY_MS } from '../../../src/model/client-limits.js';
+import { STALE_LIST_DELAY_MS } from '../../../src/model/client-limits.js';
 import {
   CACHE_KEY,
   cachedInstanceList,
@@ -58,7 +58,7 @@ describe('a new view with a list in the disk cache', () => {
   test('waits for the cluster, also during an election', async () => {
     const { known, watch, time, observedStates } = await start();
     watch.markStale(100);
-    await time.advance(DISK_CACHE_DELAY_MS - 1);
+    await time.advance(STALE_LIST_DELAY_MS - 1);
     expect([formatCache(known), known.revision, known.settings]).toEqual([
       'PENDING ',
       0,
@@ -70,8 +70,15 @@ describe('a new view with a list in the disk cache', () => {
 
   test('does not wait in an outage that has already lasted as long', async () => {
     const { watch, observedStates } = await start();
-    watch.markStale(DISK_CACHE_DELAY_MS);
+    watch.markStale(STALE_LIST_DELAY_MS);
     expect(observedStates).toEqual(['STALE abc']);
+  });
+
+  test('waits if only its member has been without a leader for long', async () => {
+    const { watch, stream, observedStates } = await start();
+    stream.unconfirmedMs = 10;
+    watch.markStale(60_000);
+    expect(observedStates).toEqual([]);
   });
 
   test('never publishes it if the service has become empty', async () => {
@@ -80,7 +87,7 @@ describe('a new view with a list in the disk cache', () => {
     watch.confirm(12);
     await time.advance(1);
     reads[0]!.resolve({ instances: [], revision: 12, clusterEpoch: 'c1.1' });
-    await time.advance(DISK_CACHE_DELAY_MS);
+    await time.advance(STALE_LIST_DELAY_MS);
     expect(observedStates).toEqual(['CONFIRMED_EMPTY ']);
   });
 
@@ -96,12 +103,12 @@ describe('a view that starts from the disk cache', () => {
   async function startWithDiskCache(cachedList: CachedInstanceList | undefined, ageMs = 0) {
     const dir = createCacheDir();
     const time = new TestTime();
-    const currentAt = time.wallMs() + DISK_CACHE_DELAY_MS - ageMs;
+    const currentAt = time.wallMs() + STALE_LIST_DELAY_MS - ageMs;
     if (cachedList !== undefined)
       await new CacheFileStore(dir).write(CACHE_KEY, { ...cachedList, currentAt });
     const cacheFixture = createDiskCache(dir, { time, history: '' });
     const view = setUp({}, cacheFixture.diskCache, time);
-    await time.advance(DISK_CACHE_DELAY_MS);
+    await time.advance(STALE_LIST_DELAY_MS);
     if (cachedList !== undefined)
       await until(() => view.known.state !== 'PENDING', 'the cached list is loaded');
     onTestFinished(() => cacheFixture.diskCache.close());

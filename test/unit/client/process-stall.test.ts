@@ -18,7 +18,13 @@ test('a cached instance list reads as STALE immediately after a long process sta
   const activity = new StreamActivity(time.nowMs());
   const watches = new WatchSet({ ...deps, time, activity });
   const watch = (path: string) => new TreeWatch(watches, path, { scope: 'subtree' });
-  const cacheDeps = { time, log: NOOP_LOGGER, watch, read: () => new Promise<never>(ignore) };
+  const cacheDeps = {
+    getUnconfirmedMs: () => 0,
+    time,
+    log: NOOP_LOGGER,
+    watch,
+    read: () => new Promise<never>(ignore),
+  };
   const listener = { onSettings: ignore, onInstances: ignore, onEnd: ignore };
   const serviceCache = new ServiceCache(cacheDeps, { service: 's' }, listener);
   let lastId = 0;
