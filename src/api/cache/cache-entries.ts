@@ -5,6 +5,7 @@
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import type { InstanceChange } from '../../catalog/instance-changes.js';
+import type { SettingsView } from '../../catalog/service-view.js';
 import {
   type NodeChange,
   readSettingsView,
@@ -178,6 +179,8 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   readonly #clusterEpoch: string;
   readonly #services = new Map<string, ServiceView>();
   readonly #versionPolicies = new Map<string, VersionPolicy>();
+  /** The settings from which `#versionPolicies` were parsed. */
+  readonly #policySettings = new Map<string, SettingsView>();
   /** The state that all readers share until the next change. */
   #cachedState: CatalogState | undefined;
   #revision = 0;
@@ -222,6 +225,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   replace({ revision, instances, services, childrenRevision }: DecodedSnapshot): void {
     this.#services.clear();
     this.#versionPolicies.clear();
+    this.#policySettings.clear();
     for (const service of services) this.#updateVersionPolicy(service.path, service);
     for (const [service, serviceInstances] of groupBy(instances, (instance) => instance.service))
       this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
@@ -256,6 +260,22 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     return hasChanged;
   }
 
+  /** Returns the settings of the services that have a version policy. */
+  getPolicySettings(): ReadonlyMap<string, SettingsView> {
+    return new Map(this.#policySettings);
+  }
+
+  setSettings(service: string, settings: SettingsView): void {
+    const versions = parseVersionPolicy(settings);
+    if (versions === undefined) {
+      this.#versionPolicies.delete(service);
+      this.#policySettings.delete(service);
+    } else {
+      this.#versionPolicies.set(service, versions);
+      this.#policySettings.set(service, settings);
+    }
+  }
+
   #sortedServices(): CatalogState['services'] {
     const names = [...this.#services.keys()].sort();
     return new Map(names.map((name) => [name, this.#services.get(name)!.instances]));
@@ -263,9 +283,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
 
   /** Updates the service's traffic split from the settings in its node. */
   #updateVersionPolicy(path: string, service: TreeNode | undefined): void {
-    const versions = parseVersionPolicy(readSettingsView(service));
-    if (versions === undefined) this.#versionPolicies.delete(lastPathSegment(path));
-    else this.#versionPolicies.set(lastPathSegment(path), versions);
+    this.setSettings(lastPathSegment(path), readSettingsView(service));
   }
 
   #getOrCreateView(service: string): ServiceView {

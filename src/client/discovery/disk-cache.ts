@@ -35,6 +35,9 @@ export interface DiskCacheDeps {
   getClusterEpoch(): api.ClusterEpoch;
 }
 
+/** The key of the list of all services' instances. No service can have this name. */
+export const WHOLE_CATALOG = '/';
+
 const WRITE_INTERVAL_MS = 5_000;
 /**
  * Interval at which an unchanged list is rewritten, because the file records when the list was last
@@ -267,7 +270,7 @@ export class CacheFileStore {
       const service = await readServiceName(join(this.#dir, name)).catch(() => undefined);
       if (service !== undefined && getCacheFileName({ service }) === name) services.push(service);
     }
-    return services;
+    return services.filter((service) => service !== WHOLE_CATALOG);
   }
 
   /** Writes a cache file atomically. The data is durable when the promise resolves. */
@@ -393,7 +396,9 @@ export function* encodeCacheFile(
   hash.update(headerChunk);
   yield headerChunk;
   for (let i = 0; i < cachedList.instances.length; i += CHUNK_INSTANCES) {
-    const lines = cachedList.instances.slice(i, i + CHUNK_INSTANCES).map(encodeLine);
+    const lines = cachedList.instances
+      .slice(i, i + CHUNK_INSTANCES)
+      .map((instance) => encodeLine(cacheKey, instance));
     const chunk = Buffer.from(lines.join(''));
     hash.update(chunk);
     yield chunk;
@@ -439,11 +444,11 @@ function* decodeBody(cacheKey: CacheKey, body: Buffer): Generator<undefined, Dec
   const instances = new Map<string, Instance>();
   for (let offset = metadataEnd + 1; offset < body.length; ) {
     const lineEnd = body.indexOf(NEWLINE, offset);
-    const instance = decodeLine(cacheKey.service, body.subarray(offset, Math.max(offset, lineEnd)));
-    if (instance === undefined || instances.has(instance.id)) {
+    const instance = decodeLine(cacheKey, body.subarray(offset, Math.max(offset, lineEnd)));
+    if (instance === undefined || instances.has(instancePath(instance.service, instance.id))) {
       return { rejectReason: 'the file contains an invalid instance line' };
     }
-    instances.set(instance.id, instance);
+    instances.set(instancePath(instance.service, instance.id), instance);
     offset = lineEnd + 1;
     if (instances.size % CHUNK_INSTANCES === 0) yield;
   }
@@ -462,6 +467,8 @@ function toMetadata(cacheKey: CacheKey, cachedList: CachedInstanceList): JsonObj
     currentAt,
     instances: instances.length,
     settings,
+    settingsByService:
+      cachedList.settingsByService && Object.fromEntries(cachedList.settingsByService),
   };
 }
 
@@ -475,7 +482,15 @@ function toCachedList(
   if (clusterEpoch === undefined || settings === undefined || count !== instances.length)
     return undefined;
   if (!isCount(revision) || !isCount(currentAt)) return undefined;
-  return { clusterEpoch, revision, currentAt, settings, instances };
+  const list = { clusterEpoch, revision, currentAt, settings, instances };
+  if (metadata.service !== WHOLE_CATALOG) return list;
+  const settingsByService = new Map<string, api.ServiceSettingsView>();
+  for (const [service, value] of Object.entries(metadata.settingsByService ?? {})) {
+    const parsed = parseSettings(value);
+    if (parsed === undefined) return undefined;
+    settingsByService.set(service, parsed);
+  }
+  return { ...list, settingsByService };
 }
 
 /** Parses settings with the codec for settings nodes, so that newly added fields are cached too. */
@@ -490,7 +505,7 @@ function parseSettings(value: unknown): api.ServiceSettingsView | undefined {
  * Encodes an instance as its node data, a tab, and its node metadata as JSON. Neither part contains
  * a tab.
  */
-function encodeLine(instance: Instance): string {
+function encodeLine(cacheKey: CacheKey, instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
   const { suspect, restored, checks, maintenance, annotations, nodeRevision, extension } = instance;
   const health = { suspect, restored, checks, maintenance, annotations };
@@ -498,7 +513,8 @@ function encodeLine(instance: Instance): string {
   const override = instance.override && encodeOverride(instance.override);
   const nodeMetadata = { id, sequence, revision, createRevision, ordinal, incarnation, override };
   const data = Buffer.from(encodeInstance(instance)).toString();
-  return `${data}\t${JSON.stringify({ ...nodeMetadata, ...health, ...adapterFields })}\n`;
+  const service = cacheKey.service === WHOLE_CATALOG ? instance.service : undefined;
+  return `${data}\t${JSON.stringify({ service, ...nodeMetadata, ...health, ...adapterFields })}\n`;
 }
 
 /**
@@ -509,12 +525,15 @@ function encodeOverride({ action, actor, reason, until, revision, host }: Overri
   return { action, who: actor, reason, until, revision, host };
 }
 
-function decodeLine(service: string, line: Buffer): Instance | undefined {
+function decodeLine(cacheKey: CacheKey, line: Buffer): Instance | undefined {
   const tabIndex = line.indexOf(TAB);
   const nodeMetadata = tabIndex < 0 ? undefined : parseObject(line.subarray(tabIndex + 1));
   const id = asString(nodeMetadata?.id);
   if (nodeMetadata === undefined || id === undefined || validateName(id) !== undefined)
     return undefined;
+  const service =
+    cacheKey.service === WHOLE_CATALOG ? asString(nodeMetadata.service) : cacheKey.service;
+  if (service === undefined || validateName(service) !== undefined) return undefined;
   const { sequence, revision, createRevision, ordinal, incarnation } = nodeMetadata;
   if (!isCount(sequence) || !isCount(revision) || !isCount(createRevision)) return undefined;
   if (!isCount(ordinal) || !isCount(incarnation)) return undefined;
@@ -570,6 +589,8 @@ function isCount(value: unknown): value is number {
 /** The last known instance list of a service, as stored in the disk cache. */
 export interface CachedInstanceList extends api.InstanceList {
   readonly settings: api.ServiceSettingsView;
+  /** Set only for WHOLE_CATALOG. */
+  readonly settingsByService?: ReadonlyMap<string, api.ServiceSettingsView>;
   /**
    * Time at which the list was last known to be current, in Unix milliseconds by the local clock.
    */

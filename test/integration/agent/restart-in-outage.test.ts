@@ -21,6 +21,10 @@ const CATALOG_PATHS = [
     `/v1/health/checks/${service}`,
     `/v1/catalog/service/${service}`,
   ]),
+  '/v1/catalog/services',
+  '/v1/catalog/nodes',
+  '/v1/catalog/node/external',
+  '/v1/health/state/any',
   '/v1/health/service/WEB?tag=a=1',
   '/v1/catalog/service/web?node-meta=rack:r1',
 ];
@@ -86,9 +90,7 @@ async function registerWithSdk(client: Client): Promise<void> {
   await client.admin.drain('web', 'i3', { actor: 'ann', reason: 'repair', force: true });
 }
 
-type RunningAgent = Pick<Agent, 'addresses' | 'close'>;
-
-async function startAgent(endpoints: string, dataDir: string): Promise<RunningAgent> {
+async function startAgent(endpoints: string, dataDir: string): Promise<Agent> {
   const settings = {
     host: 'host1',
     address: undefined,
@@ -98,19 +100,18 @@ async function startAgent(endpoints: string, dataDir: string): Promise<RunningAg
     allowsLocalRegistration: true,
     stickyHeader: 'x-user',
   };
-  const ports = { consul: 0, dns: 0 };
+  const ports = { consul: 0, dns: 0, http: 0 };
   const agent = await Agent.start({ settings, endpoints, ports, logger: NOOP_LOGGER });
-  let closed: Promise<void> | undefined;
-  const close = () => (closed ??= agent.close());
-  onTestFinished(close);
-  return { addresses: agent.addresses, close };
+  onTestFinished(() => agent.close());
+  return agent;
 }
 
 /** Returns every response by its request. DNS records are sorted, because their order is random. */
-async function readAll({ addresses }: RunningAgent): Promise<Record<string, unknown>> {
+async function readAll({ addresses }: Agent): Promise<Record<string, unknown>> {
   const sort = (records: readonly object[] = []) => records.map((r) => JSON.stringify(r)).sort();
-  const reads = [...CATALOG_PATHS, ...HOST_PATHS].map(async (path) => {
-    const response = await fetch(`http://${addresses.consul}${path}`);
+  const reads = [...CATALOG_PATHS, ...HOST_PATHS, '/api/v1/prometheus'].map(async (path) => {
+    const address = path.startsWith('/api/') ? addresses.http : addresses.consul;
+    const response = await fetch(`http://${address}${path}`);
     return [path, { status: response.status, body: await response.json() }];
   });
   const lookups = QUESTIONS.map(async ([name, type]) => {
@@ -120,7 +121,7 @@ async function readAll({ addresses }: RunningAgent): Promise<Record<string, unkn
   return Object.fromEntries(await Promise.all([...reads, ...lookups]));
 }
 
-test('an agent that restarts during an outage serves the same Consul and DNS responses', async () => {
+test('an agent that restarts during an outage serves the same Consul, Prometheus and DNS responses', async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rm(dataDir, { recursive: true }));
   const harness = await Harness.start({ extraListeners: [startConsulServer] });
@@ -148,6 +149,7 @@ test('an agent that restarts during an outage serves the same Consul and DNS res
       '/v1/health/service/local?passing': { body: [{ Service: { ID: 'local-1' } }] },
       '/v1/health/service/WEB?tag=a=1': { body: [{ Service: { ID: 'web/1', Meta: { m: '1' } } }] },
       '/v1/catalog/service/web?node-meta=rack:r1': { body: [{ Node: 'external' }] },
+      '/v1/catalog/services': { body: { local: ['x'] } },
       'SRV local.service.consul': { rcode: 'NOERROR' },
     });
     return responses;
