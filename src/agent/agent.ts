@@ -20,7 +20,7 @@ import { type ConfigError, loadConfig } from './config/load-config.js';
 import type { AgentContext, AgentSettings, Listener, PreparedChange } from './context.js';
 import type { LocalIdentities } from './local-instances.js';
 import { createNetworkContext, type NetworkOptions, openTokenFile } from './network-context.js';
-import { monitorProblems } from './problems.js';
+import { ProblemMonitor } from './problems.js';
 import { FixedPorts } from './proxy/fixed-ports.js';
 import { RecentIdentities } from './registry/identities.js';
 import { type Registry, startRegistry } from './registry/registry.js';
@@ -64,7 +64,7 @@ export class Agent {
   readonly #fixedPorts: FixedPorts;
   readonly #listeners: Listener[] = [];
   readonly #configErrors: Gauge;
-  readonly #getWarnings: () => string[];
+  readonly #problems: ProblemMonitor;
   #network: AddressDeps | undefined;
   /** Reloads, leaves and the shutdown run one at a time. */
   #lastOperation: Promise<unknown> = Promise.resolve();
@@ -76,9 +76,7 @@ export class Agent {
     this.#registry = registry;
     this.#catalog = new AgentCatalog(context, registry.identities);
     this.#fixedPorts = new FixedPorts(context);
-    const isStale = () =>
-      [context, this.#network?.context].some((each) => each?.client.state === 'DEGRADED');
-    this.#getWarnings = monitorProblems(context, registry, isStale);
+    this.#problems = new ProblemMonitor(context, registry);
     this.#configErrors = new Gauge({
       name: 'rollcall_agent_config_errors',
       help: 'Errors in the service files at the last start or reload.',
@@ -154,6 +152,7 @@ export class Agent {
   /** Stops the agent. Its instances stay registered until their sessions time out. */
   close(): Promise<void> {
     this.#notReadyReason = 'the agent is stopping';
+    this.#problems.close();
     this.#closed ??= this.#serialize(async () => {
       this.#context.inheritedSockets?.stop();
       const listeners = [...this.#listeners, this.#fixedPorts];
@@ -209,7 +208,10 @@ export class Agent {
       registries,
     );
     this.#network = network && createNetworkDeps(this.#context, network);
-    if (this.#network !== undefined) registries.push(this.#network.context.metrics);
+    if (this.#network !== undefined) {
+      registries.push(this.#network.context.metrics);
+      this.#problems.addListenClient(this.#network.context.client);
+    }
     const remote = this.#network && this.#createStarters(this.#network, registries);
     for (const name of AGENT_LISTENERS) {
       if (ports[name] === undefined) continue;
@@ -226,7 +228,7 @@ export class Agent {
       listen: metricsListen,
       registries,
       getReadiness: () => this.#notReadyReason,
-      getWarnings: this.#getWarnings,
+      getWarnings: this.#problems.getWarnings,
     };
     this.#listeners.push(await startMetricsApi(this.#context, options));
   }
@@ -253,7 +255,7 @@ export class Agent {
           catalog,
           identities,
           getReadiness,
-          getWarnings: this.#getWarnings,
+          getWarnings: this.#problems.getWarnings,
           registries,
         });
       },

@@ -3,40 +3,96 @@
  * because an outage of the cluster would then take all agents out of service at once.
  */
 import { Gauge } from 'prom-client';
+import type { InternalClient } from '../client/api/internal.js';
+import type { Cancel } from '../lib/environment.js';
+import {
+  AGENT_REPORT_ITEMS_MAX,
+  type AgentProblem,
+  type AgentReport,
+  describeProblem,
+} from '../model/agent-problems.js';
 import type { AgentContext } from './context.js';
 import type { Registry } from './registry/registry.js';
+import { ReportLimiter } from './report-limiter.js';
 
-/** The texts name no service, because `/readyz` needs no credentials. */
-const DESCRIPTIONS = {
-  stale: 'the cluster is unreachable or has no leader, so instances come from the cache',
-  token_refused: 'the cluster refuses the token of a registration: replace the token',
-  registration_refused:
-    'the cluster refuses a registration: search the log for agent.registration_failed',
-};
-type Problem = keyof typeof DESCRIPTIONS;
-const PROBLEMS = Object.keys(DESCRIPTIONS) as Problem[];
+const SAMPLE_INTERVAL_MS = 3_000;
 
-/** Exports the problems as a metric, and returns a function that describes the current ones. */
-export function monitorProblems(
-  { metrics }: AgentContext,
-  registry: Registry,
-  isStale: () => boolean,
-): () => string[] {
-  const checks: Record<Problem, () => boolean> = {
-    stale: isStale,
-    token_refused: () => registry.getRefusalCodes().includes('UNAUTHENTICATED'),
-    registration_refused: () =>
-      registry.getRefusalCodes().some((code) => code !== 'UNAUTHENTICATED'),
-  };
-  new Gauge({
-    name: 'rollcall_agent_problem',
-    help: '1 while the agent has the problem that /readyz describes, and 0 otherwise.',
-    labelNames: ['reason'],
-    registers: [metrics],
-    collect() {
-      for (const reason of PROBLEMS) this.set({ reason }, Number(checks[reason]()));
-    },
-  });
-  return () =>
-    PROBLEMS.filter((name) => checks[name]()).map((name) => `${name}: ${DESCRIPTIONS[name]}`);
+/** Detects the problems for `/readyz`, the metrics and the cluster's record of the host. */
+export class ProblemMonitor {
+  readonly #registry: Registry;
+  readonly #checks = new Map<AgentProblem, () => boolean>();
+  /** The clients that serve lookups. */
+  readonly #clients: InternalClient[];
+  readonly #limiter = new ReportLimiter();
+  readonly close: Cancel;
+
+  constructor({ client, metrics, time }: AgentContext, registry: Registry) {
+    this.#registry = registry;
+    this.#clients = [client];
+    const getCodes = () => registry.listRefused().map(({ code }) => code);
+    this.add(
+      'stale',
+      () =>
+        registry.getConnectionFault() === 'unreachable' ||
+        this.#clients.some(({ hasStaleViews }) => hasStaleViews),
+    );
+    this.add(
+      'token_refused',
+      () =>
+        [registry.getConnectionFault(), client.connectionFault].includes('unauthenticated') ||
+        getCodes().includes('UNAUTHENTICATED'),
+    );
+    this.add('registration_refused', () => getCodes().some((code) => code !== 'UNAUTHENTICATED'));
+    const gauge: Gauge = new Gauge({
+      name: 'rollcall_agent_problem',
+      help: '1 while the agent has the problem that /readyz describes, and 0 otherwise.',
+      labelNames: ['reason'],
+      registers: [metrics],
+      collect: () => {
+        for (const [reason, isPresent] of this.#checks) gauge.set({ reason }, Number(isPresent()));
+      },
+    });
+    this.close = time.every(SAMPLE_INTERVAL_MS, () => this.#onInterval(time.nowMs()));
+  }
+
+  add(reason: AgentProblem, isPresent: () => boolean): void {
+    this.#checks.set(reason, isPresent);
+  }
+
+  /** Adds the client of the `--listen` address, and tests its token before the first lookup. */
+  addListenClient(client: InternalClient): void {
+    this.#clients.push(client);
+    this.add('listen_token_refused', () => client.connectionFault === 'unauthenticated');
+    probe(client);
+  }
+
+  readonly getWarnings = (): string[] => this.#listProblems().map(describeProblem);
+
+  #listProblems(): AgentProblem[] {
+    return [...this.#checks].filter(([, isPresent]) => isPresent()).map(([reason]) => reason);
+  }
+
+  #onInterval(nowMs: number): void {
+    // An idle client would not notice that its token has been replaced.
+    for (const client of this.#clients)
+      if (client.connectionFault === 'unauthenticated') probe(client);
+    // A report from an outage would arrive after its end, and from all agents at once.
+    if (this.#registry.getConnectionFault() !== undefined) return;
+    const report = this.#limiter.observe(this.#sample(), nowMs);
+    if (report !== undefined) this.#registry.report(report);
+  }
+
+  #sample(): AgentReport {
+    const byService = new Map(this.#registry.listRefused().map((each) => [each.service, each]));
+    const services = [...byService.keys()].sort().slice(0, AGENT_REPORT_ITEMS_MAX);
+    return {
+      problems: this.#listProblems(),
+      refusals: services.map((name) => byService.get(name)!),
+    };
+  }
+}
+
+/** Makes the client contact a member. Its `connectionFault` has the result. */
+function probe(client: InternalClient): void {
+  client.ready({ timeoutMs: SAMPLE_INTERVAL_MS }).catch(() => {});
 }

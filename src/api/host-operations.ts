@@ -41,18 +41,25 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
 
 /** Builds the announcement of a host. It is available only within a session. */
 export function toAnnounceRequest(
-  { host, address }: wire.AnnounceHostRequest,
+  { host, address, problems, refusals }: wire.AnnounceHostRequest,
   header: RequestHeader,
 ) {
   const error = validateAddress(address);
   if (error !== undefined) return invalidArgument(error);
-  return toWriteRequest({ kind: 'announceHost', host, address }, header);
+  return toWriteRequest({ kind: 'announceHost', host, address, problems, refusals }, header);
 }
 
-function toHostsQuery({ host, after, limit }: wire.HostsRequest): Query | RollcallError {
+function toHostsQuery({
+  host,
+  after,
+  limit,
+  refusedService,
+}: wire.HostsRequest): Query | RollcallError {
   const error = host === '' ? undefined : validateHostName(host);
   if (error !== undefined) return invalidArgument(error);
-  const query = { type: 'hosts', name: host, recordsOnly: false, limit } as const;
+  const serviceError = refusedService ? validateName(refusedService) : undefined;
+  if (serviceError !== undefined) return invalidArgument(`refused_service: ${serviceError}`);
+  const query = { type: 'hosts', name: host, recordsOnly: false, limit, refusedService } as const;
   if (after === '') return { ...query, after: undefined };
   const text = Buffer.from(after, 'base64url').toString();
   // A path cannot contain the separator.

@@ -1,5 +1,7 @@
 /** Explains what an instance's host means for it, for `rollcall why`. */
+
 import type { Client, Host, Instance } from '../client/index.js';
+import { describeAgentProblems } from '../format/hosts.js';
 import { describeAge, describeUntil } from '../format/units.js';
 import { isProbe } from '../model/health-check.js';
 import { getAgentDownTime, toHostKey } from '../model/hosts.js';
@@ -35,6 +37,33 @@ export function describeAgentDown(host: Host | undefined, now: number): string[]
   const downTime = host && getAgentDownTime(host);
   if (host === undefined || downTime === undefined) return [];
   return [`The agent of its host ${host.name} has been down for ${describeAge(downTime, now)}.`];
+}
+
+/** Maximum number of hosts to describe. A wrong role affects all hosts of a service. */
+const HOSTS_DESCRIBED_MAX = 10;
+
+/**
+ * Describes the agents that cannot register a service, and the problems of the agents at the
+ * addresses of its latest departures. An error does not hide the rest of the explanation.
+ */
+export async function explainServiceAgents(
+  client: Client,
+  service: string,
+  departed: readonly { readonly address: string; readonly time: number }[] = [],
+): Promise<string[]> {
+  const addresses = new Set(
+    departed.toSorted((a, b) => b.time - a.time).map(({ address }) => address),
+  );
+  const [refused, ...former] = await Promise.all([
+    client.admin.refusedHosts(service).catch(() => []),
+    ...[...addresses].slice(0, HOSTS_DESCRIBED_MAX).map((address) => fetchHost(client, address)),
+  ]);
+  const lines = [...refused.slice(0, HOSTS_DESCRIBED_MAX), ...former].flatMap((host) =>
+    host === undefined ? [] : describeAgentProblems(host, service),
+  );
+  if (refused.length > HOSTS_DESCRIBED_MAX)
+    lines.push(`In all, ${refused.length} hosts cannot register it: run \`rollcall hosts\`.`);
+  return [...new Set(lines)];
 }
 
 /** The sessions of one agent expire within this time of each other. */

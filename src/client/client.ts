@@ -268,6 +268,16 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return this.#context.connection.watches.unconfirmedMs;
   }
 
+  get connectionFault(): InternalClient['connectionFault'] {
+    const { isUnauthenticated, disconnectError } = this.#context.clientState;
+    if (isUnauthenticated) return 'unauthenticated';
+    return disconnectError.value === undefined ? undefined : 'unreachable';
+  }
+
+  get hasStaleViews(): boolean {
+    return [...this.#discoveries].some(({ state }) => state === 'STALE');
+  }
+
   get diskCache(): DiskCache | undefined {
     return this.#diskCache;
   }

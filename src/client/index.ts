@@ -2,6 +2,7 @@
  * Public entry point of the SDK, with explicitly listed exports. Importing it opens no connections.
  */
 
+export type { AgentReport, RefusedRegistration } from '../model/agent-problems.js';
 export type { InstanceAnnotations } from '../model/annotations.js';
 export type { AuditAction, DepartureReason, ValueAction } from '../model/audit-records.js';
 export type { ErrorCode, ErrorOptions, ErrorReason, FailureOutcome } from '../model/errors.js';

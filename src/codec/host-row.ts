@@ -1,10 +1,17 @@
 /** The checkpoint row of a host (`state/hosts/host-table.ts`). */
+
+import {
+  AGENT_REPORT_ITEMS_MAX,
+  type AgentReport,
+  type RefusedRegistration,
+} from '../model/agent-problems.js';
 import { type HostDrain, validateHostName } from '../model/hosts.js';
 import type { Revision, SessionId } from '../model/id-types.js';
+import { validateName } from '../model/path.js';
 import { COUNT, type Field, IDENTITIES, TEXT, text } from './command-field-codecs.js';
 import { listOf, optional, structCodec } from './struct-codec.js';
 
-export interface StoredAgent {
+export interface StoredAgent extends AgentReport {
   readonly address: string;
   /** NO_SESSION once the agent is down. */
   readonly session: SessionId;
@@ -34,6 +41,34 @@ export interface HostRow {
 
 export const HOST_NAME: Field<string> = { ...TEXT, validate: validateHostName };
 
+function validateCode(code: string): string | undefined {
+  if (/^\w{1,40}$/.test(code)) return undefined;
+  return `expected 1 to 40 letters, digits or underscores, got ${JSON.stringify(code.slice(0, 80))}`;
+}
+
+function reportList<Item>(
+  field: Field<Item>,
+  validateItem: (item: Item) => string | undefined,
+): Field<readonly Item[]> {
+  return {
+    ...listOf(field, 1, AGENT_REPORT_ITEMS_MAX),
+    validate: (items, name) => {
+      if (items.length > AGENT_REPORT_ITEMS_MAX)
+        return `${name}: send at most ${AGENT_REPORT_ITEMS_MAX}, got ${items.length}`;
+      const error = items.map(validateItem).find(Boolean);
+      return error && `${name}: ${error}`;
+    },
+  };
+}
+
+export const AGENT_REPORT = {
+  problems: reportList(TEXT, validateCode),
+  refusals: reportList(
+    structCodec<RefusedRegistration>({ service: TEXT, code: TEXT }),
+    ({ service, code }) => validateName(service) ?? validateCode(code),
+  ),
+};
+
 const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 
 export const HOST_ROW_KEY = structCodec<Pick<HostRow, 'root' | 'name'>>({
@@ -43,7 +78,13 @@ export const HOST_ROW_KEY = structCodec<Pick<HostRow, 'root' | 'name'>>({
 
 export const HOST_ROW_VALUE = structCodec<Pick<HostRow, 'agents' | 'identities' | 'drain'>>({
   agents: listOf(
-    structCodec<StoredAgent>({ address: TEXT, session: COUNT, since: COUNT, revision: COUNT }),
+    structCodec<StoredAgent>({
+      address: TEXT,
+      session: COUNT,
+      since: COUNT,
+      revision: COUNT,
+      ...AGENT_REPORT,
+    }),
   ),
   identities: IDENTITIES,
   drain: optional(

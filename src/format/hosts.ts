@@ -1,6 +1,13 @@
 /** Describes hosts and overrides, for the CLI and the web UI. */
+import { describeProblem } from '../model/agent-problems.js';
 import { worstStatus } from '../model/health-check.js';
-import { ALL_SERVICES, getAgentDownTime, type Host, type HostDrain } from '../model/hosts.js';
+import {
+  ALL_SERVICES,
+  getAgentDownTime,
+  type Host,
+  type HostDrain,
+  listAgentProblems,
+} from '../model/hosts.js';
 import { summarizeHealth } from './instance-health.js';
 import { describeAge } from './units.js';
 
@@ -17,6 +24,25 @@ export function describeAgents({ agents }: Pick<Host, 'agents'>, now: number): s
   if (running.length > 1) return `${running.length} up`;
   if (running.length === 1) return `up ${describeAge(running[0]!.since, now)}`;
   return `down ${describeAge(getAgentDownTime({ agents })!, now)}`;
+}
+
+/** Describes each problem of a host's agent, and the refused registrations of one or all services. */
+export function describeAgentProblems(
+  host: Pick<Host, 'name' | 'agents'>,
+  service?: string,
+): string[] {
+  const refusals = host.agents
+    .flatMap((agent) => agent.refusals)
+    .filter((refusal) => service === undefined || refusal.service === service);
+  return [
+    ...refusals.map(
+      (refusal) =>
+        `The agent of ${host.name} reports that it cannot register ${refusal.service} (${refusal.code}).`,
+    ),
+    ...listAgentProblems(host).map(
+      (reason) => `The agent of ${host.name} has the problem ${describeProblem(reason)}.`,
+    ),
+  ];
 }
 
 /** Returns a warning if several agents run under the host's name, and otherwise undefined. */

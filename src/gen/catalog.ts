@@ -344,6 +344,16 @@ export interface AnnounceHostRequest {
   readonly host: string;
   /** The address at which other hosts reach this one. */
   readonly address: string;
+  /** These replace the agent's earlier ones. Each list has at most 16 entries. */
+  readonly problems: readonly string[];
+  readonly refusals: readonly RefusedRegistration[];
+}
+
+/** A service of which an agent cannot register an instance. */
+export interface RefusedRegistration {
+  readonly service: string;
+  /** The error code of the refusal, such as DENIED. */
+  readonly code: string;
 }
 
 /** A machine on which instances run. Names ignore case. */
@@ -364,6 +374,10 @@ export interface HostAgent {
   readonly isUp: boolean;
   /** When `is_up` last changed, in Unix milliseconds by the leader's clock. */
   readonly since: number;
+  /** The reasons why the agent needs an operator, such as `down` or `stale`. The set is open-ended. */
+  readonly problems: readonly string[];
+  /** Only those of services that the caller may read. */
+  readonly refusals: readonly RefusedRegistration[];
 }
 
 export interface HostDrain {
@@ -391,6 +405,8 @@ export interface HostsRequest {
   readonly limit: number;
   /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: string;
+  /** If set, lists only the hosts whose agent reports a refused registration of this service. */
+  readonly refusedService: string;
 }
 
 export interface HostsResponse {

@@ -147,6 +147,7 @@ export interface Messages {
   Quota: tree.Quota;
   QuotasRequest: tree.QuotasRequest;
   QuotasResponse: tree.QuotasResponse;
+  RefusedRegistration: catalog.RefusedRegistration;
   RegisterRequest: catalog.RegisterRequest;
   RegisterResponse: catalog.RegisterResponse;
   RegisterStreamRequest: catalog.RegisterStreamRequest;

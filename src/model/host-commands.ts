@@ -1,8 +1,9 @@
 /** The commands that change the records of hosts. */
+import type { AgentReport } from './agent-problems.js';
 import type { ChangeAuthor } from './audit-records.js';
 
 /** Records that the envelope's session is that of a host's agent, until the session ends. */
-export interface AnnounceHost {
+export interface AnnounceHost extends AgentReport {
   readonly kind: 'announceHost';
   readonly host: string;
   readonly address: string;

@@ -2,6 +2,7 @@
  * Hosts: the machines on which instances run. Every instance belongs to one. The cluster has a
  * record of a host only while it has an agent or a drain; any other host exists through its instances.
  */
+import type { AgentReport } from './agent-problems.js';
 import { type Instance, isHealthy } from './instance.js';
 import type { Override } from './node.js';
 
@@ -9,7 +10,7 @@ import type { Override } from './node.js';
 const HOST_NAME_LENGTH_MAX = 253;
 
 /** An agent of a host. A host has several only if machines share a name, or just after a reboot. */
-export interface HostAgent {
+export interface HostAgent extends AgentReport {
   /** The address that the agent advertises. */
   readonly address: string;
   /** False once the agent's session has ended. */
@@ -105,12 +106,20 @@ export function getAgentDownTime({ agents }: Pick<Host, 'agents'>): number | und
   return Math.max(...agents.map(({ since }) => since));
 }
 
+/** Returns the problems of a host's running agents or, without one, of the last to go down. */
+export function listAgentProblems(host: Pick<Host, 'agents'>): string[] {
+  const downTime = getAgentDownTime(host);
+  const agents = host.agents.filter(({ isUp, since }) => isUp || since === downTime);
+  return [...new Set(agents.flatMap(({ problems }) => problems))];
+}
+
 export type HostState = 'UP' | 'DRAINING' | 'DEGRADED' | 'DOWN';
 
 /** Summarizes a host. It is DRAINING only if none of its instances can receive traffic. */
 export function getHostState({ agents, drain, instances }: Omit<Host, 'name'>): HostState {
   const isDrained = drain !== undefined || instances.length > 0;
   if (isDrained && instances.every(({ state }) => state === 'DRAINING')) return 'DRAINING';
-  if (getAgentDownTime({ agents }) === undefined && instances.every(isHealthy)) return 'UP';
+  if (getAgentDownTime({ agents }) === undefined && instances.every(isHealthy))
+    return listAgentProblems({ agents }).length === 0 ? 'UP' : 'DEGRADED';
   return instances.some(isHealthy) ? 'DEGRADED' : 'DOWN';
 }

@@ -4,6 +4,7 @@
  * timed-out instance may still be alive (`suspect-instances.ts`). An instance that registers again moves to
  * its new session.
  */
+
 import { isRestored, markAsSuspect } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../model/command.js';
 import type { Cause } from '../model/event.js';
@@ -11,6 +12,7 @@ import { asMemberId, NO_SESSION, type SessionId } from '../model/id-types.js';
 import { RESTORED_SESSION_MS, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
 import { comparePaths } from '../model/path.js';
 import { ApplyContext } from './apply-context.js';
+import { diagnoseAgentLoss } from './hosts/agent-loss.js';
 import { isInstance, type NodeRecord } from './node-table.js';
 import { type PlaceholderKind, placeholderSecretHash, SessionRecord } from './sessions.js';
 import type { TreeState } from './state-tables.js';
@@ -102,7 +104,7 @@ export function endSessionKeepingInstances(
     if (data === undefined) applyContext.delete(node, cause);
     else retainedNodes.push({ node, data });
   }
-  state.removeSession(session, applyContext.time);
+  state.removeSession(session, applyContext.time, diagnoseAgentLoss(session, cause, applyContext));
   if (retainedNodes.length === 0) return false;
   createPlaceholderSession(session, { id, placeholderKind }, applyContext);
   for (const { node, data } of retainedNodes)

@@ -38,7 +38,12 @@ import { isReapable } from './commands/node-writes.js';
 import type { RecordedDeparture } from './departed-instances.js';
 import type { EventHistoryPage } from './event-history.js';
 import type { HiddenNodes } from './hidden-nodes.js';
-import { type HostsPage, type HostsRequest, listHosts } from './hosts/host-listing.js';
+import {
+  countAgentProblems,
+  type HostsPage,
+  type HostsRequest,
+  listHosts,
+} from './hosts/host-listing.js';
 import { getExpiry, type HostRef } from './hosts/host-table.js';
 import type { ReadonlyExtensionTable } from './instance-extensions.js';
 import type { OverridesRequest } from './instance-overrides.js';
@@ -202,6 +207,10 @@ export class TreeView {
 
   hosts(request: HostsRequest): HostsPage {
     return listHosts(this.state, request);
+  }
+
+  countAgentProblems(): Record<string, number> {
+    return countAgentProblems(this.state);
   }
 
   /** Yields the hosts for which the leader must propose an expiry at `time`, in Unix milliseconds. */

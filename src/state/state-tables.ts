@@ -10,6 +10,7 @@ import type { OriginRow, VersionRow } from '../codec/checkpoint-row.js';
 import { isInstancePath } from '../codec/instance.js';
 import { writeNodeHeader } from '../codec/node-row.js';
 import { ANONYMOUS_IDENTITY } from '../model/access.js';
+import type { AgentProblem } from '../model/agent-problems.js';
 import { NO_AUTHOR } from '../model/audit-records.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import type { Origin } from '../model/command.js';
@@ -228,8 +229,12 @@ export class TreeState {
   }
 
   /** Removes a session. If it is that of an agent, the agent is down from `time` on. */
-  removeSession(session: SessionRecord, time: number): void {
-    this.hosts.endSession(session.id, time);
+  removeSession(
+    session: SessionRecord,
+    time: number,
+    agentProblems: readonly AgentProblem[],
+  ): void {
+    this.hosts.endSession(session.id, time, agentProblems);
     this.tracker.markRemoved(session);
     this.sessions.remove(session);
   }

@@ -1,7 +1,8 @@
 /** The agent's registry: the instances of this host, their health checks and their sessions. */
 
+import type { InternalClient } from '../../client/api/internal.js';
 import { runPeriodically } from '../../health/check-loop.js';
-import type { ErrorCode } from '../../model/errors.js';
+import type { AgentReport, RefusedRegistration } from '../../model/agent-problems.js';
 import { isRejection } from '../../model/registration-errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
@@ -9,7 +10,7 @@ import { ApiInstances } from './api-instances.js';
 import { FileServices } from './file-services.js';
 import { RecentIdentities } from './identities.js';
 import { expireChecks, type InstanceRecord, toKey } from './instance-record.js';
-import { InstanceTable } from './instance-table.js';
+import { type Entry, InstanceTable } from './instance-table.js';
 import { readDowntimeMs, recordRun } from './last-run.js';
 import { createCounters, createGauges } from './metrics.js';
 import { type RegistryContext, systemRegistryDeps } from './registry-deps.js';
@@ -39,8 +40,12 @@ export interface Registry {
    * waits for the cluster for a limited time, and silence is not a refusal.
    */
   findRefusals(): Promise<string[]>;
-  /** Returns the error code of each registration whose latest attempt the cluster has refused. */
-  getRefusalCodes(): ErrorCode[];
+  /** Returns each registration whose latest attempt the cluster has refused. */
+  listRefused(): RefusedRegistration[];
+  /** Returns why no member serves the agent's own session. */
+  getConnectionFault(): InternalClient['connectionFault'];
+  /** Stores the agent's problems in the record of its host, as soon as the cluster allows. */
+  report(report: AgentReport): void;
   /** Stops accepting changes, drains and deregisters. The next start registers the same again. */
   leave(): Promise<void>;
   /** Stops, and leaves the sessions and instances in the cluster for the next start to resume. */
@@ -87,14 +92,17 @@ export async function startRegistry(
     identities,
     prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
     findRefusals: () => fileServices.findRefusals(),
-    getRefusalCodes: () =>
-      table.entries
-        .flatMap(({ registration }) => registration?.error ?? [])
-        .filter(isRejection)
-        .map(({ code }) => code),
+    listRefused: () => table.entries.flatMap(toRefusal),
+    getConnectionFault: () => sessions.get(undefined).connectionFault,
+    report: (report) => sessions.report.set(report),
     leave: () => stop('leave'),
     close: () => stop('detach'),
   };
+}
+
+function toRefusal({ record, registration }: Entry): RefusedRegistration[] {
+  const error = registration?.error;
+  return error && isRejection(error) ? [{ service: record.spec.service, code: error.code }] : [];
 }
 
 /** After a stop that outlasts the sessions, results that are older than their TTL are discarded. */

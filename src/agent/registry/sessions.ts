@@ -2,9 +2,11 @@
 
 import type { InstanceRef } from '../../api/managed-instances.js';
 import type { InternalClient } from '../../client/api/internal.js';
+import { ObservableValue } from '../../client/core/observable.js';
 import type { DesiredInstance, Registration, StoredSession } from '../../client/index.js';
 import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
 import { sleep } from '../../lib/time/timeout.js';
+import { type AgentReport, EMPTY_REPORT } from '../../model/agent-problems.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { formatAgentLabel } from '../../model/session.js';
 import type { RegistryContext } from './registry-deps.js';
@@ -54,6 +56,10 @@ export class IdentitySession {
     this.#client = context.connect({ token, sessionStore, label: formatAgentLabel(host) });
   }
 
+  get connectionFault(): InternalClient['connectionFault'] {
+    return this.#client.connectionFault;
+  }
+
   /** The agent's own session is always open, because it tells the cluster that the agent is up. */
   get isUnused(): boolean {
     return this.#token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
@@ -88,10 +94,10 @@ export class IdentitySession {
   }
 
   /** Announces the host in this session and in its successors, until the agent stops. */
-  announceHost(): Promise<void> {
+  announceHost(report: ObservableValue<AgentReport>): Promise<void> {
     const { host, address } = this.#context.settings;
     const { signal } = this.#closeController;
-    return this.#client.announceHost({ host, address, signal, ...this.#sessionOptions });
+    return this.#client.announceHost({ host, address, report, signal, ...this.#sessionOptions });
   }
 
   /** Deregisters the instances of an earlier run, once all current ones have been adopted. */
@@ -144,6 +150,8 @@ function isPending({ state, revision, error }: Registration): boolean {
 }
 
 export class Sessions {
+  /** What the agent's own session tells the cluster about its problems. */
+  readonly report = new ObservableValue(EMPTY_REPORT);
   readonly #context: RegistryContext;
   readonly #files: StateFiles<SessionFile>;
   /** By token. */
@@ -160,7 +168,7 @@ export class Sessions {
     this.#files = files;
     for (const file of stored)
       this.#sessions.set(file.token, new IdentitySession(context, files, file));
-    void this.get(undefined).announceHost();
+    void this.get(undefined).announceHost(this.report);
   }
 
   get size(): number {

@@ -1,6 +1,7 @@
 /** `rollcall hosts`: lists hosts with their agents and instances, and removes those that are gone. */
 import type { Client, Host, HostDrain } from '../../client/index.js';
 import {
+  describeAgentProblems,
   describeAgents,
   describeDrainScope,
   describeHostFaults,
@@ -9,7 +10,7 @@ import {
 } from '../../format/hosts.js';
 import { count, describeUntil } from '../../format/units.js';
 import { worstStatus } from '../../model/health-check.js';
-import { getHostState } from '../../model/hosts.js';
+import { getHostState, listAgentProblems } from '../../model/hosts.js';
 import { getDisplayState, type Instance, isHealthy } from '../../model/instance.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -58,9 +59,12 @@ function explainHost(host: Host, now: number): string[] {
     drain &&
     `${name} is drained ${describeUntil(drain.until, now, name)}, by ${describeAuthor(drain)}. ${describeDrainScope(drain) ?? ''}`;
   const faults = getHostState(host) === 'DRAINING' || drain ? describeHostFaults(host, now) : [];
-  return [drainLine?.trimEnd(), ...faults, describeSharedName(host)].filter(
-    (line) => line !== undefined,
-  );
+  return [
+    drainLine?.trimEnd(),
+    ...faults,
+    ...describeAgentProblems(host),
+    describeSharedName(host),
+  ].filter((line) => line !== undefined);
 }
 
 async function removeHost(client: Client, name: string, { reason, dryRun }: Flags): Promise<void> {
@@ -86,7 +90,7 @@ function hostColumns(now: number): readonly Column<Host>[] {
   return [
     { title: 'HOST', value: ({ name }) => name },
     { title: 'STATE', value: getHostState },
-    { title: 'AGENT', value: (host) => describeAgents(host, now) },
+    { title: 'AGENT', value: (host) => describeAgentColumn(host, now) },
     { title: 'ADDRESS', value: (host) => listHostAddresses(host).join(', ') },
     {
       title: 'UP',
@@ -99,6 +103,11 @@ function hostColumns(now: number): readonly Column<Host>[] {
       isText: true,
     },
   ];
+}
+
+function describeAgentColumn(host: Host, now: number): string {
+  const problems = listAgentProblems(host).filter((reason) => reason !== 'down');
+  return [describeAgents(host, now), ...problems].join(', ');
 }
 
 function describeInstance(instance: Instance): string {
@@ -118,8 +127,8 @@ function toHostJson(host: Host): object {
   return {
     host: name,
     state: getHostState(host),
-    agents: agents.map(({ address, isUp, since }) => {
-      return { address, up: isUp, sinceTime: toIsoTime(since) };
+    agents: agents.map(({ address, isUp, since, problems, refusals }) => {
+      return { address, up: isUp, sinceTime: toIsoTime(since), problems, refusals };
     }),
     drain: drain === undefined ? null : toDrainJson(drain),
     instances: instances.map((instance) => {

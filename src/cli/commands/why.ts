@@ -25,6 +25,7 @@ import {
   getDepartureHint,
   leftOnTokenExpiry,
 } from '../../format/deregistration-reasons.js';
+import { describeAgentProblems } from '../../format/hosts.js';
 import {
   count,
   describeAge,
@@ -54,6 +55,7 @@ import {
   describeAgentDown,
   describeEndpointSharers,
   describeHostDrain,
+  explainServiceAgents,
   fetchDrainedHost,
   fetchEndpointSharers,
   fetchHost,
@@ -125,13 +127,15 @@ async function explainService(client: Client, service: string, output: Output): 
     suspects,
     departures,
   };
-  const isEmpty = instances.length + departures.length === 0;
+  const agentLines = await explainServiceAgents(client, service, listDeparted(serviceState));
+  const isEmpty = instances.length + departures.length + agentLines.length === 0;
   if (isEmpty && !(await client.admin.service(service)).exists)
     throw await serviceNotFoundError(client, service);
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
   const versions = parseVersionPolicy(await readSettings(client, service));
   const lines = [
     ...describeDeparted(serviceState, wallMs()),
+    ...agentLines,
     ...explainServiceHealth(instances),
     ...explainServiceVersions(instances, versions),
     ...explainServicePrimary(instances),
@@ -152,7 +156,8 @@ async function explainInstance(client: Client, name: InstanceName, output: Outpu
 async function createUnknownInstanceError(client: Client, details: InstanceDetails): Promise<Exit> {
   const { message, hint } = await instanceNotFoundError(client, details, details.record.ids);
   const coverage = describeRecordCoverage(details.service, details.record, wallMs());
-  return new Failure(`${message}\n  ${coverage}`, hint);
+  const agentLines = await explainServiceAgents(client, details.service);
+  return new Failure([message, coverage, ...agentLines].join('\n  '), hint);
 }
 
 function toWhyJson(details: InstanceDetails, now: number): object {
@@ -228,6 +233,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...describeHostDrain(details.drainedHost, now),
     ...describeAgentDown(details.host, now),
+    ...(details.host === undefined ? [] : describeAgentProblems(details.host, details.service)),
     ...(lastDeparture === undefined ? [] : describeLastDeparture(lastDeparture, details, now)),
     ...(bulkChange === undefined ? [] : describeBulkChange(bulkChange, now)),
     ...describeFlapping(details, now),

@@ -8,15 +8,26 @@ import { check, checkObject, checkOptions } from '../core/validate-arguments.js'
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 
-type HostMethod = 'hosts' | 'host' | 'drainHost' | 'undrainHost' | 'removeHost' | 'previewDrain';
+type HostMethod =
+  | 'hosts'
+  | 'refusedHosts'
+  | 'host'
+  | 'drainHost'
+  | 'undrainHost'
+  | 'removeHost'
+  | 'previewDrain';
 
 export function createHostMethods(rpc: AdminRpc): Pick<api.Admin, HostMethod> {
   const { Catalog } = services;
   return {
-    hosts: (options = {}) => readHosts(rpc, '', options),
+    hosts: (options = {}) => readHosts(rpc, {}, options),
+    async refusedHosts(service, options = {}) {
+      check('service', typeof service === 'string' && service !== '', 'a non-empty string');
+      return readHosts(rpc, { refusedService: service }, options);
+    },
     async host(name, options = {}) {
       check('host', typeof name === 'string' && name !== '', 'a non-empty string');
-      return (await readHosts(rpc, name, options))[0];
+      return (await readHosts(rpc, { host: name }, options))[0];
     },
     async drainHost(host, options = {}) {
       checkOptions('admin drain', options);
@@ -42,11 +53,15 @@ export function createHostMethods(rpc: AdminRpc): Pick<api.Admin, HostMethod> {
   };
 }
 
-async function readHosts(rpc: AdminRpc, host: string, options: api.CallOptions): Promise<Host[]> {
+async function readHosts(
+  rpc: AdminRpc,
+  filter: Partial<wire.HostsRequest>,
+  options: api.CallOptions,
+): Promise<Host[]> {
   checkOptions('admin read', options);
   const hosts: Host[] = [];
   for (let after = ''; ; ) {
-    const request = { host, after, ...rpc.readOptions(options) };
+    const request = { ...filter, after, ...rpc.readOptions(options) };
     const page = await rpc.read(services.Catalog.Hosts, request, options);
     for (const next of page.hosts.map(fromHostMessage)) {
       const isContinued =

@@ -135,6 +135,8 @@ export interface Admin {
   undrain(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** Lists all hosts with the instances that the client may read, sorted by name. */
   hosts(options?: CallOptions): Promise<readonly Host[]>;
+  /** Lists the hosts whose agent reports that the cluster refuses a registration of the service. */
+  refusedHosts(service: string, options?: CallOptions): Promise<readonly Host[]>;
   /**
    * Returns the host with this name or agent address, or undefined if there is none. Its instances
    * include those of other hosts at its addresses, because its drain reaches them too.

@@ -1,6 +1,8 @@
 /** The part of the client that only the agent uses. The package does not export it. */
 
+import type { AgentReport } from '../../model/agent-problems.js';
 import type { ServiceReport } from '../../model/call-stats.js';
+import type { ObservableValue } from '../core/observable.js';
 import type { InstanceListCache } from '../discovery/disk-cache.js';
 import type { RegisterOptions } from './catalog.js';
 import type { Client } from './client.js';
@@ -17,6 +19,8 @@ export interface AnnounceHostOptions {
   readonly address: string | undefined;
   readonly sessionTimeoutMs: number;
   readonly graceMs: number;
+  /** Each change is written to the cluster, so the caller must limit their rate. */
+  readonly report: ObservableValue<AgentReport>;
   /** It must abort before the client is closed. */
   readonly signal: AbortSignal;
 }
@@ -39,6 +43,10 @@ export interface InternalClient extends Client {
   announceHost(options: AnnounceHostOptions): Promise<void>;
   /** Returns how long the watches have been without a confirmation from a leader. */
   getUnconfirmedMs(): number;
+  /** Why no member serves the client. It changes only while the client is in use. */
+  readonly connectionFault: 'unreachable' | 'unauthenticated' | undefined;
+  /** True if a discovery view serves a stale list. */
+  readonly hasStaleViews: boolean;
   readonly diskCache: InstanceListCache | undefined;
   /** Returns the names of the services in the disk cache, without contacting the cluster. */
   cachedServices(): Promise<readonly string[]>;

@@ -120,6 +120,8 @@ export class MemberConnections {
   #flaps = 0;
   #notBeforeMs = 0;
   lastError: RollcallError | undefined;
+  /** True from a rejection of the credentials until a member serves the client again. */
+  isUnauthenticated = false;
   /** The last connection error while no member is reachable, or undefined while one is. */
   readonly disconnectError = new ObservableValue<RollcallError | undefined>(undefined);
 
@@ -248,6 +250,7 @@ export class MemberConnections {
     link.firstResponseAtMs = nowMs;
     endpoints.recordSuccess(endpoint);
     const isReconnect = this.state.value === 'DEGRADED';
+    this.isUnauthenticated = false;
     this.disconnectError.set(undefined);
     this.state.set('READY');
     const fields = { event: 'connection.ready', endpoint, isReconnect };
@@ -280,6 +283,7 @@ export class MemberConnections {
 
   #recordError(error: RollcallError): void {
     this.lastError = error;
+    this.isUnauthenticated ||= error.code === 'UNAUTHENTICATED';
     this.disconnectError.set(error);
   }
 

@@ -9,6 +9,7 @@ import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
+import type { AgentReport } from '../../model/agent-problems.js';
 import type { CheckReport } from '../../model/health-check.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
@@ -95,8 +96,12 @@ export function planGetSession(session: number, pageCursor: string) {
   return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
 }
 
-export function planAnnounceHost(host: string, address: string): OperationPlan<number> {
-  const body = { announceHost: { host, address } };
+export function planAnnounceHost(
+  host: string,
+  address: string,
+  report: AgentReport,
+): OperationPlan<number> {
+  const body = { announceHost: { host, address, ...report } };
   return createPlan({
     body,
     isWrite: true,

@@ -1,10 +1,12 @@
 /**
  * Keeps the cluster informed that the client's resumable session is that of a host's agent. It
- * announces the host again in every new session, and when the detected address changes.
+ * announces the host again in every new session, and when the address or the report changes.
  */
+
 import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
 import { sleep } from '../../lib/time/timeout.js';
+import type { AgentReport } from '../../model/agent-problems.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import type { AnnounceHostOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
@@ -28,7 +30,9 @@ interface HostAnnouncerDeps {
 export class HostAnnouncer {
   readonly #deps: HostAnnouncerDeps;
   readonly #options: AnnounceHostOptions;
-  #announced: { readonly connection: Connection; readonly address: string } | undefined;
+  #announced:
+    | { readonly connection: Connection; readonly address: string; readonly report: AgentReport }
+    | undefined;
 
   constructor(deps: HostAnnouncerDeps, options: AnnounceHostOptions) {
     this.#deps = deps;
@@ -56,20 +60,22 @@ export class HostAnnouncer {
     }
   }
 
-  /** Announces the host, unless the cluster has the current session and address. */
+  /** Announces the host, unless the cluster has the current session, address and report. */
   async #announce(): Promise<Connection> {
     const { session } = this.#deps;
     const { host, sessionTimeoutMs, graceMs, signal } = this.#options;
     const address = this.#options.address ?? (await this.#detectAddress());
     signal.throwIfAborted();
     const connection = session.acquire(sessionTimeoutMs, graceMs);
-    if (this.#announced?.connection === connection && this.#announced.address === address)
+    const report = this.#options.report.value;
+    const last = this.#announced;
+    if (last?.connection === connection && last.address === address && last.report === report)
       return connection;
     // A failed request may have been applied.
     this.#announced = undefined;
     await session.prepare(connection, () => ({ signal }));
-    await connection.call(planAnnounceHost(host, address), { signal });
-    this.#announced = { connection, address };
+    await connection.call(planAnnounceHost(host, address, report), { signal });
+    this.#announced = { connection, address, report };
     return connection;
   }
 
@@ -80,21 +86,24 @@ export class HostAnnouncer {
     return detectedAddress.choice!.address;
   }
 
-  /** Resolves when the session or the address may have changed, or the signal aborts. */
+  /** Resolves when the session, address or report may have changed, or the signal aborts. */
   #waitForChange(connection: Connection): Promise<void> {
-    const { address, signal } = this.#options;
+    const { address, report, signal } = this.#options;
     return new Promise((resolve) => {
       const finish = (): void => {
         listener[Symbol.dispose]();
+        reportListener[Symbol.dispose]();
         monitor?.[Symbol.dispose]();
         signal.removeEventListener('abort', finish);
         resolve();
       };
       const listener = connection.sessionManager.state.listen(finish);
+      const reportListener = report.listen(finish);
       const monitor =
         address === undefined ? this.#deps.detectedAddress.monitor(finish) : undefined;
       signal.addEventListener('abort', finish);
-      if (signal.aborted || connection.endError !== undefined) finish();
+      const isOutdated = report.value !== this.#announced?.report;
+      if (isOutdated || signal.aborted || connection.endError !== undefined) finish();
     });
   }
 }

@@ -1,5 +1,5 @@
 /** The queries of `api/host-operations.ts`. */
-import { SERVICES_ROOT } from '../../codec/instance.js';
+import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
 import type { DrainTarget } from '../../model/hosts.js';
 import { qualifyPath } from '../../model/namespace.js';
 import type { HostsQuery } from '../../state/hosts/host-listing.js';
@@ -17,7 +17,12 @@ export function listHosts(
     tree.canRead(qualifyPath(root, SERVICES_ROOT), identities) ||
     tree.rbac.listOperatedServices(identities, root).length > 0;
   const isVisible = (path: string) => tree.canDiscover(path, identities);
-  return { type: 'hosts', ...tree.hosts({ ...query, root, seesAllHosts, isVisible }) };
+  const isServiceVisible = (service: string) =>
+    tree.canRead(qualifyPath(root, servicePath(service)), identities);
+  return {
+    type: 'hosts',
+    ...tree.hosts({ ...query, root, seesAllHosts, isVisible, isServiceVisible }),
+  };
 }
 
 export function previewDrain(tree: Tree, target: DrainTarget, client: Client): QueryResult {

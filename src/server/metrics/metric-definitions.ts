@@ -212,6 +212,12 @@ const LABELLED: MetricTable = {
     help: 'Always 1. The labels give the health of a service (healthy, degraded or down) and its reason.',
     values: ({ health }) => healthSamples(health),
   },
+  host_problems: {
+    type: 'gauge',
+    help: 'Hosts of all namespaces whose agent has the problem. An agent that has left, or is down on a drained host, is not counted.',
+    values: ({ agentProblems }) =>
+      Object.entries(agentProblems).map(([reason, value]) => ({ value, labels: { reason } })),
+  },
   rollout: {
     type: 'gauge',
     help: 'Always 1. One series for each rollout in progress, with its phase: running, waiting, paused or held.',

@@ -75,6 +75,8 @@ export interface ScrapeSnapshot {
   readonly membersMissing: number;
   /** Number of access tokens, in all namespaces, that expire soon or have just expired. */
   readonly expiringTokens: number;
+  /** Number of hosts, in all namespaces, by the problem of their agent. */
+  readonly agentProblems: Readonly<Record<string, number>>;
   readonly connections: Traffic &
     Pick<ConnectionLimiter, 'current' | 'limit' | 'opened' | 'refused'>;
   /** Usage and limit of each resource that clients share, by resource name. */
@@ -190,6 +192,7 @@ export function createSnapshotReader(
       callers: member.countCallers(),
       failureTolerance: computeFailureTolerance(member),
       membersMissing: member.members().filter((view) => !isHealthyMember(view)).length,
+      agentProblems: tree.countAgentProblems(),
       expiringTokens: tree.expiringTokens(clock.wallMs()).length,
       connections: { current, limit, opened, refused, ...connections.traffic() },
       resources: readResourceUsage(member),

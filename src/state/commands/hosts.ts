@@ -2,8 +2,10 @@
  * Applies the commands that change the records of hosts. They touch no instance:
  * `annotations/host-annotations.ts` derives the effect on those at the end of the log entry.
  */
+
 import type { HostRow, StoredAgent } from '../../codec/host-row.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
+import { isSameReport } from '../../model/agent-problems.js';
 import type { DoneOutcome, Outcome, RejectedOutcome } from '../../model/command-outcome.js';
 import type {
   AnnounceHost,
@@ -63,7 +65,7 @@ export function authorizeHostOperation(
 
 export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Outcome {
   const { state, root, session, time, revision } = context;
-  const { host: name, address } = body;
+  const { host: name, address, problems, refusals } = body;
   if (session === undefined) return rejected('NO_SESSION', name);
   const previous = state.hosts.get(root, name);
   const announced = state.hosts.findBySession(session.id);
@@ -72,7 +74,7 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   const denial = denyMember(context) ?? checkOwner(previous, context);
   if (denial !== undefined) return denial;
   const own = previous?.agents.find((agent) => agent.session === session.id);
-  if (own?.address === address) return DONE;
+  if (own?.address === address && isSameReport(own, body)) return DONE;
   const others = previous?.agents.filter((agent) => isAgentUp(agent) && agent !== own) ?? [];
   if (others.length >= AGENTS_PER_HOST_MAX) {
     const text = `${others.length} agents already run as host ${name}: give each machine a name of its own`;
@@ -84,6 +86,8 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
     session: session.id,
     since: own?.since ?? time,
     revision: earlier?.revision ?? revision,
+    problems,
+    refusals,
   };
   const identities = context.userIdentities!;
   const agents = [...others, agent];

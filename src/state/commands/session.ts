@@ -24,6 +24,7 @@ import type {
 import { asSessionId } from '../../model/id-types.js';
 import { comparePaths } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected, type SessionEndCause } from '../apply-context.js';
+import { diagnoseAgentLoss } from '../hosts/agent-loss.js';
 import type { NodeRecord } from '../node-table.js';
 import { findRevokedResources } from '../rbac/revocation.js';
 import { constantTimeEqual, SessionRecord } from '../sessions.js';
@@ -186,7 +187,7 @@ function endSession(session: SessionRecord, cause: SessionEndCause, context: App
   const nodes = sortByPath(session.ephemerals);
   const deleteCause = cause === 'expiry' ? (session.placeholderKind ?? cause) : cause;
   for (const node of nodes) context.delete(node, deleteCause);
-  context.state.removeSession(session, context.time);
+  context.state.removeSession(session, context.time, diagnoseAgentLoss(session, cause, context));
   context.sessionChange = { type: 'ended', session: session.id, cause };
   return nodes.length;
 }

@@ -1,8 +1,16 @@
 /** Lists hosts and their instances, in pages. */
+
 import type { HostRow } from '../../codec/host-row.js';
 import { decodeInstance } from '../../codec/instance.js';
+import { AGENT_PROBLEMS, isKnownProblem } from '../../model/agent-problems.js';
 import { estimateHealthBytes } from '../../model/health-check.js';
-import { getHostName, type Host, toHostKey } from '../../model/hosts.js';
+import {
+  getHostName,
+  type Host,
+  type HostAgent,
+  listAgentProblems,
+  toHostKey,
+} from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import { qualifyPath, toClientPath } from '../../model/namespace.js';
@@ -24,6 +32,8 @@ export interface HostsQuery {
   readonly name: string;
   /** If true, only the hosts that have a record are listed, without their instances. */
   readonly recordsOnly: boolean;
+  /** If set, only the hosts whose agent reports a refused registration of this service are listed. */
+  readonly refusedService?: string | undefined;
   readonly after: HostCursor | undefined;
   /** Maximum number of hosts and instances together. */
   readonly limit: number;
@@ -31,9 +41,10 @@ export interface HostsQuery {
 
 export interface HostsRequest extends HostsQuery {
   readonly root: string;
-  /** If false, a host is listed only if the client may read one of its instances. */
+  /** If false, a host is listed only if the client may read one of its instances or refusals. */
   readonly seesAllHosts: boolean;
   isVisible(path: string): boolean;
+  isServiceVisible(service: string): boolean;
 }
 
 export interface HostsPage {
@@ -53,13 +64,19 @@ export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
     const isContinued = key === after?.[0];
     if (isContinued && after[1] === '') continue;
     const row = state.hosts.get(root, key);
+    const agents = listAgents(row, (service) => request.isServiceVisible(service));
+    const refused = agents.flatMap(({ refusals }) => refusals.map(({ service }) => service));
+    if (request.refusedService && !refused.includes(request.refusedService)) continue;
+    const seesRow = row !== undefined && (seesAllHosts || refused.length > 0);
     const entries = readInstances(state, key, request, isContinued ? after[1] : '');
     let entry = recordsOnly && seesAllHosts ? undefined : entries.next().value;
-    if (entry === undefined && (isContinued || row === undefined || !seesAllHosts)) continue;
+    if (entry === undefined && (isContinued || !seesRow)) continue;
     if (isFull()) return { hosts, next };
     const instances: Instance[] = [];
     const isOwn = entry !== undefined && toHostKey(getHostName(entry.instance)) === key;
-    hosts.push(toHost(row?.name ?? (isOwn ? getHostName(entry!.instance) : key), row, instances));
+    hosts.push(
+      toHost(row?.name ?? (isOwn ? getHostName(entry!.instance) : key), row, { agents, instances }),
+    );
     count++;
     bytes += row === undefined ? 0 : JSON.stringify(row).length;
     for (; entry !== undefined && !recordsOnly; entry = entries.next().value) {
@@ -98,10 +115,39 @@ function* readInstances(
   }
 }
 
-function toHost(name: string, row: HostRow | undefined, instances: readonly Instance[]): Host {
-  const agents = (row?.agents ?? []).map((agent) => {
-    return { address: agent.address, isUp: isAgentUp(agent), since: agent.since };
+function listAgents(
+  row: HostRow | undefined,
+  isVisible: (service: string) => boolean,
+): HostAgent[] {
+  return (row?.agents ?? []).map((agent) => {
+    const { address, since, problems } = agent;
+    const refusals = agent.refusals.filter(({ service }) => isVisible(service));
+    return { address, isUp: isAgentUp(agent), since, problems, refusals };
   });
+}
+
+/**
+ * Counts the hosts of all namespaces by their agents' problems. Unknown reasons count as `other`.
+ * The agent of a drained host is expected to go down, and is then not counted.
+ */
+export function countAgentProblems(state: TreeState): Record<string, number> {
+  const counts = Object.fromEntries(
+    [...Object.keys(AGENT_PROBLEMS), 'other'].map((key) => [key, 0]),
+  );
+  for (const { row } of state.hosts.records()) {
+    if (row.drain !== undefined && !row.agents.some(isAgentUp)) continue;
+    const problems = listAgentProblems({ agents: listAgents(row, () => false) });
+    for (const reason of new Set(problems.map((name) => (isKnownProblem(name) ? name : 'other'))))
+      counts[reason]!++;
+  }
+  return counts;
+}
+
+function toHost(
+  name: string,
+  row: HostRow | undefined,
+  { agents, instances }: Pick<Host, 'agents' | 'instances'>,
+): Host {
   if (row?.drain === undefined) return { name, agents, instances };
   const { identities: _, addresses: __, ...drain } = row.drain;
   return { name, agents, drain, instances };

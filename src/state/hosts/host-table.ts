@@ -2,8 +2,10 @@
  * The table of hosts that have an agent or a drain. Rows are immutable. Invariant: an agent's
  * session is either NO_SESSION or a live session, which belongs to no other agent.
  */
+
 import { quotaKey, UsageCounter, withinFairShare } from '../../admission/fair-share.js';
 import type { HostRow, StoredAgent } from '../../codec/host-row.js';
+import type { AgentProblem } from '../../model/agent-problems.js';
 import { toHostKey } from '../../model/hosts.js';
 import { NO_SESSION, type SessionId } from '../../model/id-types.js';
 import { ROOT } from '../../model/path.js';
@@ -116,11 +118,13 @@ export class HostTable {
   }
 
   /** Marks the agent of a session as down, if the session has one. */
-  endSession(session: SessionId, time: number): void {
+  endSession(session: SessionId, time: number, problems: readonly AgentProblem[]): void {
     const row = this.#bySession.get(session);
     if (row === undefined) return;
     const agents = row.agents.map((agent) =>
-      agent.session === session ? { ...agent, session: NO_SESSION, since: time } : agent,
+      agent.session === session
+        ? { ...agent, session: NO_SESSION, since: time, problems, refusals: [] }
+        : agent,
     );
     this.set({ ...row, agents });
   }

@@ -53,7 +53,13 @@ async function listDrained(): Promise<string[]> {
 
 test('a host shows its checks, and is drained after a preview of the impact and undrained', async () => {
   const [one, two] = [connectAs('one'), connectAs('two')];
-  const stopAgent = await announceHost(uiFixture().cluster.endpoints, 'node1', '10.0.0.1');
+  const report = {
+    problems: ['registration_refused'],
+    refusals: [{ service: 'web', code: 'DENIED' }],
+  };
+  const stopAgent = await announceHost(uiFixture().cluster.endpoints, 'node1', '10.0.0.1', {
+    report,
+  });
   await one.register('web', at(1), { id: 'node1' });
   await one.register('search', at(1, 9200), { id: 'node1', checks: FAILING_CHECKS });
   await two.register('web', at(2), { id: 'node2' });
@@ -61,9 +67,11 @@ test('a host shows its checks, and is drained after a preview of the impact and 
   const { page, browserErrors } = await uiFixture().open('overview');
   await page.getByRole('link', { name: 'Hosts' }).first().click();
   await page.getByRole('link', { name: '10.0.0.3' }).waitFor();
+  await page.getByText('agent: registration_refused').waitFor();
   await checkLayout(page);
   await page.getByRole('link', { name: 'node1' }).click();
   await page.getByRole('cell', { name: /the database pool is exhausted/ }).waitFor();
+  await page.getByText('cannot register web (DENIED)').waitFor();
   await checkLayout(page);
   await page.getByRole('button', { name: 'Drain host' }).click();
   await page.getByRole('row', { name: 'web 2 1' }).waitFor();

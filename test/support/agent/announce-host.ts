@@ -1,7 +1,10 @@
 /** Makes a host appear as if its agent were running, until the test ends. */
+
 import { expect, onTestFinished } from 'vitest';
 import { connectInternal } from '../../../src/client/connect.js';
+import { ObservableValue } from '../../../src/client/core/observable.js';
 import type { ClientOptions } from '../../../src/client/index.js';
+import { type AgentReport, EMPTY_REPORT } from '../../../src/model/agent-problems.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 /** Resolves when the cluster lists the agent, with a function that stops it. */
@@ -9,7 +12,7 @@ export async function announceHost(
   endpoints: readonly string[],
   host: string,
   address: string,
-  options: ClientOptions = {},
+  { report = EMPTY_REPORT, ...options }: ClientOptions & { readonly report?: AgentReport } = {},
 ): Promise<() => Promise<void>> {
   const sessionStore = { load: () => undefined, save: async () => {} };
   const client = connectInternal(endpoints, { tls: false, sessionStore, ...options });
@@ -20,7 +23,14 @@ export async function announceHost(
   };
   onTestFinished(stop);
   const { signal } = controller;
-  void client.announceHost({ host, address, sessionTimeoutMs: 60_000, graceMs: 0, signal });
+  void client.announceHost({
+    host,
+    address,
+    sessionTimeoutMs: 60_000,
+    graceMs: 0,
+    signal,
+    report: new ObservableValue(report),
+  });
   const isUp = async () => (await client.admin.host(host))?.agents.some((agent) => agent.isUp);
   await expect.poll(isUp, { timeout: WAIT_TIMEOUT_MS, interval: 10 }).toBe(true);
   return stop;

@@ -57,6 +57,7 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
   },
   callers: { current: 20, behind: 2, stale: 1, behindMs: 1_500 },
   failureTolerance: 1,
+  agentProblems: { down: 1 },
   expiringTokens: 2,
   membersMissing: 0,
   confirmationAgeMs: 250,

@@ -1,5 +1,7 @@
 /** A driver for the commands of hosts. Its senders are clients, so access rules apply to them. */
+
 import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
+import { type AgentReport, EMPTY_REPORT } from '../../../src/model/agent-problems.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import type { DrainHost } from '../../../src/model/host-commands.js';
 import { getHostName } from '../../../src/model/hosts.js';
@@ -17,8 +19,8 @@ export const drainHost = (host: string, fields: Partial<DrainHost> = {}): DrainH
 export const undrainHost = (host: string) =>
   ({ kind: 'undrainHost', host, ...AUDIT_INFO }) as const;
 export const removeHost = (host: string) => ({ kind: 'removeHost', host, ...AUDIT_INFO }) as const;
-export const announce = (host: string, address: string) =>
-  ({ kind: 'announceHost', host, address }) as const;
+export const announce = (host: string, address: string, report: Partial<AgentReport> = {}) =>
+  ({ kind: 'announceHost', host, address, ...EMPTY_REPORT, ...report }) as const;
 
 export function override(name: string, action: 'drain' | 'lift') {
   const [service = '', id = ''] = name.split('/');
@@ -75,7 +77,13 @@ export class HostDriver extends Driver {
 
   page(request: Partial<HostsRequest> = {}) {
     const defaults = { root: '/', name: '', recordsOnly: false, after: undefined, limit: 1_000 };
-    return this.tree.hosts({ ...defaults, seesAllHosts: true, isVisible: () => true, ...request });
+    return this.tree.hosts({
+      ...defaults,
+      seesAllHosts: true,
+      isVisible: () => true,
+      isServiceVisible: () => true,
+      ...request,
+    });
   }
 
   /** Returns the names of each host's instances. */

@@ -127,7 +127,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/registry': {
     imports:
-      'model admission codec catalog lib health client/discovery client/registration protocols/consul-common',
+      'model admission codec catalog lib health client/core client/discovery client/registration protocols/consul-common',
     types: 'api client agent/*',
     packages: 'prom-client node:',
   },

@@ -374,7 +374,16 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     table: 'host',
     root: STAGING,
     name: 'node1',
-    agents: [{ address: '10.0.0.1', session: asSessionId(9), since: 5, revision: toRevision(10) }],
+    agents: [
+      {
+        address: '10.0.0.1',
+        session: asSessionId(9),
+        since: 5,
+        revision: toRevision(10),
+        problems: ['registration_refused'],
+        refusals: [{ service: 'web', code: 'DENIED' }],
+      },
+    ],
     identities: ['token:node1'],
     drain: {
       ...AUTHOR,
@@ -629,7 +638,13 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   },
   'the review of a managed instance': { kind: 'reviewInstance', path: '/services/web/vm-1-80' },
   'a cancelled write': { kind: 'cancel' },
-  'the announcement of a host': { kind: 'announceHost', host: 'node1', address: '10.0.0.1' },
+  'the announcement of a host': {
+    kind: 'announceHost',
+    host: 'node1',
+    address: '10.0.0.1',
+    problems: ['registration_refused'],
+    refusals: [{ service: 'web', code: 'DENIED' }],
+  },
   'the drain of a host': { kind: 'drainHost', host: 'node1', ...AUTHOR, until: 7, force: true },
   'the undrain of a host': { kind: 'undrainHost', host: 'node1', ...AUTHOR },
   'the removal of a host': { kind: 'removeHost', host: 'node1', ...AUTHOR },

@@ -1,6 +1,8 @@
 /** Tests which host an instance belongs to, and the records and drains of hosts. */
+
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { toAnnounceRequest } from '../../../src/api/host-operations.js';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asTerm, type SessionId } from '../../../src/model/id-types.js';
@@ -466,4 +468,52 @@ it('a member that loads a checkpoint at any point emits the same events and has 
     expect(second).toEqual(first);
   });
   fc.assert(property, { numRuns: 40 });
+});
+
+describe('the problems of an agent', () => {
+  const refusals = [{ service: 'mail', code: 'DENIED' }];
+  const report = { problems: ['stale', 'newer', 'constructor'], refusals };
+  const count = ({ tree }: HostDriver) =>
+    Object.fromEntries(Object.entries(tree.countAgentProblems()).filter(([, hosts]) => hosts > 0));
+  function start() {
+    const driver = new HostDriver();
+    const { session } = driver.startAgent('one', X);
+    driver.run(announce('one', X, report), undefined, { session });
+    return { driver, session };
+  }
+
+  it('are listed with unknown reasons, and replaced when the session expires', () => {
+    const { driver, session } = start();
+    expect(driver.page().hosts).toMatchObject([{ agents: [report] }]);
+    expect(driver.page({ root: toNamespaceRoot('other') }).hosts).toEqual([]);
+    expect(count(driver)).toEqual({ stale: 1, other: 1 });
+    driver.expire(session);
+    expect(driver.page().hosts).toMatchObject([{ agents: [{ problems: ['down'], refusals: [] }] }]);
+    expect(count(driver)).toEqual({ down: 1 });
+    driver.run(drainHost('one'));
+    expect(count(driver)).toEqual({});
+  });
+
+  it('are not counted after it has left', () => {
+    const { driver, session } = start();
+    driver.run({ kind: 'closeSession' }, undefined, { session });
+    expect(count(driver)).toEqual({});
+  });
+
+  it('are not counted when the session from before a reboot expires', () => {
+    const { driver, session } = start();
+    driver.startAgent('one', X);
+    driver.expire(session);
+    expect(count(driver)).toEqual({});
+  });
+
+  it.each([
+    { problems: Array(17).fill('stale') },
+    { problems: ['two words'] },
+    { refusals: [{ service: 'a/b', code: 'DENIED' }] },
+    { refusals: [{ service: 'a', code: '' }] },
+  ])('are rejected if they are invalid: %j', (invalid) => {
+    const request = toAnnounceRequest(announce('one', X, invalid), {} as never);
+    expect(request).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
 });

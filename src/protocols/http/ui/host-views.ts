@@ -12,6 +12,7 @@ import {
   getHostState,
   type Host,
   type HostState,
+  listAgentProblems,
   toHostKey,
 } from '../../../model/hosts.js';
 import { type Instance, isHealthy } from '../../../model/instance.js';
@@ -90,6 +91,8 @@ function toHostRow(host: Host): HostRow {
   const failing = [...instances]
     .sort(compareUnhealthyFirst)
     .find((instance) => summarizeHealth(instance) !== '');
+  const failures = listAgentProblems(host).map((reason) => `agent: ${reason}`);
+  if (failing !== undefined) failures.push(`${failing.service}: ${summarizeHealth(failing)}`);
   return {
     ...host,
     state: getHostState(host),
@@ -97,7 +100,7 @@ function toHostRow(host: Host): HostRow {
     up: instances.filter(isHealthy).length,
     services: services.slice(0, LISTED_SERVICES_MAX),
     totalServices: services.length,
-    failure: failing === undefined ? '' : `${failing.service}: ${summarizeHealth(failing)}`,
+    failure: failures.join('; '),
   };
 }
 

@@ -1,5 +1,9 @@
 /** The page of one host: its agent, its instances and their checks. */
-import { describeDrainScope, describeSharedName } from '../../../format/hosts.js';
+import {
+  describeAgentProblems,
+  describeDrainScope,
+  describeSharedName,
+} from '../../../format/hosts.js';
 import type { HostInstanceRow, HostRow } from '../../../model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
@@ -58,7 +62,11 @@ export function HostPage({ name }: { readonly name: string }) {
 
 function HostStatus({ host }: { readonly host: HostRow }) {
   const { drain } = host;
-  const warnings = [drain && describeDrainScope(drain), describeSharedName(host)];
+  const warnings = [
+    drain && describeDrainScope(drain),
+    describeSharedName(host),
+    ...describeAgentProblems(host),
+  ];
   return (
     <>
       <p class="faint">

@@ -75,7 +75,11 @@ it.each(['expired', 'restored'] as const)(
 
 it('blames the agent of the host only if it went down together with the instance', () => {
   const explain = (since: number, isUp = false) => {
-    const host = { name: 'one', agents: [{ address: '10.0.0.5', isUp, since }], instances: [] };
+    const host = {
+      name: 'one',
+      agents: [{ address: '10.0.0.5', isUp, since, problems: [], refusals: [] }],
+      instances: [],
+    };
     return describeWhy(makeWhyInput({ host, departures: [departure()] }), NOW).join('\n');
   };
   const { time } = departure();
