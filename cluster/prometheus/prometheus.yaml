@@ -39,3 +39,10 @@ scrape_configs:
   - job_name: callers
     static_configs:
       - targets: []
+  # Add the --metrics-listen address of each agent. Only there can an agent that the cluster has
+  # never accepted report that.
+  - job_name: agents
+    static_configs:
+      - targets: []
+        labels:
+          cluster: rollcall

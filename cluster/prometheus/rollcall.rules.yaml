@@ -1,4 +1,4 @@
-# Recording rules, eighteen alerts and a watchdog. Two annotations determine each severity:
+# Recording rules, twenty alerts and a watchdog. Two annotations determine each severity:
 #   page    act_now begins with Yes
 #   ticket  act_now begins with No, and hurts_users with Yes or Soon
 #   info    both begin with No
@@ -24,6 +24,14 @@ groups:
         expr: |
           max by (cluster, service, status, reason) (
             rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:partitioned
+          )
+      # The number of hosts by the problem of their agent. An agent that the cluster has never
+      # accepted is counted only if Prometheus scrapes it, with the same `cluster` label.
+      - record: rollcall:agent_problems
+        expr: |
+          max by (cluster, reason) (
+            (rollcall_host_problems{job="rollcall"} unless ignoring (reason) rollcall:partitioned)
+            or sum by (cluster, reason) (rollcall_agent_problem)
           )
       - record: rollcall:rollout
         expr: |
@@ -386,6 +394,30 @@ groups:
           act_now: "No: rotate it before the time that `rollcall status` shows."
           first_step: "Run `rollcall status` as an administrator to list the tokens. Rotate each with `rollcall access token create NAME --replace`."
           runbook: docs/operations/runbook.md#rollcalltokenexpiring
+
+      - alert: RollcallAgentDown
+        expr: rollcall:agent_problems{reason="down"} > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The agents of {{ $value }} hosts are down"
+          description: An agent lost its session without leaving, and its host is not drained.
+          hurts_users: "Yes: the host's instances have timed out, and its programs may be unable to call services."
+          act_now: "No: a service that loses too many instances has its own alert."
+          first_step: "Run `rollcall hosts` to find the hosts, and read the log of each agent."
+          runbook: docs/operations/runbook.md#rollcallagentdown
+
+      - alert: RollcallAgentProblem
+        expr: rollcall:agent_problems{reason!="down"} > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The agents of {{ $value }} hosts have the problem {{ $labels.reason }}"
+          description: An agent cannot register a service or keep its instance lists current.
+          hurts_users: "Soon: a server receives no traffic, or callers miss changes of instances."
+          act_now: "No: the agent retries, and serves what it has cached."
+          first_step: "Run `rollcall hosts`. If it shows no problem, query `rollcall_agent_problem == 1` to find the agent."
+          runbook: docs/operations/runbook.md#rollcallagentproblem
 
       - alert: RollcallBackupOld
         # Uses the most recent backup of any member.

@@ -445,6 +445,35 @@ tests:
         expr: ALERTS{alertname="RollcallTokenExpiring"}
         exp_samples: []
 
+  - name: RollcallAgentDown fires after five minutes, and counts a host once
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_host_problems{job="rollcall", instance="r1", reason="down"}', values: '1x40 0x80' }
+      - { series: 'rollcall_host_problems{job="rollcall", instance="r2", reason="down"}', values: '1x40 0x80' }
+    promql_expr_test:
+      - { eval_time: 4m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - { eval_time: 6m, expr: 'rollcall:agent_problems != 1' }
+      - eval_time: 6m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallAgentDown", alertstate="firing", reason="down", severity="ticket"}', value: 1 }
+      - *quiet
+
+  - name: RollcallAgentProblem fires for a lasting problem that the members or only the agent knows of
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_host_problems{job="rollcall", instance="r1", reason="registration_refused"}', values: '2x40 0x80' }
+      - { series: 'rollcall_host_problems{job="rollcall", instance="r1", reason="token_refused"}', values: '0x120' }
+      - { series: 'rollcall_agent_problem{job="agents", instance="a", reason="token_refused"}', values: '1x40 0x80' }
+      - { series: 'rollcall_agent_problem{job="agents", instance="a", reason="stale"}', values: '0x15 1x10 0x95' }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallAgentProblem", alertstate="firing", reason="registration_refused", severity="ticket"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallAgentProblem", alertstate="firing", reason="token_refused", severity="ticket"}', value: 1 }
+      - *quiet
+
   - name: RollcallBackupOld fires when the most recent backup of any member is too old
     interval: 15s
     input_series:

@@ -1,7 +1,7 @@
 /** Grafana dashboard for an operator's daily overview of services and cluster health. */
 
 import { callPanels, departuresPanel, outdatedCallersPanel } from './catalog-panels.mjs';
-import { graph, statPanel, thresholds } from './panels.mjs';
+import { graph, heading, statPanel, thresholds } from './panels.mjs';
 
 export const DAILY_DASHBOARD = {
   uid: 'rollcall-daily',
@@ -91,6 +91,17 @@ export const DAILY_DASHBOARD = {
       description: 'A held rollout needs attention. `rollcall status` gives the reason.',
       queries: [['rollcall:rollout{cluster=~"$cluster"}', '{{service}} {{version}}: {{phase}}']],
       stacked: true,
+    }),
+    heading('Agents'),
+    graph({
+      title: 'Agents that are down',
+      description: 'Except those that have left, and drained hosts. `rollcall hosts` names them.',
+      queries: [['rollcall:agent_problems{cluster=~"$cluster", reason="down"}', '{{cluster}}']],
+    }),
+    graph({
+      title: 'Agents with a problem, by reason',
+      description: '`rollcall hosts` and the /readyz of each agent say what to do.',
+      queries: [['rollcall:agent_problems{cluster=~"$cluster", reason!="down"}', '{{reason}}']],
     }),
   ],
 };

@@ -132,7 +132,8 @@ test('alert rules and dashboards refer only to metrics that exist', async () => 
   const memberMetrics = (await createMetrics().registry.getMetricsAsJSON()).map(({ name }) => name);
   const clientMetrics = CALLERS.map(({ name }) => `rollcall_client_${name}`);
   const recorded = rules.flatMap(({ record }) => record ?? []);
-  const known = new Set([...memberMetrics, ...clientMetrics, ...recorded]);
+  const agentMetrics = read('src/agent/problems.ts').match(/rollcall_agent_\w+/g)!;
+  const known = new Set([...agentMetrics, ...memberMetrics, ...clientMetrics, ...recorded]);
   const referencedMetrics = [...rules, ...QUERIES].flatMap(({ expr }) => extractMetricNames(expr));
   expect(referencedMetrics.length).toBeGreaterThan(50);
   expect([...new Set(referencedMetrics)].filter((name) => !known.has(name))).toEqual([]);
