@@ -6,11 +6,13 @@
 import type { Defect } from './scenario.js';
 import {
   DEREGISTER_AFTER_MS,
+  getEndpoint,
   getPeriod,
   respondToCall,
   respondToCheck,
   type Server,
   type Service,
+  TRAITS,
 } from './truth/servers.js';
 import { NOTICE_MS, SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
@@ -25,10 +27,13 @@ export function isFaultHidden(server: Server): boolean {
   return server.reuse === 'unnoticed' || (isPassing && respondToCall(server) !== 'ok');
 }
 
-/** Exception: the server may be a suspect, and the successor at its address is still registering. */
-export function awaitsSuccessor(truth: Truth, { history }: Server, successor: Server): boolean {
-  const hasTimedOut = history.slice(-2).some(({ condition }) => condition === 'silent');
-  return hasTimedOut && truth.nowMs() < successor.history[0]!.sinceMs + NOTICE_MS;
+/** Exception: the server may be a suspect or is probed, and its successor is still registering. */
+export function awaitsSuccessor(truth: Truth, server: Server): boolean {
+  const successor = truth.findListener(getEndpoint(server));
+  if (successor === undefined || successor.service === server.service) return false;
+  const hasTimedOut = server.history.slice(-2).some(({ condition }) => condition === 'silent');
+  const isRegistering = truth.nowMs() < successor.history[0]!.sinceMs + NOTICE_MS;
+  return (hasTimedOut || TRAITS[server.kind].isProbed) && isRegistering;
 }
 
 /** Exception: the operator has asked to serve more than the healthy instances. */

@@ -210,6 +210,7 @@ function findFailedTarget({
     isFaultHidden(server) ||
     outranksPendingVersion(truth, server, healthy) ||
     isServedAsRestored(server, eligible.length) ||
+    awaitsSuccessor(truth, server) ||
     hasNamesake(truth, server);
   const target = targets.find((server) => hasFailed(server) && !isExcused(server));
   return target && `calls ${describeServer(target)}, although ${getName(eligible[0]!)} is healthy`;
@@ -238,7 +239,7 @@ function findOtherService({ truth, service, endpoints, targets }: Call): string 
     if (target === undefined) return `calls ${endpoint}, where the service has never run`;
     const listener = truth.findListener(endpoint);
     if (listener === undefined || listener.service === service) continue;
-    if (!isFaultHidden(target) && !awaitsSuccessor(truth, target, listener))
+    if (!isFaultHidden(target) && !awaitsSuccessor(truth, target))
       return `reaches ${getName(listener)} at the address of ${describeServer(target)}`;
   }
   return undefined;
