@@ -33,7 +33,7 @@ export function awaitsSuccessor(truth: Truth, server: Server): boolean {
   if (successor === undefined || successor.service === server.service) return false;
   const hasTimedOut = server.history.slice(-2).some(({ condition }) => condition === 'silent');
   const isRegistering = truth.nowMs() < successor.history[0]!.sinceMs + NOTICE_MS;
-  return (hasTimedOut || TRAITS[server.kind].isProbed) && isRegistering;
+  return (hasTimedOut || TRAITS[server.kind].isProbed === true) && isRegistering;
 }
 
 /** Exception: the operator has asked to serve more than the healthy instances. */
