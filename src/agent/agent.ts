@@ -17,13 +17,15 @@ import type { InheritedSockets } from '../rpc/inherited-sockets.js';
 import { listenOnAll } from '../rpc/tcp-listener.js';
 import { AgentCatalog } from './catalog/agent-catalog.js';
 import { type ConfigError, loadConfig } from './config/load-config.js';
+import type { ContainerWatcher } from './containers/container-watcher.js';
 import type { AgentContext, AgentSettings, Listener, PreparedChange } from './context.js';
 import type { LocalIdentities } from './local-instances.js';
-import { createNetworkContext, type NetworkOptions, openTokenFile } from './network-context.js';
+import { createNetworkContext, type NetworkOptions } from './network-context.js';
 import { ProblemMonitor } from './problems.js';
 import { FixedPorts } from './proxy/fixed-ports.js';
 import { RecentIdentities } from './registry/identities.js';
 import { type Registry, startRegistry } from './registry/registry.js';
+import { openTokenFile } from './token-file.js';
 
 export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
 export type AgentListenerName = (typeof AGENT_LISTENERS)[number];
@@ -66,6 +68,7 @@ export class Agent {
   readonly #configErrors: Gauge;
   readonly #problems: ProblemMonitor;
   #network: AddressDeps | undefined;
+  #containers: ContainerWatcher | undefined;
   /** Reloads, leaves and the shutdown run one at a time. */
   #lastOperation: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | undefined;
@@ -99,6 +102,7 @@ export class Agent {
     const agent = new Agent(context, registry);
     try {
       await agent.#applyInitialConfig();
+      agent.#containers = await watchContainers(context, registry, agent.#problems);
       await agent.#listen(options);
     } catch (error) {
       await agent.close();
@@ -139,6 +143,7 @@ export class Agent {
   leave(): Promise<void> {
     this.#notReadyReason = 'the agent has left the cluster';
     return this.#serialize(async () => {
+      this.#containers?.close();
       await this.#registry.leave();
       // The SDK closes a registration without an error even if it cannot reach the cluster.
       const status = await this.#context.client.status().catch(() => undefined);
@@ -157,6 +162,7 @@ export class Agent {
       this.#context.inheritedSockets?.stop();
       const listeners = [...this.#listeners, this.#fixedPorts];
       await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
+      this.#containers?.close();
       await this.#registry.close();
       await this.#catalog.close();
       this.#network?.catalog.close();
@@ -263,6 +269,26 @@ export class Agent {
   }
 }
 
+async function watchContainers(
+  context: AgentContext,
+  registry: Registry,
+  problems: ProblemMonitor,
+) {
+  if (context.settings.containers === undefined) return undefined;
+  const { socketPath, tokenFile } = context.settings.containers;
+  const readToken = openTokenFile('--containers-token-file', tokenFile);
+  const { ContainerWatcher } = await import('./containers/container-watcher.js');
+  const watcher = new ContainerWatcher({
+    ...context,
+    socketPath,
+    readToken,
+    services: registry.containers,
+  });
+  problems.add('engine_unreadable', () => watcher.isEngineUnreadable);
+  problems.add('container_invalid', () => watcher.hasInvalidContainer);
+  return watcher;
+}
+
 function createNetworkDeps(agentContext: AgentContext, options: NetworkOptions): AddressDeps {
   const context = createNetworkContext(agentContext, options);
   const identities = new RecentIdentities();
@@ -276,7 +302,9 @@ function createNetworkDeps(agentContext: AgentContext, options: NetworkOptions):
 async function checkPrerequisites(options: AgentOptions): Promise<void> {
   const { settings, ports, inheritedSockets, network, metricsListen } = options;
   const hosts = network === undefined ? [LOOPBACK] : [LOOPBACK, network.host];
-  if (network !== undefined) openTokenFile(network.tokenFile);
+  if (network !== undefined) openTokenFile('--listen-token-file', network.tokenFile);
+  if (settings.containers !== undefined)
+    openTokenFile('--containers-token-file', settings.containers.tokenFile);
   if (settings.servicesDir !== undefined)
     requireDirectory((await loadConfig(settings.servicesDir, settings)).errors, settings);
   const exposed = inheritedSockets?.unclaimed.find(

@@ -14,6 +14,8 @@ export interface AgentSettings {
   readonly address: string | undefined;
   /** The directory of service files. */
   readonly servicesDir: string | undefined;
+  /** The container engine whose labeled containers are registered, and the token for them. */
+  readonly containers?: { readonly socketPath: string; readonly tokenFile: string } | undefined;
   /** The directory for session secrets, registrations, check states and the catalog cache. */
   readonly dataDir: string;
   /** The timeout of the agent's sessions, which have no disconnect grace period. */

@@ -5,9 +5,9 @@
 
 import { join } from 'node:path';
 import { Registry } from 'prom-client';
-import { createCachedFileReader } from '../client/core/token.js';
 import type { AgentContext } from './context.js';
 import { createAllowlist } from './proxy/allowlist.js';
+import { openTokenFile } from './token-file.js';
 
 export interface NetworkOptions {
   /** An IPv4 address of this host. */
@@ -18,22 +18,10 @@ export interface NetworkOptions {
   readonly tokenFile: string;
 }
 
-/** Returns a function that reads the current token. Throws unless the file has one now. */
-export function openTokenFile(path: string): () => string {
-  const read = createCachedFileReader(path);
-  try {
-    if (read() === '') throw new Error('the file is empty');
-  } catch (cause) {
-    const text = `cannot read --listen-token-file ${path}: ${(cause as Error).message}; write the output of \`rollcall access token create\` to it`;
-    throw new Error(text, { cause });
-  }
-  return read;
-}
-
 export function createNetworkContext(agent: AgentContext, options: NetworkOptions): AgentContext {
   const { settings, time, logger, inheritedSockets } = agent;
   const { allowedNetworks } = options;
-  const token = openTokenFile(options.tokenFile);
+  const token = openTokenFile('--listen-token-file', options.tokenFile);
   const connect: AgentContext['connect'] = (clientOptions) => {
     // The SDK would replace a blank token with that of the environment, which is the agent's.
     const own = clientOptions.token;

@@ -78,6 +78,10 @@ export const LOG_EVENTS = {
   'access.would_deny': 'A client lacks a grant, and would be denied if rules were enforced.',
   'agent.client': "One of the agent's clients of the cluster reported a problem.",
   'agent.config_invalid': 'A service file of the agent is invalid, or its port cannot be opened.',
+  'agent.container_invalid':
+    'A labeled container is not registered, because of its labels or its ports.',
+  'agent.engine_unreadable':
+    'The agent cannot read the container engine, and keeps the instances of its containers.',
   'agent.registration_ended':
     'An instance of the agent was removed by an operator, for a refused token, or for a check that stayed critical.',
   'agent.registration_failed':

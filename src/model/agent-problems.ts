@@ -14,6 +14,10 @@ export const AGENT_PROBLEMS = {
   listen_token_refused: 'the cluster refuses the token of --listen-token-file: replace the token',
   registration_refused:
     "the cluster refuses a registration: search the agent's log for agent.registration_failed",
+  engine_unreadable:
+    "the container engine is unreadable: search the agent's log for agent.engine_unreadable",
+  container_invalid:
+    "a labeled container is not registered: search the agent's log for agent.container_invalid",
 } as const;
 export type AgentProblem = keyof typeof AGENT_PROBLEMS;
 

@@ -169,7 +169,7 @@ export function parseYamlFile(text: string, settings: HostSettings): ConfigEntry
   });
 }
 
-function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry {
+export function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry {
   const entry = parseValue(SERVICE, input);
   const id = entry.id ?? `${settings.host}-${entry.port}`;
   const basePath = entry['base-path'];

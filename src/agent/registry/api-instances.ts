@@ -26,6 +26,7 @@ import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import {
   getRegistrationTime,
   type InstanceRecord,
+  isFromServiceFile,
   isTtlCheck,
   matchesFilter,
   toKey,
@@ -293,6 +294,10 @@ export class ApiInstances implements LocalInstances {
 }
 
 function requireOwner(record: InstanceRecord, token: string | undefined): void {
+  if (record.container !== undefined) {
+    const text = `${toKey(record.spec)} is defined by the labels of a container: stop the container, or use \`rollcall drain\``;
+    throw new RollcallError('DENIED', text);
+  }
   if (record.token === token) return;
   const text =
     record.file === undefined
@@ -302,7 +307,7 @@ function requireOwner(record: InstanceRecord, token: string | undefined): void {
 }
 
 function requireApiOwner(record: InstanceRecord, token: string | undefined): void {
-  if (record.file === undefined) return requireOwner(record, token);
+  if (!isFromServiceFile(record)) return requireOwner(record, token);
   const text = `${toKey(record.spec)} is defined in ${record.file}: change that file and reload the agent`;
   throw new RollcallError('DENIED', text);
 }

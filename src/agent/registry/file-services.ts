@@ -7,6 +7,7 @@ import {
   getRegistrationTime,
   hasCommandCheck,
   type InstanceRecord,
+  isFromServiceFile,
   isSameEndpoint,
   toKey,
   validateRecord,
@@ -66,7 +67,7 @@ export class FileServices {
   async findRefusals(): Promise<string[]> {
     const { table, context } = this.#deps;
     const refusals = [...this.#rejections];
-    const entries = table.entries.filter(({ record }) => record.file !== undefined);
+    const entries = table.entries.filter(({ record }) => isFromServiceFile(record));
     const attempts = entries.map(async (entry) => {
       const error = await table.findRefusal(entry);
       if (error !== undefined) refusals.push(describeRefusal(entry.record, error.message));
@@ -91,10 +92,10 @@ export class FileServices {
     invalidFiles: readonly string[],
   ): Promise<void> {
     const { table, sessions, instanceFiles } = this.#deps;
-    table.removed.deleteWhere(({ file }) => file !== undefined);
+    table.removed.deleteWhere(isFromServiceFile);
     for (const entry of table.entries) {
-      const { file, spec } = entry.record;
-      if (file !== undefined && !keys.has(toKey(spec))) void table.discard(entry);
+      const { record } = entry;
+      if (isFromServiceFile(record) && !keys.has(toKey(record.spec))) void table.discard(entry);
     }
     for (const service of services) {
       try {
@@ -119,13 +120,13 @@ export class FileServices {
     const { table, context } = this.#deps;
     const key = toKey(service.spec);
     const current = table.get(key)?.record;
-    const isFromApi = current !== undefined && current.file === undefined;
-    if (isFromApi)
+    const isTakeover = current !== undefined && !isFromServiceFile(current);
+    if (isTakeover)
       context.logger.info(
         { file: service.file },
-        `a service file replaces ${key}, which a local client had registered`,
+        `a service file replaces ${key}, which a local client or a container had registered`,
       );
-    const previous = isFromApi ? undefined : (current ?? this.#stored?.get(key));
+    const previous = isTakeover ? undefined : (current ?? this.#stored?.get(key));
     const incarnation = previous?.incarnation ?? table.nextIncarnation();
     const time = context.time.wallMs();
     const record = fromDefinition(service, previous, { incarnation, time });

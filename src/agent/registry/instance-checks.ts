@@ -44,7 +44,7 @@ export class InstanceChecks {
   update({ extension, commands }: InstanceRecord): void {
     const { definitions, health } = extension;
     for (const id of this.#running.keys()) if (!definitions.has(id)) this.#stopCheck(id);
-    for (const check of health.checks) {
+    for (const check of health.checks.filter(({ id }) => definitions.has(id))) {
       const { id } = check;
       const { probe: networkProbe, ttlMs, deregisterAfterMs } = definitions.get(id)!;
       const probe = commands.get(id) ?? networkProbe;

@@ -25,13 +25,15 @@ import type { Instance, InstanceSpec } from '../../model/instance.js';
 import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
 import { validateName } from '../../model/path.js';
 import { toIdentity } from './identities.js';
-import type { CommandProbe, ServiceDefinition } from './service-definition.js';
+import type { CommandProbe, LocalCheck, ServiceDefinition } from './service-definition.js';
 
 export interface InstanceRecord {
   /** An empty address stands for the address of this host. */
   readonly spec: InstanceSpec;
-  /** The service file. Undefined if the instance was registered through the local API. */
+  /** The service file or the engine's socket. Undefined for an instance of the local API. */
   readonly file: string | undefined;
+  /** The run of the container whose labels define the instance. */
+  readonly container?: { readonly id: string; readonly startedAt: string };
   /** Undefined stands for the agent's own credentials. */
   readonly token: string | undefined;
   /** Orders the registrations of this agent. It is unrelated to the cluster's revisions. */
@@ -48,13 +50,25 @@ export function toKey({ service, id }: InstanceRef): string {
   return `${service}/${id}`;
 }
 
+export function isFromServiceFile({ file, container }: InstanceRecord): boolean {
+  return file !== undefined && container === undefined;
+}
+
 /** Local changes have a time, but no revision. */
 export function toStamp(time: number) {
   return { revision: NO_INDEX, time };
 }
 
 export function fromDefinition(
-  { file, spec, checks, protocolData, token }: ServiceDefinition,
+  {
+    file,
+    spec,
+    checks,
+    protocolData,
+    token,
+  }: Omit<ServiceDefinition, 'checks'> & {
+    readonly checks: readonly (CheckSpec & Pick<LocalCheck, 'command'>)[];
+  },
   previous: InstanceRecord | undefined,
   { incarnation, time }: { readonly incarnation: number; readonly time: number },
 ): InstanceRecord {
@@ -124,9 +138,11 @@ export function expireChecks(
   time: number,
 ): InstanceRecord {
   const result = { status: 'critical', output: 'no result while the agent was stopped' } as const;
-  return [...record.extension.definitions]
-    .filter(([, { ttlMs }]) => ttlMs < downtimeMs)
-    .reduce((current, [checkId]) => recordResult(current, { checkId, result }, time), record);
+  const { health, definitions } = record.extension;
+  // An engine's result has no TTL. It expires too, because another container may have the port now.
+  return health.checks
+    .filter(({ id }) => (definitions.get(id)?.ttlMs ?? 0) < downtimeMs)
+    .reduce((current, { id: checkId }) => recordResult(current, { checkId, result }, time), record);
 }
 
 /** Returns whether the instance has a command check, even if the record lacks its command. */
@@ -135,7 +151,9 @@ export function hasCommandCheck({ extension }: InstanceRecord): boolean {
 }
 
 /** Returns whether the check gets its results from heartbeats, and not from the agent. */
-export function isTtlCheck({ extension, commands }: InstanceRecord, checkId: string): boolean {
+export function isTtlCheck(record: InstanceRecord, checkId: string): boolean {
+  const { extension, commands, container } = record;
+  if (container !== undefined) return false;
   return extension.definitions.get(checkId)?.probe === undefined && !commands.has(checkId);
 }
 

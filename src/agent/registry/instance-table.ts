@@ -316,8 +316,9 @@ export class InstanceTable {
   }
 
   #remove(entry: Entry, reason: RemovalReason, detail: string): void {
-    const { spec, file } = entry.record;
-    const hint = file === undefined ? 'register it again' : 'reload the agent';
+    const { spec, file, container } = entry.record;
+    const reloadHint = container === undefined ? 'reload the agent' : 'restart its container';
+    const hint = file === undefined ? 'register it again' : reloadHint;
     this.#deps.metrics.removals.inc({ reason });
     this.#deps.context.logger.warn(
       { event: 'agent.registration_ended', service: spec.service, id: spec.id, file, reason },

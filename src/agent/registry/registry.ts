@@ -7,9 +7,10 @@ import { isRejection } from '../../model/registration-errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { ApiInstances } from './api-instances.js';
+import { ContainerServices } from './container-services.js';
 import { FileServices } from './file-services.js';
 import { RecentIdentities } from './identities.js';
-import { expireChecks, type InstanceRecord, toKey } from './instance-record.js';
+import { expireChecks, type InstanceRecord, isFromServiceFile, toKey } from './instance-record.js';
 import { type Entry, InstanceTable } from './instance-table.js';
 import { readDowntimeMs, recordRun } from './last-run.js';
 import { createCounters, createGauges } from './metrics.js';
@@ -25,6 +26,7 @@ const RECORD_INTERVAL_MS = 5_000;
 export interface Registry {
   readonly instances: LocalInstances;
   readonly identities: LocalIdentities;
+  readonly containers: ContainerServices;
   /**
    * Prepares to replace the services of the service files. An invalid service is logged and keeps
    * its previous definition. The first commit also removes what an earlier run has left in the
@@ -70,7 +72,7 @@ export async function startRegistry(
   const deps = { context, sessions, metrics, instanceFiles, hostFiles, bootId };
   const table = new InstanceTable(deps, hostMaintenance);
   createGauges(context.metrics, () => table.entries);
-  for (const record of records.filter(({ file }) => file === undefined)) {
+  for (const record of records.filter((record) => !isFromServiceFile(record))) {
     const error = restore(record, table, context);
     if (error === undefined) continue;
     const { service, id } = record.spec;
@@ -80,7 +82,7 @@ export async function startRegistry(
     );
     await instanceFiles.tryWrite(toKey(record.spec), undefined);
   }
-  const fileRecords = records.filter(({ file }) => file !== undefined);
+  const fileRecords = records.filter(isFromServiceFile);
   const fileServices = new FileServices({ ...deps, table }, fileRecords);
   const identities = new RecentIdentities();
   let stopped: Promise<void> | undefined;
@@ -90,6 +92,7 @@ export async function startRegistry(
   return {
     instances: new ApiInstances(context, table, identities),
     identities,
+    containers: new ContainerServices(context, table),
     prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
     findRefusals: () => fileServices.findRefusals(),
     listRefused: () => table.entries.flatMap(toRefusal),
@@ -144,12 +147,14 @@ function keepRecordingRun(
   };
 }
 
-/** Restores a local client's registration, or returns why the current settings rule it out. */
+/** Restores an instance of a local client or a container, or returns why the settings rule it out. */
 function restore(
   record: InstanceRecord,
   table: InstanceTable,
   { settings }: AgentContext,
 ): string | undefined {
+  if (record.container !== undefined && settings.containers === undefined)
+    return 'it belongs to a container, and the agent was started without --containers';
   if (record.token === undefined && !settings.allowsLocalRegistration)
     return 'it has no token, and the agent was started without --allow-local-registration';
   try {

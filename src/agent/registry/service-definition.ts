@@ -29,3 +29,12 @@ export interface ServiceDefinition {
   /** The token to register with. Default: the agent's own credentials. */
   readonly token?: string | undefined;
 }
+
+/** The service of a container. Its `file` is the engine's socket. */
+export interface ContainerDefinition extends ServiceDefinition {
+  readonly token: string;
+  /** The container's start time, which identifies one run of it. */
+  readonly startedAt: string;
+  /** The health that the engine reports. It has no definition, since the agent does not run it. */
+  readonly engineCheck: CheckSpec;
+}

@@ -136,6 +136,11 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     types: 'agent/registry',
     packages: 'valibot yaml node:',
   },
+  'agent/containers': {
+    imports: 'model rpc health agent/config',
+    types: 'agent/registry agent/*',
+    packages: 'valibot node:',
+  },
   'agent/proxy': {
     imports: 'model codec catalog rpc security client/discovery integrations/http agent/*',
     types: 'client',

@@ -38,6 +38,8 @@ type PortFlag = number | 'auto' | 'off';
 type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> &
   ListenFlags & {
     readonly services?: string;
+    readonly containers?: string;
+    readonly containersTokenFile?: string;
     readonly name?: string;
     readonly address?: string;
     readonly zone?: string;
@@ -52,6 +54,12 @@ export function addAgent(program: Command): void {
   const command: Command = program
     .child('agent', 'register, check, discover and call services for the programs on this host')
     .option('--services <dir>', 'directory of service files: *.yaml, and *.json as for Consul')
+    .option(
+      '--containers <socket>',
+      'register the labeled containers of Docker or Podman',
+      parseSocket,
+    )
+    .option('--containers-token-file <file>', 'token with which containers are registered')
     .option('--data-dir <dir>', DATA_DIR_HELP)
     .option(
       '--name <name>',
@@ -128,6 +136,7 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
     host,
     address: flags.address,
     servicesDir: flags.services && resolve(flags.services),
+    containers: toContainerSettings(flags),
     dataDir: getDataDir(command),
     sessionTimeoutMs: sessionTimeout,
     allowsLocalRegistration: flags.allowLocalRegistration === true,
@@ -150,6 +159,23 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
     },
     flags.logLevel,
   );
+}
+
+function toContainerSettings({ containers, containersTokenFile }: AgentFlags) {
+  if (containers && containersTokenFile)
+    return { socketPath: containers, tokenFile: resolve(containersTokenFile) };
+  if (!containers && !containersTokenFile) return undefined;
+  throw new UsageError(
+    '--containers and --containers-token-file require each other',
+    'for example: --containers /run/docker.sock --containers-token-file containers.token',
+  );
+}
+
+/** An engine on another host is refused, because its ports are not at this host's address. */
+function parseSocket(text: string): string {
+  const path = text.replace(/^unix:\/\//, '');
+  if (path !== '' && !path.includes('://')) return resolve(path);
+  throw new InvalidArgumentError('Expected the path of a Unix socket, such as /run/docker.sock.');
 }
 
 function getDataDir(command: Command): string {

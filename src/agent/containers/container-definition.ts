@@ -1,0 +1,126 @@
+/**
+ * Pure functions that derive a service from a container. Labels are untrusted, because an image can
+ * carry them. They only choose among the ports that the engine has published for the container, and
+ * cannot name an address, an ID, a token or a check.
+ */
+import { isIPv6 } from 'node:net';
+import { constants } from 'node:os';
+import { OWN_HOST } from '../../health/probe-target.js';
+import { formatHostPort, isLoopback, isWildcard } from '../../lib/net/address.js';
+import { invalidArgument } from '../../model/errors.js';
+import { parseServiceEntry } from '../config/yaml-format.js';
+import type { AgentSettings } from '../context.js';
+import type { ContainerDefinition } from '../registry/service-definition.js';
+import type { Container } from './engine-client.js';
+import { STOPPING_MS_MAX } from './limits.js';
+
+const PREFIX = 'rollcall.';
+const TAG_PREFIX = 'rollcall.tags.';
+/** These have the meaning of the same keys in a service file, except for `port`. */
+const KEYS = ['service', 'port', 'protocol', 'base-path', 'weight'];
+/** The length to which engines abbreviate container IDs. */
+const SHORT_ID_LENGTH = 12;
+const SIGRTMIN = 34;
+
+export function getName({ Name }: Container): string {
+  return Name.replace(/^\//, '');
+}
+
+/** Podman's state `stopping` counts as ended. */
+export function hasEnded(container: Container | undefined): boolean {
+  return container?.State.Status !== 'running' && container?.State.Status !== 'paused';
+}
+
+/**
+ * Returns whether the container runs and is not being stopped. `signalTimes` has the time at which
+ * the engine last sent each signal, because Docker reports a stopping container as running.
+ */
+export function isRunning(
+  container: Container,
+  signalTimes: ReadonlyMap<number, number>,
+  nowMs: number,
+): boolean {
+  if (hasEnded(container)) return false;
+  const { State, Config } = container;
+  const sinceMs = Math.max(Date.parse(State.StartedAt), nowMs - STOPPING_MS_MAX);
+  const stopSignals = [Config.StopSignal || 'TERM', 'KILL'].map(toSignalNumber);
+  return !stopSignals.some((signal) => (signalTimes.get(signal) ?? 0) > sinceMs);
+}
+
+function toSignalNumber(text: string): number {
+  const name = text.toUpperCase().replace(/^SIG/, '');
+  if (name.startsWith('RTMIN')) return SIGRTMIN + Number(name.slice('RTMIN'.length));
+  return constants.signals[`SIG${name}` as NodeJS.Signals] ?? Number(name);
+}
+
+/** Throws INVALID_ARGUMENT if a label is invalid, or other hosts cannot reach the port. */
+export function toService(
+  container: Container,
+  settings: Pick<AgentSettings, 'host' | 'address'>,
+): Omit<ContainerDefinition, 'file' | 'token'> {
+  const { fields, tags } = parseLabels(container.Config.Labels);
+  const { address, port } = findEndpoint(container, fields.port, settings.address);
+  const id = `${settings.host}-${container.Id.slice(0, SHORT_ID_LENGTH)}`;
+  // This check also detects a container that ends while the engine is unreadable.
+  const url = `tcp://${formatHostPort(address ?? OWN_HOST, Number(port))}`;
+  const portCheck = { id: `port:${id}`, url, interval: '2s', rise: '1', fall: '2' };
+  const entry = { ...fields, tags, id, address, port, checks: [portCheck] };
+  const { spec, checks } = parseServiceEntry(entry, settings).service;
+  const engineCheck = toEngineCheck(container, `container:${id}`);
+  return { spec, checks, engineCheck, startedAt: container.State.StartedAt };
+}
+
+function parseLabels(labels: Readonly<Record<string, string>>) {
+  const fields: Record<string, string> = {};
+  const tags: [string, string][] = [];
+  for (const [label, value] of Object.entries(labels)) {
+    if (!label.startsWith(PREFIX)) continue;
+    const key = label.slice(PREFIX.length);
+    if (label.startsWith(TAG_PREFIX)) tags.push([label.slice(TAG_PREFIX.length), value]);
+    else if (KEYS.includes(key)) fields[key] = value;
+    else
+      throw invalidArgument(
+        `the label "${label}" is unknown: use ${KEYS.map((name) => PREFIX + name).join(', ')} or ${TAG_PREFIX}NAME`,
+      );
+  }
+  return { fields, tags: Object.fromEntries(tags) };
+}
+
+/** Returns where the container's port is published. An undefined address is that of the host. */
+function findEndpoint(container: Container, label: string | undefined, hostAddress = '') {
+  const { Ports } = container.NetworkSettings;
+  const published = Object.keys(Ports).filter((key) => key.endsWith('/tcp') && Ports[key]!.length);
+  if (published.length === 0)
+    throw invalidArgument(
+      'it publishes no TCP port: run it with --publish, or use a service file if it is on the host network',
+    );
+  const advice = `set rollcall.port to one of ${published.join(', ').replaceAll('/tcp', '')}`;
+  if (label === undefined && published.length > 1)
+    throw invalidArgument(`it publishes several ports: ${advice}`);
+  const key = label === undefined ? published[0]! : `${label}/tcp`;
+  if (!published.includes(key))
+    throw invalidArgument(`its port "${label}" is not published: ${advice}`);
+  const bindings = Ports[key]!;
+  // Docker may publish IPv4 and IPv6 on different ports. Podman leaves the address empty.
+  const wildcards = ['', isIPv6(hostAddress) ? '::' : '0.0.0.0'];
+  const onHost = bindings.find(({ HostIp }) => wildcards.includes(HostIp));
+  if (onHost !== undefined) return { address: undefined, port: onHost.HostPort };
+  const other = bindings.find(({ HostIp }) => !isLoopback(HostIp) && !isWildcard(HostIp));
+  if (other !== undefined) return { address: other.HostIp, port: other.HostPort };
+  throw invalidArgument(
+    `its port ${key} is published only on ${bindings[0]!.HostIp}, where callers cannot reach it: publish it on the address of this host`,
+  );
+}
+
+/** The output of the container's own check is omitted, since all callers could read it. */
+function toEngineCheck(container: Container, id: string): ContainerDefinition['engineCheck'] {
+  const { Status, Health } = container.State;
+  const hasHealth = Status === 'running' && Health?.Status && Health.Status !== 'none';
+  const state = hasHealth ? Health.Status : Status;
+  return {
+    id,
+    kind: 'custom',
+    status: state === 'running' || state === 'healthy' ? 'passing' : 'critical',
+    output: `the container ${getName(container)} is ${state}`,
+  };
+}
