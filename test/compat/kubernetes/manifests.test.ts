@@ -163,6 +163,7 @@ test("kubectl renders the manifests with the current image version and without t
   expect(JSON.stringify(findManifest(manifests, 'StatefulSet'))).toContain(
     `"image":"rollcall:${VERSION}"`,
   );
+  expect(JSON.stringify(render('agent'))).toContain(`"image":"rollcall:${VERSION}"`);
   const secret = findManifest(manifests, 'Secret', 'rollcall-certificate');
   expect(Object.keys(secret?.data ?? {}).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
 });
@@ -170,7 +171,7 @@ test("kubectl renders the manifests with the current image version and without t
 test('the manifests pass strict Kubernetes schema validation', (context) => {
   skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
   skipIfMissing(context, skipReasonFor('kubernetes-validate', '--version'));
-  const allManifests = [...render(), ...render('production')];
+  const allManifests = [...render(), ...render('production'), ...render('agent')];
   // Skip cert-manager resources, which have their own schema.
   const builtInManifests = allManifests.filter(
     ({ apiVersion }) => !apiVersion.startsWith('cert-manager.io/'),

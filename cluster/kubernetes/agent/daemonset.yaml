@@ -1,0 +1,127 @@
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: rollcall-agent
+  labels:
+    app.kubernetes.io/name: rollcall-agent
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: rollcall-agent
+  # Stops a rolling update at the first node if the new agent crashes soon after its start.
+  minReadySeconds: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: rollcall-agent
+    spec:
+      # Pods reach the agent at their node's address, and it sees their own source addresses.
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      # The other pods of the node depend on the agent, so it runs everywhere and is not evicted.
+      priorityClassName: system-node-critical
+      tolerations:
+        - operator: Exists
+      nodeSelector:
+        kubernetes.io/os: linux
+      # Service link variables would be named ROLLCALL_…, and collide with the settings.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      initContainers:
+        # The kubelet creates a hostPath directory for root, and does not apply fsGroup to it.
+        - name: chown
+          image: rollcall
+          args: [chown, "10001:10001", /var/lib/rollcall]
+          securityContext:
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+              add: [CHOWN]
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/rollcall
+      containers:
+        - name: agent
+          image: rollcall
+          args:
+            - rollcall
+            - agent
+            - --name=$(NODE_NAME)
+            - --address=$(NODE_IP)
+            - --data-dir=/var/lib/rollcall
+            - --listen=$(NODE_IP)
+            - --listen-token-file=/etc/rollcall/callers.token
+            # The kubelet and Prometheus are not in the allowed networks.
+            - --metrics-listen=$(NODE_IP):8659
+          # Sets ROLLCALL_ENDPOINTS and ROLLCALL_AGENT_ALLOWED_NETWORKS.
+          envFrom:
+            - configMapRef:
+                name: rollcall-agent
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: NODE_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.hostIP
+            - name: ROLLCALL_CA
+              value: /etc/rollcall/ca.crt
+            - name: ROLLCALL_TOKEN_FILE
+              value: /etc/rollcall/agent.token
+          ports:
+            - name: proxy
+              containerPort: 8658
+            - name: metrics
+              containerPort: 8659
+          # Both probes pass while the cluster is down, because the agent then serves its cache.
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: metrics
+            periodSeconds: 2
+            timeoutSeconds: 2
+          securityContext:
+            runAsNonRoot: true
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          resources:
+            requests:
+              cpu: 100m
+              memory: 128Mi
+            limits:
+              memory: 512Mi
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/rollcall
+            - name: credentials
+              mountPath: /etc/rollcall
+              readOnly: true
+      volumes:
+        # The session and the cached catalog must outlast the pod.
+        - name: data
+          hostPath:
+            path: /var/lib/rollcall-agent-pod
+            type: DirectoryOrCreate
+        - name: credentials
+          secret:
+            secretName: rollcall-agent
+            defaultMode: 0440
