@@ -55,6 +55,9 @@ export const SLICES = {
     debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server', 'systemd'],
   },
   'compat/consul': { debian: ['golang-go'] },
+  'compat/containers': {
+    debian: ['iproute2', 'iptables', 'podman', 'runc', 'netavark', 'docker.io', 'busybox-static'],
+  },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
   'compat/frameworks': { debian: [...JAVA, 'golang-go', 'nginx-light', 'caddy', 'curl'] },
   'compat/kubernetes': { debian: ['iproute2'], pypi: ['kubernetes-validate==1.37.0'] },
