@@ -5,6 +5,7 @@ import { connect as connectTls } from 'node:tls';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { formatHostPort, parseHostPort, parseIp } from '../../lib/net/address.js';
 import { appendResourceLimitHint } from '../../model/error-classification.js';
+import { startRunningTimer } from '../running-time.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import type { Endpoint } from './request-target.js';
@@ -51,7 +52,7 @@ export class Dialer {
       if (result !== socket) socket?.destroy();
       if (result !== undefined) callback(result);
     };
-    const cancelTimer = this.#time.after(timeoutMs, () =>
+    const cancelTimer = startRunningTimer(this.#time, timeoutMs, () =>
       settle(new ProxyError('timeout', `cannot connect to ${address} within ${timeoutMs} ms`)),
     );
     // This listener stays, so that a later error only closes the socket.

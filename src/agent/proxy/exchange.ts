@@ -91,7 +91,7 @@ export class Exchange implements CallHandler {
     this.#request = incoming;
     this.#response = response;
     this.#isIdempotent = IDEMPOTENT_METHODS.has(incoming.method!);
-    this.#wait = new ResponseWait(() => runtime.time.nowMs());
+    this.#wait = new ResponseWait(runtime.runningClock.nowMs);
     this.#body = hasBody(incoming)
       ? new RequestBody(incoming, this.#isIdempotent, this.#wait.restart)
       : undefined;
@@ -133,7 +133,7 @@ export class Exchange implements CallHandler {
   onPick(instance: Instance): void {
     const pool = this.#call!.service.getPool(instance);
     this.#pool = pool;
-    this.#sentAtMs = this.#runtime.time.nowMs();
+    this.#sentAtMs = this.#runtime.runningClock.nowMs();
     this.#wait.restart();
     const isRetryable = this.#isIdempotent && this.#body === undefined;
     const socket = pool.take(
@@ -174,7 +174,9 @@ export class Exchange implements CallHandler {
   }
 
   /** Fails the request if its instance has neither read from it nor responded for too long. */
-  checkTimeout(nowMs: number): void {
+  checkTimeout(): void {
+    // This reading also keeps the clock running for the whole exchange.
+    const nowMs = this.#runtime.runningClock.nowMs();
     if (this.#upstream === undefined || this.#response.headersSent) return;
     const { byteCount = 0, isWaitingForClient = false } = this.#body ?? {};
     if (isWaitingForClient || byteCount !== this.#progressBytes) this.#progressAtMs = nowMs;
@@ -213,7 +215,7 @@ export class Exchange implements CallHandler {
     upstream.shouldKeepAlive = this.#pool !== undefined;
     upstream.maxHeadersCount = 0;
     this.#upstream = upstream;
-    this.#progressAtMs = this.#runtime.time.nowMs();
+    this.#progressAtMs = this.#runtime.runningClock.nowMs();
     upstream.on('response', (response) => this.#onResponse(upstream, response));
     upstream.on('error', (error) => {
       if (this.#upstream !== upstream || this.#response.headersSent) return;
@@ -305,7 +307,7 @@ export class Exchange implements CallHandler {
     if (this.#upstream !== upstream) return;
     const response = this.#response;
     const status = source.statusCode!;
-    this.#latencyMs = this.#runtime.time.nowMs() - this.#sentAtMs;
+    this.#latencyMs = this.#runtime.runningClock.nowMs() - this.#sentAtMs;
     try {
       if (status < 200) throw new Error(`unexpected status ${status}`);
       // Node.js parses some responses that it refuses to send.

@@ -17,6 +17,17 @@ export const REPLAY_BYTES_MAX = 64 * 1024;
 /** Maximum number of times that a request may pass through agents. More indicates a loop. */
 export const HOPS_MAX = 16;
 
+/** The number of new connections that are served between two attempts to accept. */
+export const BATCH_SIZE = 8;
+/** A batch is served after this many accepts, so that a flood of connections cannot prevent it. */
+export const ACCEPTS_PER_BATCH_MAX = 64;
+/** The number of waiting connections from which accepting has no priority, and so rejects none. */
+export const QUEUE_LENGTH_MAX = CONNECTIONS_MAX / 2;
+/** The newest connection is served first once the oldest has waited this long. */
+export const QUEUE_LIFO_MS = 100;
+/** A connection is rejected after it has waited this long. The burst after a restart takes less. */
+export const QUEUE_TIMEOUT_MS = 5_000;
+
 /** Timeout for connecting to an instance, including the TLS handshake. It equals the SDK's. */
 export const CONNECT_TIMEOUT_MS = 2_000;
 /** Timeout for connecting to a host that is not a service, which may be far away. */

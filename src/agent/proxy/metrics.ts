@@ -47,7 +47,7 @@ export class ProxyMetrics {
     });
   }
 
-  countError(reason: ProxyErrorReason | 'slow_client'): void {
+  countError(reason: ProxyErrorReason | 'slow_client' | 'abandoned'): void {
     this.#errors.inc({ reason });
   }
 

@@ -10,6 +10,7 @@ import { drainConnection } from '../../rpc/connection-drain.js';
 import { type BoundListener, listenOnAll } from '../../rpc/tcp-listener.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
 import type { Listener } from '../context.js';
+import { AdmissionQueue } from './admission-queue.js';
 import { Exchange, type FixedRoute } from './exchange.js';
 import { formatHead, hasBody, omitHeaders } from './headers.js';
 import * as limits from './limits.js';
@@ -31,6 +32,8 @@ interface Connection {
   response: ServerResponse | undefined;
   /** The number of requests whose responses have not ended. */
   requestCount: number;
+  /** True until a request has been forwarded. */
+  isNew: boolean;
   /** The bytes that had been sent when the client was last seen reading, and the time of that. */
   sentBytes: number;
   sentAtMs: number;
@@ -43,6 +46,7 @@ const CONNECTED = 'HTTP/1.1 200 Connection Established\r\n\r\n';
 export class ProxyListener implements Listener {
   address = '';
   readonly #runtime: ProxyRuntime;
+  readonly #queue: AdmissionQueue;
   readonly #connections = new Map<Socket, Connection>();
   readonly #logThrottle = new RejectionLogThrottle();
   /** Undefined until the listener is activated. */
@@ -55,6 +59,7 @@ export class ProxyListener implements Listener {
 
   constructor(runtime: ProxyRuntime) {
     this.#runtime = runtime;
+    this.#queue = new AdmissionQueue(runtime.time, () => runtime.metrics.countError('abandoned'));
   }
 
   async bind(address: string): Promise<void> {
@@ -136,13 +141,19 @@ export class ProxyListener implements Listener {
       const message = `${limits.CONNECTIONS_MAX} connections are open: close idle ones`;
       return this.#reject(socket, new ProxyError('overloaded', message));
     }
+    this.#queue.onAccepted();
     const connection = this.#track(socket);
     if (mode.protocol === 'http') return this.#serveHttp(socket);
     socket.allowHalfOpen = true;
     const onFailed = (error: ProxyError): void => this.#reject(socket, error);
     const tunnel = new Tunnel(this.#runtime, socket, { onConnected: () => {}, onFailed });
     connection.current = tunnel;
-    tunnel.connectToService(mode.route);
+    this.#queue.add({
+      isNewConnection: true,
+      // The end of the stream may be a half-close, after which the client still reads.
+      isAbandoned: () => socket.destroyed,
+      start: (error) => (error ? tunnel.fail(error) : tunnel.connectToService(mode.route)),
+    });
   }
 
   #track(socket: Socket): Connection {
@@ -152,6 +163,7 @@ export class ProxyListener implements Listener {
       current: undefined,
       response: undefined,
       requestCount: 0,
+      isNew: true,
       sentBytes: 0,
       sentAtMs: time.nowMs(),
     };
@@ -218,8 +230,8 @@ export class ProxyListener implements Listener {
       this.#runtime.metrics.countError('overloaded');
       return void connection.socket.destroy();
     }
-    const start = (): void => {
-      if (connection.socket.destroyed) return;
+    const start = (error?: ProxyError): void => {
+      connection.isNew = false;
       const exchange = new Exchange(this.#runtime, request, response);
       connection.current = exchange;
       connection.response = response;
@@ -230,11 +242,15 @@ export class ProxyListener implements Listener {
         if (connection.current === exchange) connection.current = undefined;
         if (connection.response === response) connection.response = undefined;
       });
-      exchange.start(this.#mode?.route, wantsUpgrade);
+      if (error !== undefined) exchange.fail(error);
+      else exchange.start(this.#mode?.route, wantsUpgrade);
     };
+    const isAbandoned = (): boolean => !connection.socket.writable;
+    const enqueue = (): void =>
+      this.#queue.add({ isNewConnection: connection.isNew, isAbandoned, start });
     // A pipelined request starts when the previous response has been sent.
-    if (response.socket !== null) start();
-    else response.once('socket', () => process.nextTick(start));
+    if (response.socket !== null) enqueue();
+    else response.once('socket', enqueue);
   }
 
   #onUpgrade(request: IncomingMessage, head: Buffer): void {
@@ -304,7 +320,7 @@ export class ProxyListener implements Listener {
     const { socket, current } = connection;
     if (current instanceof Tunnel || current?.isUpgraded)
       return this.#checkDrainTimeout(connection, nowMs);
-    current?.checkTimeout(nowMs);
+    current?.checkTimeout();
     const sentBytes = socket.bytesWritten - socket.writableLength;
     if (socket.writableLength === 0 || sentBytes !== connection.sentBytes) {
       connection.sentBytes = sentBytes;
@@ -316,7 +332,7 @@ export class ProxyListener implements Listener {
   }
 }
 
-function isBusy({ current }: Connection): boolean {
+function isBusy({ current, requestCount }: Connection): boolean {
   if (current instanceof Tunnel) return current.isAwaitingResponse;
-  return current instanceof Exchange && !current.isUpgraded;
+  return requestCount > 0 && !current?.isUpgraded;
 }

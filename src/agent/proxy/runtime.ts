@@ -3,12 +3,15 @@
 import type { Logger, Time } from '../../lib/environment.js';
 import type { InheritedSockets } from '../../rpc/inherited-sockets.js';
 import type { AgentContext, NetworkAccess } from '../context.js';
+import { RunningClock } from '../running-time.js';
 import { Dialer } from './dialer.js';
 import { ProxyMetrics } from './metrics.js';
 import { ServiceTable } from './services.js';
 
 export interface ProxyRuntime {
   readonly time: Time;
+  /** The clock for the latencies and timeouts of instances. */
+  readonly runningClock: RunningClock;
   readonly logger: Logger;
   /** The listening sockets from systemd, if the process was socket-activated. */
   readonly inheritedSockets?: InheritedSockets | undefined;
@@ -34,6 +37,7 @@ function createRuntime(context: AgentContext): ProxyRuntime {
   const metrics = new ProxyMetrics(context.metrics);
   return {
     time,
+    runningClock: new RunningClock(time),
     logger,
     inheritedSockets: context.inheritedSockets,
     stickyHeader: settings.stickyHeader.toLowerCase(),

@@ -9,6 +9,7 @@ import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs
 import { systemRandom } from '../../lib/system-random.js';
 import type { Probe } from '../../model/health-check.js';
 import type { AgentContext } from '../context.js';
+import { startRunningTimer } from '../running-time.js';
 import { isLocalAddress } from './own-host.js';
 import type { CommandProbe } from './service-definition.js';
 
@@ -48,7 +49,7 @@ export const systemRegistryDeps: RegistryDeps = {
     setModifiedMs: (path, timeMs) => utimes(path, new Date(timeMs), new Date(timeMs)),
   },
   random: systemRandom,
-  checkTimers: CHECK_TIMERS,
+  checkTimers: { ...CHECK_TIMERS, after: (ms, run) => startRunningTimer(CHECK_TIMERS, ms, run) },
   readBootId: () => readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => ''),
   isLocalAddress,
   // An agent that has only TTL checks does not load the probes.

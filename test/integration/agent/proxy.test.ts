@@ -8,6 +8,7 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
 import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
+import { getRuntime } from '../../../src/agent/proxy/runtime.js';
 import { RecentIdentities } from '../../../src/agent/registry/identities.js';
 import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/traffic-split.js';
 import {
@@ -339,6 +340,40 @@ describe('load balancing', () => {
       expect(await fixture.readMetric('attempts_total')).toBe(1);
     },
   );
+
+  test.each([
+    ['advance', 'error'],
+    ['stall', 'cancelled'],
+  ] as const)('an abort after a 3 s %s of the agent counts as %s', async (passTime, result) => {
+    const nextRequest = await addManualInstance();
+    for (let i = 0; i < 5; i++)
+      await Promise.all([fixture.send(), nextRequest().then(([, response]) => response.end())]);
+    const request = openRequest(fixture.port).end();
+    const [, response] = await nextRequest();
+    await fixture.time[passTime](3_000);
+    request.destroy();
+    await once(response, 'close');
+    expect(await fixture.readMetric('attempts_total', result)).toBe(1);
+  });
+
+  test('a stall of the agent does not count towards the response timeout', async () => {
+    const nextRequest = await addManualInstance();
+    const result = fixture.send();
+    const [, response] = await nextRequest();
+    await fixture.time.stall(2 * RESPONSE_TIMEOUT_MS);
+    response.end();
+    expect((await result).status).toBe(200);
+  });
+
+  test('a stall of the agent does not count towards the connect timeout', async () => {
+    const endpoint = { host: '127.0.0.1', port: await listen(net.createServer()), isSecure: true };
+    const results: unknown[] = [];
+    getRuntime(fixture.context).dialer.connect(endpoint, 2_000, (result) => results.push(result));
+    await fixture.time.stall(3_000);
+    expect(results).toEqual([]);
+    await fixture.time.advance(2_000);
+    expect(results).toMatchObject([{ reason: 'timeout' }]);
+  });
 
   test('a response that breaks off is a failure, and the client sees it as incomplete', async () => {
     const nextRequest = await addManualInstance();

@@ -127,8 +127,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/registry': {
     imports:
-      'model admission codec catalog lib health client/core client/discovery client/registration protocols/consul-common',
-    types: 'api client agent/*',
+      'model admission codec catalog lib health client/core client/discovery client/registration protocols/consul-common agent/*',
+    types: 'api client',
     packages: 'prom-client node:',
   },
   'agent/config': {
