@@ -20,7 +20,7 @@ import type { Probe } from '../../model/health-check.js';
 import { validateName } from '../../model/path.js';
 import { toDefaultCheckId } from '../../protocols/consul/registration-parser.js';
 import type { AgentSettings, FixedPort } from '../context.js';
-import { needsOwnHost } from '../host-header.js';
+import { PROXY_HOST } from '../host-header.js';
 import type { LocalCheck } from '../registry/service-definition.js';
 import {
   type ConfigEntry,
@@ -180,12 +180,7 @@ export function parseServiceEntry(input: unknown, settings: HostSettings): Servi
     basePath,
     ports: entry['named-ports'],
   });
-  const address = entry.address ?? settings.address;
-  const hostHeader =
-    address !== undefined && needsOwnHost({ ...spec, address })
-      ? `${address}:${spec.port}`
-      : `${spec.service}.rollcall.internal`;
-  const endpoint = { ...spec, address: entry.address ?? OWN_HOST, hostHeader };
+  const endpoint = { ...spec, address: entry.address ?? OWN_HOST };
   // The checks are parsed second, so that an invalid address is not reported as an invalid URL.
   requireValidService({ id, service: { spec, checks: [] } });
   const checks = entry.checks.map((check, i) =>
@@ -198,12 +193,7 @@ export function parseServiceEntry(input: unknown, settings: HostSettings): Servi
   return serviceEntry;
 }
 
-interface CheckedEndpoint extends InstanceEndpoint {
-  /** The Host that the instance gets from the proxy. */
-  readonly hostHeader: string;
-}
-
-function parseCheck(input: unknown, defaultId: string, endpoint: CheckedEndpoint): LocalCheck {
+function parseCheck(input: unknown, defaultId: string, endpoint: InstanceEndpoint): LocalCheck {
   const initial = { status: 'critical', output: '' } as const;
   const definition = { deregisterAfterMs: 0, protocolData: '' };
   if (hasKey(input, 'ttl')) {
@@ -240,11 +230,11 @@ function toSchedule(
 
 function parseTarget(
   { url, method, headers }: v.InferOutput<typeof URL_CHECK>,
-  endpoint: CheckedEndpoint,
+  endpoint: InstanceEndpoint,
 ): Probe['target'] {
   const hasHost = Object.keys(headers ?? {}).some((name) => name.toLowerCase() === 'host');
   const allHeaders =
-    isRelativeProbeUrl(url) && !hasHost ? { ...headers, host: endpoint.hostHeader } : headers;
+    isRelativeProbeUrl(url) && !hasHost ? { ...headers, host: PROXY_HOST } : headers;
   // A server is usually checked at an address that its certificate does not name.
   const settings = toProbeSettings({
     id: '',

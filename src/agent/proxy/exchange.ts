@@ -235,7 +235,7 @@ export class Exchange implements CallHandler {
 
   #getHost(): string {
     const call = this.#call;
-    const rewritesHost = call && (call.service.config.rewritesHost ?? needsOwnHost(call.instance!));
+    const rewritesHost = call && needsOwnHost(call.instance!, call.service.config.rewriteHost);
     return rewritesHost ? this.#pool!.address.authority : this.#target.authority;
   }
 

@@ -2,7 +2,6 @@
 import { resolveBalancingConfig } from '../../client/discovery/balancing-config.js';
 import type { ServiceSettingsView } from '../../client/types.js';
 import {
-  OFF,
   ON,
   PROXY_FIELDS,
   parseNumberInRange,
@@ -13,8 +12,8 @@ import {
 export interface ServiceConfig {
   /** The maximum number of attempts of one call. */
   readonly maxAttempts: number;
-  /** Whether instances get their own address as Host. If undefined, that depends on the instance. */
-  readonly rewritesHost: boolean | undefined;
+  /** The setting as given, for `needsOwnHost`. */
+  readonly rewriteHost: string;
   readonly responseTimeoutMs: number;
   readonly allowedOrigins: readonly string[];
   readonly hasStickyCookie: boolean;
@@ -23,10 +22,9 @@ export interface ServiceConfig {
 export function resolveServiceConfig(settings: ServiceSettingsView): ServiceConfig {
   const get = (name: keyof typeof PROXY_FIELDS): string =>
     settings.fields[PROXY_FIELDS[name]] ?? '';
-  const rewriteHost = get('rewriteHost');
   return {
     maxAttempts: resolveBalancingConfig({}, settings, '').retry?.maxAttempts ?? 1,
-    rewritesHost: rewriteHost === ON || rewriteHost === OFF ? rewriteHost === ON : undefined,
+    rewriteHost: get('rewriteHost'),
     responseTimeoutMs:
       parseNumberInRange(get('responseTimeoutMs'), RESPONSE_TIMEOUT_RANGE) ??
       RESPONSE_TIMEOUT_RANGE[0],

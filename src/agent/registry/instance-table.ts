@@ -12,6 +12,7 @@ import { findCheck, getMaintenanceReason } from '../../model/extension-changes.j
 import { type CheckResult, type Probe, pickResult } from '../../model/health-check.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
+import { CheckHosts } from './check-hosts.js';
 import { InstanceChecks } from './instance-checks.js';
 import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';
 import { PENDING_CHANGES_MAX } from './limits.js';
@@ -50,6 +51,7 @@ export interface Entry {
 export class InstanceTable {
   readonly removed: RemovedInstances;
   readonly #deps: InstanceTableDeps;
+  readonly #checkHosts: CheckHosts;
   readonly #entries = new Map<string, Entry>();
   /** The deregistrations in progress, by key. */
   readonly #removals = new Map<string, Promise<void>>();
@@ -63,11 +65,12 @@ export class InstanceTable {
 
   constructor(deps: InstanceTableDeps, hostMaintenance: string | undefined) {
     this.#deps = deps;
+    this.#checkHosts = new CheckHosts(deps.context);
     this.#hostMaintenance = hostMaintenance;
     const { time, checkTimers } = deps.context;
     this.removed = new RemovedInstances({
       time,
-      loadCheck: (probe) => this.#loadCheck(probe),
+      loadCheck: (probe, record) => this.#loadCheck(probe, record),
       checkTimers,
       enqueue: (change) => this.#enqueue(change),
       restore: (record) => this.#restore(record),
@@ -209,7 +212,7 @@ export class InstanceTable {
     const { service, id } = record.spec;
     const checks = new InstanceChecks({
       time,
-      loadCheck: (probe) => this.#loadCheck(probe, entry),
+      loadCheck: (probe) => this.#loadCheck(probe, entry.record, entry),
       checkTimers,
       onResult: (checkId, result, isCurrent) =>
         this.#changeEntry(entry, () => {
@@ -237,15 +240,24 @@ export class InstanceTable {
   }
 
   /** A path check uses loopback if the advertised address is unknown or not this host's own. */
-  async #loadCheck(probe: Probe | CommandProbe, entry?: Entry): Promise<Check> {
+  async #loadCheck(
+    probe: Probe | CommandProbe,
+    { spec }: InstanceRecord,
+    entry?: Entry,
+  ): Promise<Check> {
     const { loadCheck, isLocalAddress, settings } = this.#deps.context;
-    if (!isOwnHostProbe(probe)) return loadCheck(probe);
+    if ('args' in probe) return loadCheck(probe);
+    if (!isOwnHostProbe(probe)) return this.#checkHosts.loadCheck(probe, spec);
     // The first registration detects the address.
     if ((settings.address ?? this.#detectedAddress) === undefined) await entry?.lastWrite;
     if (entry?.registration?.revision) this.#detectedAddress = entry.registration.instance.address;
     const address = settings.address ?? this.#detectedAddress;
     const isLocal = address !== undefined && (await isLocalAddress(address));
-    return loadCheck(withAddress(probe, isLocal ? address : 'localhost'));
+    const instance = { ...spec, address: address ?? '127.0.0.1' };
+    return this.#checkHosts.loadCheck(
+      withAddress(probe, isLocal ? address : 'localhost'),
+      instance,
+    );
   }
 
   /** Hands the entry's record to its registration, which retries until the cluster has it. */

@@ -3,16 +3,20 @@
  * member, their checks continue for the default suspect timeout, and a response brings them back. They
  * are not stored, so a restart of the agent makes their removal final.
  */
+
+import type { Check } from '../../health/check-loop.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { findCheck } from '../../model/extension-changes.js';
-import type { CheckResult } from '../../model/health-check.js';
+import type { CheckResult, Probe } from '../../model/health-check.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import { InstanceChecks, type InstanceChecksDeps } from './instance-checks.js';
 import { type InstanceRecord, isSameEndpoint, recordResult, toKey } from './instance-record.js';
 import { INSTANCES_MAX } from './limits.js';
+import type { CommandProbe } from './service-definition.js';
 
-interface RemovedInstancesDeps extends Pick<InstanceChecksDeps, 'loadCheck' | 'checkTimers'> {
+interface RemovedInstancesDeps extends Pick<InstanceChecksDeps, 'checkTimers'> {
   readonly time: Pick<Time, 'after' | 'wallMs'>;
+  loadCheck(probe: Probe | CommandProbe, record: InstanceRecord): Promise<Check>;
   /** Runs a change of the instance table after all earlier ones. */
   enqueue(change: () => void): Promise<void>;
   /** Adds the record to the instance table again. */
@@ -48,6 +52,7 @@ export class RemovedInstances {
     const key = toKey(record.spec);
     const checks = new InstanceChecks({
       ...this.#deps,
+      loadCheck: (probe) => this.#deps.loadCheck(probe, record),
       onResult: (checkId, result, isCurrent) =>
         enqueue(() => {
           if (isCurrent()) this.report(key, checkId, result);

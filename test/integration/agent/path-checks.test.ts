@@ -8,6 +8,14 @@ import { until } from '../../support/fault-injection/drill.js';
 
 const SERVICE_HOST = 'web.rollcall.internal';
 
+function load(agent: TestRegistry, file: string): Promise<void> {
+  return agent.reload(
+    parseYamlFile(file, agent.context.settings).flatMap((entry) =>
+      'service' in entry ? { ...entry.service, file: 'web.yaml' } : [],
+    ),
+  );
+}
+
 test.each([
   [undefined, '/up', '200 OK', SERVICE_HOST],
   ['127.0.0.2', '/up', 'connection refused', undefined],
@@ -27,12 +35,7 @@ test.each([
     });
     const agent = await new TestRegistry(cluster.endpoints).start([], { address });
     const file = `{ service: web, port: PORT, checks: [{ rise: 1, fall: 1, url: ${url} }] }`;
-    const entries = parseYamlFile(file.replaceAll('PORT', `${port}`), agent.context.settings);
-    await agent.reload(
-      entries.flatMap((entry) =>
-        'service' in entry ? { ...entry.service, file: 'web.yaml' } : [],
-      ),
-    );
+    await load(agent, file.replaceAll('PORT', `${port}`));
     const view = cluster.connect().discover('web');
     expect(await until(() => view.instances[0]?.checks?.[0]?.output || undefined, 'a result')).toBe(
       output,
@@ -40,3 +43,33 @@ test.each([
     expect(receivedHost).toBe(host?.replace('PORT', `${port}`));
   },
 );
+
+test('a path check follows proxy.rewriteHost, unless it has its own Host', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const { admin } = cluster.connect();
+  await admin.setService('web', { fields: { 'proxy.rewriteHost': 'on' } });
+  const hosts: Record<string, string | undefined> = {};
+  const port = await serveHttp(({ url, headers }, response) => {
+    hosts[url!] = headers.host;
+    response.end();
+  });
+  const agent = await new TestRegistry(cluster.endpoints).start([], { address: '192.0.2.1' });
+  const checks = ['/up', { url: '/own', headers: { Host: SERVICE_HOST } }];
+  await load(agent, JSON.stringify({ service: 'web', port, checks }));
+  const waitForHost = (host: string) =>
+    until(() => agent.time.advance(5_000).then(() => hosts['/up'] === host), host);
+  await waitForHost(`192.0.2.1:${port}`);
+  expect(await until(() => hosts['/own'], 'the other check')).toBe(SERVICE_HOST);
+  await admin.setService('web', { fields: {} });
+  await waitForHost(SERVICE_HOST);
+});
+
+test('an agent that starts in an outage does not fail a server that needs proxy.rewriteHost', async () => {
+  const port: number = await serveHttp(({ headers }, response) =>
+    response.writeHead(headers.host === `127.0.0.1:${port}` ? 200 : 400).end(),
+  );
+  const agent = await new TestRegistry(['127.0.0.1:1']).start([], { address: '127.0.0.1' });
+  await load(agent, `{ service: web, port: ${port}, checks: [{ url: /up, rise: 1 }] }`);
+  await until(async () => (await agent.list())[0] === 'web:UP', 'a passing check');
+});

@@ -153,7 +153,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'hono prom-client node:',
   },
   agent: {
-    imports: 'model rpc lib/time client',
+    imports: 'model codec rpc lib/time client',
     types: 'api protocols/consul',
     packages: 'prom-client node:',
   },

@@ -1,0 +1,82 @@
+/**
+ * Gives path checks the Host that the proxy sends, which depends on `proxy.rewriteHost`. The setting
+ * is polled, because a subscription would send every instance of a service to all of its hosts.
+ */
+import { OFF, ON, PROXY_FIELDS } from '../../codec/balancing-fields.js';
+import { servicePath } from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/service-settings.js';
+import type { Check } from '../../health/check-loop.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import { isRollcallError } from '../../model/errors.js';
+import type { Probe } from '../../model/health-check.js';
+import type { Instance } from '../../model/instance.js';
+import { needsOwnHost, PROXY_HOST } from '../host-header.js';
+import { INSTANCES_MAX, SETTING_REFRESH_MS, SETTING_TIMEOUT_MS } from './limits.js';
+import type { RegistryContext } from './registry-deps.js';
+
+interface Setting {
+  /** Undefined until the cluster has answered. */
+  value?: string;
+  refreshAtMs: number;
+  pendingRead?: Promise<void> | undefined;
+}
+
+export class CheckHosts {
+  readonly #context: RegistryContext;
+  readonly #settings = new LruCache<string, Setting>(INSTANCES_MAX);
+
+  constructor(context: RegistryContext) {
+    this.#context = context;
+  }
+
+  /** While the setting is unknown, either Host may pass, so that an outage fails no instance. */
+  async loadCheck(
+    probe: Probe,
+    instance: Pick<Instance, 'service' | 'protocol' | 'address' | 'port'>,
+  ): Promise<Check> {
+    const { loadCheck } = this.#context;
+    const { target } = probe;
+    if (target.kind !== 'http' || target.headers.host?.[0] !== PROXY_HOST) return loadCheck(probe);
+    const load = (rewriteHost: string): Promise<Check> => {
+      const host = needsOwnHost(instance, rewriteHost)
+        ? formatHostPort(instance.address, instance.port)
+        : `${instance.service}.rollcall.internal`;
+      const headers = { ...target.headers, host: [host] };
+      return loadCheck({ ...probe, target: { ...target, headers } });
+    };
+    const setting = await this.#getSetting(instance.service);
+    const { value } = setting;
+    const check = await load(value ?? OFF);
+    return async (signal) => {
+      const result = await check(signal);
+      if (result.status === 'passing' || result.connectFailed) return result;
+      // The server may have rejected the Host because the setting has changed.
+      setting.refreshAtMs = 0;
+      return value === undefined ? (await load(ON))(signal) : result;
+    };
+  }
+
+  async #getSetting(service: string): Promise<Setting> {
+    const setting = this.#settings.get(service) ?? { refreshAtMs: 0 };
+    this.#settings.set(service, setting);
+    if (this.#context.time.nowMs() >= setting.refreshAtMs)
+      setting.pendingRead ??= this.#read(service, setting).finally(() => {
+        setting.pendingRead = undefined;
+      });
+    await setting.pendingRead;
+    return setting;
+  }
+
+  async #read(service: string, setting: Setting): Promise<void> {
+    const { client, time } = this.#context;
+    setting.refreshAtMs = time.nowMs() + SETTING_REFRESH_MS;
+    try {
+      const node = await client.get(servicePath(service), { timeoutMs: SETTING_TIMEOUT_MS });
+      setting.value = (node && decodeSettings(node.data))?.fields[PROXY_FIELDS.rewriteHost] ?? '';
+    } catch (error) {
+      // The last value stays in effect. A token that may only register gets the default.
+      if (isRollcallError(error, 'DENIED')) setting.value ??= '';
+    }
+  }
+}
