@@ -22,7 +22,7 @@ export interface AgentSettings {
   readonly sessionTimeoutMs: number;
   /** If true, a local client without a token registers with the agent's own. */
   readonly allowsLocalRegistration: boolean;
-  /** The host names that the HTTP APIs accept besides `localhost` and IP addresses. */
+  /** The host names that the HTTP APIs and fixed ports accept besides `localhost` and IP addresses. */
   readonly allowedHosts?: readonly string[] | undefined;
   /** The request header whose value keeps a caller on one side of a traffic split. */
   readonly stickyHeader: string;

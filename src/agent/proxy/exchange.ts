@@ -105,7 +105,7 @@ export class Exchange implements CallHandler {
     const { url, headers } = this.#request;
     this.#wantsUpgrade = wantsUpgrade;
     try {
-      const target = parseTarget(url!, headers, route?.service);
+      const target = parseTarget(url!, headers, route?.service, this.#runtime.allowedHosts);
       if (target.service === undefined && this.#runtime.network)
         throw createNotAServiceError(target.endpoint.host);
       this.#target = target;

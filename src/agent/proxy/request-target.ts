@@ -41,14 +41,15 @@ export function parseServiceHost(authority: string): string | undefined {
 
 /**
  * Returns the target of a request. `fixedService` is the service of the fixed port on which it
- * arrived, if any.
+ * arrived, if any. Such a port accepts `allowedHosts` besides local names.
  *
  * @throws {ProxyError} if the request must be rejected.
  */
 export function parseTarget(
   url: string,
   headers: IncomingHttpHeaders,
-  fixedService?: string,
+  fixedService: string | undefined,
+  allowedHosts: readonly string[],
 ): ServiceTarget | ExternalTarget {
   let authority = headers.host ?? '';
   let path = url;
@@ -59,7 +60,12 @@ export function parseTarget(
   }
   const service = fixedService ?? parseServiceHost(authority);
   // Any other name may belong to a website that resolves it to this host (DNS rebinding).
-  if (service === undefined || (fixedService !== undefined && !isLocalHost(authority)))
+  if (fixedService !== undefined && !isAllowedHost(authority, allowedHosts))
+    throw new ProxyError(
+      'unknown_host',
+      `the host "${authority}" is not allowed on this port: add its name to the agent's --allowed-hosts, or use localhost or an IP address`,
+    );
+  if (service === undefined)
     throw new ProxyError(
       'unknown_host',
       `the host "${authority}" does not name a service: use SERVICE.localhost or SERVICE.rollcall.internal`,
@@ -85,8 +91,9 @@ function parseAuthority(authority: string, defaultPort = 80) {
   return parseHostPort(authority) ?? parseHostPort(`${authority}:${defaultPort}`);
 }
 
-function isLocalHost(authority: string): boolean {
+function isAllowedHost(authority: string, allowedHosts: readonly string[]): boolean {
   const host = parseAuthority(authority)?.host.toLowerCase() ?? '';
+  if (allowedHosts.includes(host)) return true;
   return isIP(host) !== 0 || isLoopback(host) || parseServiceHost(host) !== undefined;
 }
 

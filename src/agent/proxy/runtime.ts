@@ -1,6 +1,7 @@
 /** The state that the proxy and the fixed ports of one agent share. */
 
 import type { Logger, Time } from '../../lib/environment.js';
+import { parseHostName } from '../../lib/net/address.js';
 import type { InheritedSockets } from '../../rpc/inherited-sockets.js';
 import type { AgentContext, NetworkAccess } from '../context.js';
 import { RunningClock } from '../running-time.js';
@@ -17,6 +18,8 @@ export interface ProxyRuntime {
   readonly inheritedSockets?: InheritedSockets | undefined;
   /** The name of the sticky header, in lowercase. */
   readonly stickyHeader: string;
+  /** The names in `--allowed-hosts`, in lowercase. */
+  readonly allowedHosts: readonly string[];
   readonly metrics: ProxyMetrics;
   readonly network: NetworkAccess | undefined;
   readonly dialer: Dialer;
@@ -41,6 +44,7 @@ function createRuntime(context: AgentContext): ProxyRuntime {
     logger,
     inheritedSockets: context.inheritedSockets,
     stickyHeader: settings.stickyHeader.toLowerCase(),
+    allowedHosts: settings.allowedHosts?.map(parseHostName) ?? [],
     metrics,
     network: context.network,
     dialer: new Dialer(time, context.network === undefined),

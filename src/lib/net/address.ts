@@ -50,6 +50,11 @@ export function extractHost(endpoint: string): string {
   return hasBrackets ? endpoint.slice(1, colonIndex - 1) : endpoint.slice(0, colonIndex);
 }
 
+/** Returns the lowercase host name from HOST or HOST:PORT. */
+export function parseHostName(host: string): string {
+  return extractHost(/:\d+$/.test(host) ? host : `${host}:80`).toLowerCase();
+}
+
 /** Formats the remote address and port of a socket for log messages. */
 export function formatRemoteAddress(socket: {
   readonly remoteAddress?: string | undefined;

@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { extractHost, formatRemoteAddress, isLoopback } from '../../lib/net/address.js';
+import { formatRemoteAddress, isLoopback, parseHostName } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
 
@@ -65,9 +65,4 @@ export class HostCheck {
       return [clientAddress, httpAddress, peerAddress, configuredAddress].some(matchesRequestHost);
     });
   }
-}
-
-/** Returns the lowercase host name from HOST or HOST:PORT. */
-export function parseHostName(host: string): string {
-  return extractHost(/:\d+$/.test(host) ? host : `${host}:80`).toLowerCase();
 }

@@ -9,7 +9,7 @@ import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
 import type { SharedBudget } from '../../admission/fair-share.js';
 import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { formatHostPort, isLoopback, unmapIpv4 } from '../../lib/net/address.js';
+import { formatHostPort, isLoopback, parseHostName, unmapIpv4 } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { UI_SESSION_HEADER } from '../../model/ui-headers.js';
 import type {
@@ -18,7 +18,6 @@ import type {
 } from '../../security/auth/token-authenticator.js';
 import type { MemberApi } from '../../server/member-api.js';
 import { isFromThisMachine } from '../client-listener.js';
-import { parseHostName } from '../http-common/host-check.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
 import { type UiSession, UiSessions } from './ui-sessions.js';
 

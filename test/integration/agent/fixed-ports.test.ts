@@ -271,3 +271,16 @@ test('TCP ports and CONNECT tunnels report connects instead of requests, and fai
       reports: [{ new: { requests: 0, failures: 0, times: connects } }],
     });
 });
+
+test('an HTTP port forwards a public Host only if it is in --allowed-hosts', async () => {
+  await fixture.register('db', await serveHttp(({ headers }, reply) => reply.end(headers.host)));
+  await apply(define({ protocol: 'http' }));
+  for (const host of ['shop.example', 'SHOP.example:8443'])
+    expect((await send(port, { headers: { host } })).body).toBe(host);
+  const headers = { host: 'a.shop.example', 'x-forwarded-host': 'shop.example' };
+  expect(await send(port, { headers })).toMatchObject({
+    status: 421,
+    body: expect.stringContaining('--allowed-hosts'),
+  });
+  expect((await fixture.send({ headers: { host: 'shop.example' } })).status).toBe(421);
+});

@@ -34,6 +34,7 @@ export async function startProxyFixture() {
       dataDir: '',
       sessionTimeoutMs: 30_000,
       allowsLocalRegistration: false,
+      allowedHosts: ['Shop.example'],
       stickyHeader: 'X-User',
     },
     time,

@@ -77,7 +77,7 @@ export function addAgent(program: Command): void {
       '--allow-local-registration',
       "let local clients without a token register with the agent's token",
     )
-    .option('--allowed-hosts <name,…>', 'other host names of the REST and Consul APIs', parseHosts)
+    .option('--allowed-hosts <name,…>', 'other host names of the APIs and fixed ports', parseHosts)
     .option(
       '--sticky-header <name>',
       'request header that keeps a user on one side of a traffic split',
