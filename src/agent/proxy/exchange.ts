@@ -336,7 +336,7 @@ export class Exchange implements CallHandler {
       // If the instance responded before it had the whole request, the connection is not reusable.
       if (upstream.writableFinished) this.#upstream = undefined;
       forwardTrailers(source, response);
-      response.end(lastChunk);
+      this.#runtime.writeBatch.add(() => response.end(lastChunk));
     });
     source.on('error', () => {
       if (this.#upstream !== upstream) return;

@@ -8,6 +8,7 @@ import { RunningClock } from '../running-time.js';
 import { Dialer } from './dialer.js';
 import { ProxyMetrics } from './metrics.js';
 import { ServiceTable } from './services.js';
+import { WriteBatch } from './write-batch.js';
 
 export interface ProxyRuntime {
   readonly time: Time;
@@ -24,6 +25,7 @@ export interface ProxyRuntime {
   readonly network: NetworkAccess | undefined;
   readonly dialer: Dialer;
   readonly services: ServiceTable;
+  readonly writeBatch: WriteBatch;
 }
 
 const runtimes = new WeakMap<AgentContext, ProxyRuntime>();
@@ -49,5 +51,6 @@ function createRuntime(context: AgentContext): ProxyRuntime {
     network: context.network,
     dialer: new Dialer(time, context.network === undefined),
     services: new ServiceTable(context, metrics),
+    writeBatch: new WriteBatch(),
   };
 }
