@@ -28,11 +28,13 @@ const CONTAINER = v.object({
     Ports: v.nullish(v.record(v.string(), v.nullish(v.array(BINDING), [])), {}),
   }),
 });
+/** An event's attributes include the container's labels, so another value is not an error. */
+const SIGNAL = v.fallback(v.optional(v.pipe(v.string(), v.digits(), v.maxLength(2))), undefined);
 const EVENT = v.object({
   Action: v.string(),
   Actor: v.object({
     ID,
-    Attributes: v.nullish(v.object({ signal: v.optional(v.pipe(v.string(), v.maxLength(2))) }), {}),
+    Attributes: v.nullish(v.object({ signal: SIGNAL }), {}),
   }),
   timeNano: v.number(),
 });

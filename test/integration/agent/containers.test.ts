@@ -194,6 +194,15 @@ test("a revoked token is reported and not replaced by the agent's, and a new one
   await poll(readStates).toEqual(['UP']);
 });
 
+test('a label named "signal" on one container does not hide the stop of another', async () => {
+  // Engines copy a container's labels into the attributes of its events.
+  const Actor = { ID: 'bad', Attributes: { signal: 'traces' } };
+  for (const Action of ['start', 'kill']) engine.emit({ ...docker.kill, Action, Actor });
+  sendSignal('15');
+  await poll(readStates).toEqual([]);
+  expect(watcher.isEngineUnreadable).toBe(false);
+});
+
 test('an agent that restarts without --containers deregisters the containers', async () => {
   await stop();
   await agent.start();
