@@ -8,6 +8,7 @@ import { isRollcallError } from '../../model/errors.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { AgentContext } from '../context.js';
 import type { ContainerServices } from '../registry/container-services.js';
+import { checkToken } from '../token-file.js';
 import { getName, hasEnded, isRunning, toService } from './container-definition.js';
 import { type Container, type ContainerEvent, EngineClient } from './engine-client.js';
 import {
@@ -53,7 +54,7 @@ export class ContainerWatcher {
   /** Starts to watch, without waiting for the engine. */
   constructor(deps: ContainerWatcherDeps) {
     this.#deps = deps;
-    this.#token = deps.readToken();
+    this.#token = this.#readToken();
     this.#engine = new EngineClient(deps.socketPath, deps.time);
     const schedule = { time: deps.time, getIntervalMs: () => LIST_INTERVAL_MS };
     void runPeriodically(() => this.#watchEvents(), schedule, this.#controller.signal);
@@ -179,10 +180,14 @@ export class ContainerWatcher {
     );
   }
 
+  #readToken(): string {
+    return checkToken(this.#deps.readToken());
+  }
+
   /** Each instance gets a new token at its next inspection. */
   #refreshToken(): void {
     try {
-      this.#token = this.#deps.readToken();
+      this.#token = this.#readToken();
       this.#isTokenUnreadable = false;
     } catch (error) {
       const text = `cannot read --containers-token-file, so its last token stays in use: ${(error as Error).message}`;

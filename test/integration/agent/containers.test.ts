@@ -203,6 +203,14 @@ test('a label named "signal" on one container does not hide the stop of another'
   expect(watcher.isEngineUnreadable).toBe(false);
 });
 
+test('a malformed token is reported, and the last one stays in use', async () => {
+  const before = await read();
+  token = 'two\nlines';
+  await waitForInspection();
+  expect(await read()).toEqual(before);
+  expect(agent.logs.map(({ event }) => event)).toEqual(['agent.config_invalid']);
+});
+
 test('an agent that restarts without --containers deregisters the containers', async () => {
   await stop();
   await agent.start();
