@@ -84,6 +84,7 @@ export class ContainerWatcher {
       for (const id of [...this.#deps.services.ids, ...listed]) this.#watch(id);
       for (const container of this.#containers.values()) {
         const isListed = listed.has(container.id);
+        if (this.#deps.services.needsInspection(container.id)) container.listsUntilDue = 0;
         if (--container.listsUntilDue > 0 && container.isListed === isListed) continue;
         container.isListed = isListed;
         container.listsUntilDue = INSPECT_INTERVAL_MS / LIST_INTERVAL_MS;
@@ -112,7 +113,10 @@ export class ContainerWatcher {
     if (Action === 'start') container.signalTimes.clear();
     if (Action === 'kill' && Actor.Attributes.signal !== undefined) {
       container.signalTimes.set(Number(Actor.Attributes.signal), timeNano / 1e6);
-      if (container.details !== undefined) void this.#apply(container);
+      const { details, signalTimes } = container;
+      // The details may be old, so they can end an instance but not confirm it.
+      if (details !== undefined && !isRunning(details, signalTimes, this.#deps.time.wallMs()))
+        void this.#apply(container);
     }
     // It is inspected now and after the next list, because an event may precede its change.
     container.listsUntilDue = 0;

@@ -5,6 +5,7 @@ import { withCheck } from '../../model/extension-changes.js';
 import type { AgentContext } from '../context.js';
 import {
   fromDefinition,
+  hasUnconfirmedPort,
   type InstanceRecord,
   toKey,
   toStamp,
@@ -33,6 +34,12 @@ export class ContainerServices {
   /** The IDs of the containers that were set and not removed, also by the previous run. */
   get ids(): string[] {
     return [...this.#records.keys()];
+  }
+
+  /** Returns whether the container's instance stays DOWN until the next `set`. */
+  needsInspection(id: string): boolean {
+    const entry = this.#findEntry(id);
+    return entry !== undefined && hasUnconfirmedPort(entry.record);
   }
 
   /** Rejects with INVALID_ARGUMENT if the instance is invalid, or its ID belongs to another. */

@@ -17,6 +17,7 @@ import {
   type CheckResult,
   type CheckSpec,
   type HealthCheck,
+  hasNoResponse,
   isProbe,
   pickResult,
 } from '../../model/health-check.js';
@@ -45,6 +46,10 @@ export interface InstanceRecord {
 
 /** Stands in for the address of this host, which may not have been detected yet. */
 const PLACEHOLDER_ADDRESS = '127.0.0.1';
+const UNCONFIRMED_PORT: CheckResult = {
+  status: 'critical',
+  output: 'the port was closed, and the engine has not confirmed that the container still has it',
+};
 
 export function toKey({ service, id }: InstanceRef): string {
   return `${service}/${id}`;
@@ -114,7 +119,22 @@ export function recordResult(
 ): InstanceRecord {
   const check = findCheck(record.extension, checkId);
   if (check === undefined || !isNewResult(record.extension, check, result)) return record;
-  return { ...record, extension: withResult(record.extension, { check, result }, toStamp(time)) };
+  const extension = withResult(record.extension, { check, result }, toStamp(time));
+  const next = { ...record, extension };
+  const hasReopened = hasNoResponse(check) && result.status === 'passing';
+  const engineCheck = findEngineCheck(record);
+  if (!hasReopened || engineCheck === undefined) return next;
+  // Another process may have the port now. A restarting engine assigns ports before it responds.
+  return recordResult(next, { checkId: engineCheck.id, result: UNCONFIRMED_PORT }, time);
+}
+
+/** Returns whether a container's port has reopened since the engine last reported on it. */
+export function hasUnconfirmedPort(record: InstanceRecord): boolean {
+  return findEngineCheck(record)?.output === UNCONFIRMED_PORT.output;
+}
+
+function findEngineCheck({ container, extension }: InstanceRecord): HealthCheck | undefined {
+  return container && extension.health.checks.find(({ kind }) => kind === 'custom');
 }
 
 /** Returns the record with all its checks critical and without a result. */

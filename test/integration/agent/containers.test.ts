@@ -211,6 +211,19 @@ test('a malformed token is reported, and the last one stays in use', async () =>
   expect(agent.logs.map(({ event }) => event)).toEqual(['agent.config_invalid']);
 });
 
+test('a port that reopens is not UP until the engine confirms that the container has it', async () => {
+  const { port } = server.address() as AddressInfo;
+  const readPortCheck = async () => (await read())[0]?.checks?.[1]?.status;
+  engine.stop();
+  server.close();
+  await poll(readPortCheck).toBe('critical');
+  server.listen(port, '127.0.0.1');
+  await poll(readPortCheck).toBe('passing');
+  expect(await readStates()).toEqual(['DOWN']);
+  await engine.start();
+  await poll(readStates).toEqual(['UP']);
+});
+
 test('an agent that restarts without --containers deregisters the containers', async () => {
   await stop();
   await agent.start();
