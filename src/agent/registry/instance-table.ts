@@ -137,12 +137,15 @@ export class InstanceTable {
     const session = this.#deps.sessions.get(record.token);
     this.removed.deleteReplacedBy(record);
     const previous = this.#entries.get(key);
-    if (previous !== undefined && previous.session !== session) this.#unregister(previous);
-    const entry = this.#entries.get(key) ?? this.#createEntry(record, session);
+    const isMoved = previous !== undefined && previous.session !== session;
+    const isTakeover = isMoved && canTakeOver(previous, record);
+    if (isMoved && !isTakeover) this.#unregister(previous);
+    const entry = previous === undefined || isMoved ? this.#createEntry(record, session) : previous;
     this.#entries.set(key, entry);
     this.#incarnation = Math.max(this.#incarnation, record.incarnation);
     entry.record = record;
     this.#write(entry);
+    if (isTakeover) this.#unregister(previous, entry.lastWrite);
     entry.checks.update(record);
     return entry;
   }
@@ -347,16 +350,29 @@ export class InstanceTable {
     void this.set(record);
   }
 
-  #unregister({ record, session, pendingRegistration, checks }: Entry): void {
+  /** The instance outlasts the attempt `takeover` only, because its checks no longer run. */
+  #unregister(entry: Entry, takeover?: Promise<unknown>): void {
+    const { record, session, pendingRegistration, checks } = entry;
     const key = toKey(record.spec);
-    this.#entries.delete(key);
+    if (this.#entries.get(key) === entry) this.#entries.delete(key);
     checks.stop();
-    const removal = session.remove(pendingRegistration).then(() => {
+    const remove = () => session.remove(pendingRegistration);
+    const removal = (takeover?.then(remove) ?? remove()).then(() => {
       if (this.#removals.get(key) === removal) this.#removals.delete(key);
       this.#deps.sessions.closeIfUnused(record.token);
     });
     this.#removals.set(key, removal);
   }
+}
+
+/**
+ * Returns whether a container's new token can replace its registration without a gap, which the
+ * cluster allows at the same address. One that still retries could replace its successor in turn.
+ */
+function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boolean {
+  const isSameContainer =
+    next.container !== undefined && next.container.id === record.container?.id;
+  return isSameContainer && registration?.isSynced === true;
 }
 
 function isServed({ state, suspect }: Instance): boolean {

@@ -224,6 +224,24 @@ test('a port that reopens is not UP until the engine confirms that the container
   await poll(readStates).toEqual(['UP']);
 });
 
+test('an instance stays registered while its token is rotated, also a second time', async () => {
+  for (const name of ['containers', 'next']) {
+    const { incarnation, createRevision } = (await read())[0]!;
+    const options = { roles: ['service'], ...(name === 'containers' && { overlapMs: 3_600_000 }) };
+    token = await client.admin.access.createToken(name, options);
+    await poll(async () => (await read())[0]?.incarnation).toBeGreaterThan(incarnation);
+    await waitForInspection();
+    expect(await read()).toMatchObject([{ state: 'UP', createRevision }]);
+  }
+  engine.containers.clear();
+  await poll(readStates).toEqual([]);
+});
+
+test('a new token that is refused leaves no instance without checks behind', async () => {
+  token = await client.admin.access.createToken('next', { roles: ['caller'] });
+  await poll(readStates).toEqual([]);
+});
+
 test('an agent that restarts without --containers deregisters the containers', async () => {
   await stop();
   await agent.start();
