@@ -85,8 +85,11 @@ export class AdmissionQueue {
     const waiting = this.#waiting;
     this.#acceptsSinceBatch = 0;
     for (let i = 0; i < limits.BATCH_SIZE && waiting.length > 0; i++) {
-      const isSlow = nowMs - waiting[0]!.sinceMs >= limits.QUEUE_LIFO_MS;
-      this.#start((isSlow ? waiting.pop() : waiting.shift())!.job);
+      const delayMs = nowMs - waiting[0]!.sinceMs;
+      // Callers that reconnect after each response would otherwise starve the oldest.
+      const takesOldest =
+        delayMs < limits.QUEUE_LIFO_MS || (delayMs >= limits.QUEUE_AGING_MS && i % 2 === 0);
+      this.#start((takesOldest ? waiting.shift() : waiting.pop())!.job);
     }
   }
 

@@ -25,6 +25,8 @@ export const ACCEPTS_PER_BATCH_MAX = 64;
 export const QUEUE_LENGTH_MAX = CONNECTIONS_MAX / 2;
 /** The newest connection is served first once the oldest has waited this long. */
 export const QUEUE_LIFO_MS = 100;
+/** Connections that have waited this long get half of each batch. It exceeds a timeout of 1 s. */
+export const QUEUE_AGING_MS = 1_500;
 /** A connection is rejected after it has waited this long. The burst after a restart takes less. */
 export const QUEUE_TIMEOUT_MS = 5_000;
 

@@ -43,6 +43,16 @@ test.each([
   expect(started).toEqual(expected);
 });
 
+test('newer connections do not starve those whose callers keep waiting', async () => {
+  const { add, keepAccepting, started } = createQueue();
+  for (let i = 0; i < limits.BATCH_SIZE; i++) add('old');
+  await keepAccepting(5, limits.QUEUE_TIMEOUT_MS / 2);
+  for (let i = 0; i < limits.BATCH_SIZE; i++) add('new');
+  await keepAccepting(5);
+  while (started.length < 2 * limits.BATCH_SIZE) await nextIteration();
+  expect(started.slice(0, 4)).toEqual(['old', 'new', 'old', 'new']);
+});
+
 test.each([
   [100, limits.ACCEPTS_PER_BATCH_MAX],
   [limits.QUEUE_LENGTH_MAX, 2],
