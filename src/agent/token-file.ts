@@ -3,7 +3,7 @@ import { createCachedFileReader } from '../client/core/token.js';
 import { validateTokenCharacters } from '../codec/api-token.js';
 
 /** Returns the content of a token file, or throws if it cannot be sent as a token. */
-export function checkToken(text: string): string {
+function checkToken(text: string): string {
   const error = text === '' ? 'the file is empty' : validateTokenCharacters(text);
   if (error !== undefined) throw new Error(error);
   return text;

@@ -8,7 +8,6 @@ import { isRollcallError } from '../../model/errors.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { AgentContext } from '../context.js';
 import type { ContainerServices } from '../registry/container-services.js';
-import { checkToken } from '../token-file.js';
 import { getName, hasEnded, isRunning, toService } from './container-definition.js';
 import { type Container, type ContainerEvent, EngineClient } from './engine-client.js';
 import {
@@ -17,9 +16,11 @@ import {
   INSPECTIONS_MAX,
   LIST_INTERVAL_MS,
   STOPPING_MS_MAX,
+  TOKEN_INTERVAL_MS,
 } from './limits.js';
 
-export interface ContainerWatcherDeps extends Pick<AgentContext, 'settings' | 'time' | 'logger'> {
+export interface ContainerWatcherDeps
+  extends Pick<AgentContext, 'settings' | 'time' | 'logger' | 'connect'> {
   readonly socketPath: string;
   readonly services: ContainerServices;
   /** Returns the token to register with, which is never empty, or throws. */
@@ -49,16 +50,18 @@ export class ContainerWatcher {
   readonly #failures = new Set<string>();
   readonly #controller = new AbortController();
   #token: string;
-  #isTokenUnreadable = false;
+  #isTokenUnusable = false;
 
   /** Starts to watch, without waiting for the engine. */
   constructor(deps: ContainerWatcherDeps) {
     this.#deps = deps;
-    this.#token = this.#readToken();
+    this.#token = deps.readToken();
     this.#engine = new EngineClient(deps.socketPath, deps.time);
     const schedule = { time: deps.time, getIntervalMs: () => LIST_INTERVAL_MS };
     void runPeriodically(() => this.#watchEvents(), schedule, this.#controller.signal);
     void runPeriodically(() => this.#list(), schedule, this.#controller.signal);
+    const tokenSchedule = { time: deps.time, getIntervalMs: () => TOKEN_INTERVAL_MS };
+    void runPeriodically(() => this.#refreshToken(), tokenSchedule, this.#controller.signal);
   }
 
   get isEngineUnreadable(): boolean {
@@ -78,7 +81,6 @@ export class ContainerWatcher {
   }
 
   async #list(): Promise<void> {
-    this.#refreshToken();
     await this.#attempt('list the containers', async () => {
       const listed = new Set(await this.#engine.list());
       for (const id of [...this.#deps.services.ids, ...listed]) this.#watch(id);
@@ -184,19 +186,23 @@ export class ContainerWatcher {
     );
   }
 
-  #readToken(): string {
-    return checkToken(this.#deps.readToken());
-  }
-
-  /** Each instance gets a new token at its next inspection. */
-  #refreshToken(): void {
+  /** The cluster must know a new token first, because a wrong one would deregister all instances. */
+  async #refreshToken(): Promise<void> {
     try {
-      this.#token = this.#readToken();
-      this.#isTokenUnreadable = false;
+      const token = this.#deps.readToken();
+      if (token !== this.#token) {
+        const client = this.#deps.connect({ token });
+        await client.admin.access
+          .explain({ verb: 'read', path: '/' })
+          .finally(() => client.close());
+        this.#token = token;
+        for (const container of this.#containers.values()) container.listsUntilDue = 0;
+      }
+      this.#isTokenUnusable = false;
     } catch (error) {
-      const text = `cannot read --containers-token-file, so its last token stays in use: ${(error as Error).message}`;
-      if (!this.#isTokenUnreadable) this.#deps.logger.warn({ event: 'agent.config_invalid' }, text);
-      this.#isTokenUnreadable = true;
+      const text = `cannot use --containers-token-file, so its last token stays in use: ${(error as Error).message}`;
+      if (!this.#isTokenUnusable) this.#deps.logger.warn({ event: 'agent.config_invalid' }, text);
+      this.#isTokenUnusable = true;
     }
   }
 

@@ -4,6 +4,8 @@
 export const LIST_INTERVAL_MS = 1_000;
 /** How often a container without events is inspected, in case an event was lost. */
 export const INSPECT_INTERVAL_MS = 15_000;
+/** How often the token file is read. A refused token costs a connection to the cluster each time. */
+export const TOKEN_INTERVAL_MS = 10_000;
 /** The timeout of a request. An engine that starts many containers at once takes seconds. */
 export const REQUEST_TIMEOUT_MS = 5_000;
 /** Maximum number of concurrent inspections. A few containers that hang do not delay the others. */

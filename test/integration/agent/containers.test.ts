@@ -203,13 +203,17 @@ test('a label named "signal" on one container does not hide the stop of another'
   expect(watcher.isEngineUnreadable).toBe(false);
 });
 
-test('a malformed token is reported, and the last one stays in use', async () => {
-  const before = await read();
-  token = 'two\nlines';
-  await waitForInspection();
-  expect(await read()).toEqual(before);
-  expect(agent.logs.map(({ event }) => event)).toEqual(['agent.config_invalid']);
-});
+test.each(['two\nlines', 'rct_trunc'])(
+  'the token %j does not replace the last one',
+  async (text) => {
+    const before = await read();
+    token = text;
+    await poll(() => agent.logs).not.toEqual([]);
+    await waitForInspection();
+    expect(await read()).toEqual(before);
+    expect(agent.logs.map(({ event }) => event)).toEqual(['agent.config_invalid']);
+  },
+);
 
 test('a port that reopens is not UP until the engine confirms that the container has it', async () => {
   const { port } = server.address() as AddressInfo;
@@ -237,7 +241,7 @@ test('an instance stays registered while its token is rotated, also a second tim
   await poll(readStates).toEqual([]);
 });
 
-test('a new token that is refused leaves no instance without checks behind', async () => {
+test('a new token that may not register leaves no instance without checks behind', async () => {
   token = await client.admin.access.createToken('next', { roles: ['caller'] });
   await poll(readStates).toEqual([]);
 });
