@@ -123,13 +123,14 @@ export function createStreamRegistrant(system: System, server: Server): Registra
         if (!wasAcked()) return reopen();
         wasAcked = link.pingMember();
       });
+      // Until the close has arrived, the member's keepalive must treat the connection as open.
+      const closeLink = () => link.toMember(0, () => link.closeByClient());
       // After a power loss, the member's pings get no response.
-      program.onExit((mode) => mode === 'exit' && link.closeByClient());
+      program.onExit((mode) => mode === 'exit' && closeLink());
       close = () => {
         isOpen = false;
         stopPings();
-        // Until the close has arrived, the member's keepalive must treat the connection as open.
-        link.toMember(0, () => link.closeByClient());
+        closeLink();
       };
     };
     open();
