@@ -129,8 +129,12 @@ async function explainService(client: Client, service: string, output: Output): 
   };
   const agentLines = await explainServiceAgents(client, service, listDeparted(serviceState));
   const isEmpty = instances.length + departures.length + agentLines.length === 0;
-  if (isEmpty && !(await client.admin.service(service)).exists)
-    throw await serviceNotFoundError(client, service);
+  if (isEmpty && !(await client.admin.service(service)).exists) {
+    // The cluster does not learn the service of an invalid container or service file.
+    const { message, hint } = await serviceNotFoundError(client, service);
+    const agentHint = "if an agent should register it, see `rollcall hosts` and the agent's log";
+    throw new Failure(message, `${hint}; ${agentHint}`);
+  }
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
   const versions = parseVersionPolicy(await readSettings(client, service));
   const lines = [

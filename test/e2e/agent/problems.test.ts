@@ -96,6 +96,7 @@ test('a service whose only registration is refused is explained, but only to its
   expect((await run('hosts')).out).toMatch(/host1 +DEGRADED .*registration_refused/);
   expect((await run('why', 'web')).out).toContain('cannot register web (DENIED)');
   expect((await run('why', 'web/host1-8000')).err).toContain('cannot register web (DENIED)');
+  expect((await run('why', 'unreported')).err).toContain('`rollcall hosts`');
 
   await access.setRole('web-reader', ['read web']);
   const token = await access.createToken('reader', { roles: ['web-reader'] });
