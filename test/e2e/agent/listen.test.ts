@@ -65,6 +65,7 @@ async function setUp() {
     '--allow-local-registration',
     `--metrics-listen=${BRIDGE}:${metrics}`,
   );
+  expect(agent.process.lines).toContainEqual(mentioning(`also on ${BRIDGE}`));
   return { ...agent.ports, metrics, client, port };
 }
 

@@ -38,6 +38,7 @@ export async function runAgent(
       throw new Failure(describeError(error));
     });
     const listeners = Object.entries(agent.addresses).map((entry) => `  ${entry.join(' ')}`);
+    if (options.network !== undefined) listeners.push(`  also on ${options.network.host}`);
     printLine(`ready  agent ${host}${listeners.join('')}`);
     await keepAliveUntilAbort(stopSignal);
     logger.info({ cause: stopSignal.reason }, 'stopping');
