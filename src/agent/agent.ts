@@ -138,7 +138,7 @@ export class Agent {
 
   /**
    * Drains and deregisters all instances. The local APIs and the proxy go on serving. Rejects with
-   * UNAVAILABLE if the cluster is down; the instances then time out.
+   * UNAVAILABLE if the cluster is down or refuses the agent; the instances then time out.
    */
   leave(): Promise<void> {
     this.#notReadyReason = 'the agent has left the cluster';
@@ -146,10 +146,12 @@ export class Agent {
       this.#containers?.close();
       await this.#registry.leave();
       // The SDK closes a registration without an error even if it cannot reach the cluster.
-      const status = await this.#context.client.status().catch(() => undefined);
-      if (status?.hasQuorum) return;
-      const text =
-        'the cluster is unreachable or has no quorum, so the instances of this host may stay registered until their sessions time out';
+      const cause = await this.#context.client.status().then(
+        ({ hasQuorum }) => (hasQuorum ? undefined : 'the cluster has no quorum'),
+        (error: Error) => `the agent cannot read the cluster's status: ${error.message}`,
+      );
+      if (cause === undefined) return;
+      const text = `the instances of this host may stay registered until their sessions time out, because ${cause}`;
       throw new RollcallError('UNAVAILABLE', text);
     });
   }

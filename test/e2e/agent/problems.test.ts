@@ -125,3 +125,10 @@ test('an agent without registrations reports each refused token until it is repl
   const metrics = await fetch(`http://127.0.0.1:${agent.ports.http}/metrics`);
   expect(await metrics.text()).toContain('problem{reason="stale"} 0');
 }, 180_000);
+
+test('leave names a refused token as the cause of its failure', async () => {
+  const { agent, tokenFile } = await setUp();
+  writeFileSync(tokenFile, `rct_unknown.${'s'.repeat(43)}`);
+  await agent.start('--token-file', tokenFile);
+  expect((await agent.control('leave')).err).toContain('UNAUTHENTICATED');
+}, 180_000);
