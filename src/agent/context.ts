@@ -30,6 +30,8 @@ export interface AgentSettings {
 
 /** The restriction of listeners whose clients are not trusted like programs on loopback. */
 export interface NetworkAccess {
+  /** The IP address of the listeners. */
+  readonly host: string;
   /** Comma-separated CIDR ranges. */
   readonly allowedNetworks: string;
   /** Returns whether the client is in those ranges, and rejects its connection otherwise. */

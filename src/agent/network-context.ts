@@ -36,6 +36,10 @@ export function createNetworkContext(agent: AgentContext, options: NetworkOption
     metrics: new Registry(),
     client: connect({ cacheDir: join(settings.dataDir, 'listen-cache') }),
     connect,
-    network: { allowedNetworks, admit: createAllowlist(agent, allowedNetworks) },
+    network: {
+      host: options.host,
+      allowedNetworks,
+      admit: createAllowlist(agent, allowedNetworks),
+    },
   };
 }

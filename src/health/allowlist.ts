@@ -18,6 +18,11 @@ const CLOUD_METADATA_ADDRESSES = [
   'fd20:ce::254',
 ].map((text) => parseIpRange(text)!);
 
+export function isCloudMetadata(text: string): boolean {
+  const address = parseIp(text);
+  return CLOUD_METADATA_ADDRESSES.some((range) => address && isInRange(address, range));
+}
+
 export class CheckAllowlist {
   readonly #ranges: readonly IpRange[];
 
@@ -33,12 +38,10 @@ export class CheckAllowlist {
   has(text: string): boolean {
     const address = parseIp(text);
     if (address === undefined) return false;
-    const isCloudMetadata = CLOUD_METADATA_ADDRESSES.some((metadataRange) =>
-      isInRange(address, metadataRange),
-    );
+    const isMetadata = isCloudMetadata(text);
     const bits = address.length * 8;
     return this.#ranges.some(
-      (range) => isInRange(address, range) && (!isCloudMetadata || range.bits === bits),
+      (range) => isInRange(address, range) && (!isMetadata || range.bits === bits),
     );
   }
 }

@@ -1,9 +1,11 @@
 /** Opens the proxy's outgoing connections, and refuses those that would reach the proxy itself. */
+
 import { lookup } from 'node:dns';
 import { connect, isIP, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { isCloudMetadata } from '../../health/allowlist.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { formatHostPort, parseHostPort, parseIp } from '../../lib/net/address.js';
+import { formatHostPort, isLoopback, parseHostPort, parseIp } from '../../lib/net/address.js';
 import { appendResourceLimitHint } from '../../model/error-classification.js';
 import { startRunningTimer } from '../running-time.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
@@ -20,13 +22,13 @@ const LOOPBACK_BY_WILDCARD = new Map([
 
 export class Dialer {
   readonly #time: Time;
-  readonly #allowsLocalhost: boolean;
+  readonly #listenHost: string | undefined;
   /** For each address of a listener, whether it is a fixed port. */
   readonly #ownAddresses = new Map<string, boolean>();
 
-  /** A client that registers an instance at localhost could reach the agent's ports through it. */
-  constructor(time: Time, allowsLocalhost: boolean) {
-    this.#allowsLocalhost = allowsLocalhost;
+  /** `listenHost` is the `--listen` address, if the connections are for its clients. */
+  constructor(time: Time, listenHost: string | undefined) {
+    this.#listenHost = listenHost;
     this.#time = time;
   }
 
@@ -83,10 +85,11 @@ export class Dialer {
   }
 
   #findLoop(ips: readonly string[], { port, isExternal }: Endpoint): ProxyError | undefined {
-    if (!this.#allowsLocalhost && ips.some(mayBeLocalhost))
+    const listenHost = this.#listenHost;
+    if (listenHost !== undefined && ips.some((ip) => isPrivateToHost(ip, listenHost)))
       return new ProxyError(
         'denied',
-        `clients of the --listen address cannot reach port ${port} of localhost: register the instance with another address`,
+        `clients of the --listen address cannot reach port ${port} of localhost or of a metadata service: register the instance with another address`,
       );
     const ip = ips.find((candidate) => {
       const isFixedPort = this.#ownAddresses.get(toKey(candidate, port));
@@ -105,8 +108,15 @@ function normalizeIp(ip: string): string {
   return parseIp(ip)?.join('.') ?? '';
 }
 
-function mayBeLocalhost(host: string): boolean {
-  return isIP(host) !== 0 && ['', ...LOOPBACK_BY_WILDCARD].flat().includes(normalizeIp(host));
+/**
+ * Returns whether a `--listen` client must not reach an address, although it can register an instance
+ * there: servers on loopback and cloud metadata services trust every connection from this host.
+ */
+export function isPrivateToHost(ip: string, listenHost: string): boolean {
+  if (isIP(ip) === 0) return false;
+  // Clients of a loopback address can reach the others anyway.
+  if (isCloudMetadata(ip) || (isLoopback(ip) && !isLoopback(listenHost))) return true;
+  return ['', ...LOOPBACK_BY_WILDCARD].flat().includes(normalizeIp(ip));
 }
 
 function toKey(ip: string, port: number): string {

@@ -49,7 +49,7 @@ function createRuntime(context: AgentContext): ProxyRuntime {
     allowedHosts: settings.allowedHosts?.map(parseHostName) ?? [],
     metrics,
     network: context.network,
-    dialer: new Dialer(time, context.network === undefined),
+    dialer: new Dialer(time, context.network?.host),
     services: new ServiceTable(context, metrics),
     writeBatch: new WriteBatch(),
   };

@@ -142,7 +142,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'valibot node:',
   },
   'agent/proxy': {
-    imports: 'model codec catalog rpc security client/discovery integrations/http agent/*',
+    imports: 'model health/* codec catalog rpc security client/discovery integrations/http agent/*',
     types: 'client',
     packages: 'prom-client node:',
   },
