@@ -1,10 +1,11 @@
 /** The agent's HTTP listener: the read and watch routes of the REST API, metrics and probes. */
+
 import type { Socket } from 'node:net';
 import { Hono, type MiddlewareHandler } from 'hono';
 import { AggregatorRegistry, Counter, type Registry } from 'prom-client';
 import { createFaultHandler } from '../../api/fault-isolation.js';
 import { SharedTicker } from '../../api/shared-ticker.js';
-import { unmapIpv4 } from '../../lib/net/address.js';
+import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { Client, ListenerDeps } from '../../protocols/client-listener.js';
 import type { HttpEnv } from '../../protocols/http/auth.js';
@@ -74,7 +75,11 @@ export function startMetricsApi(
   context: AgentContext,
   options: Required<Pick<HttpApiOptions, 'listen' | 'registries' | 'getReadiness' | 'getWarnings'>>,
 ): Promise<Listener> {
-  const network = { allowedNetworks: '0.0.0.0/0,::/0', admit: () => true };
+  const network = {
+    host: extractHost(options.listen),
+    allowedNetworks: '0.0.0.0/0,::/0',
+    admit: () => true,
+  };
   const deps = createListenerDeps({ ...context, network }, options.listen);
   const hostCheck = createHostCheck(context);
   const clients = new Map<Socket, Client>();
