@@ -75,6 +75,12 @@ export function isUnservedSuspect(truth: Truth, server: Server): boolean {
   return burst.length < BURST_MIN;
 }
 
+/** Exception: the server has registered in a new session, and has passed no check since. */
+export function awaitsFirstCheck(server: Server): boolean {
+  const hasSession = server.kind === 'session-check' || TRAITS[server.kind].reporter === 'agent';
+  return hasSession && getPeriod(server).contact === 'regained';
+}
+
 /** Returns whether the cluster may take one of the service's instances for healthy. */
 export function mayHaveHealthyInstance(truth: Truth, { servers }: Service): boolean {
   // The only member that has a route may be the one that probes the server.
@@ -98,7 +104,7 @@ function isSuspect(truth: Truth, server: Server): boolean {
   const isRecent = truth.nowMs() < sinceMs + server.service.settings.suspectTimeoutMs;
   const hadQuorum = sinceMs > truth.quorumChangedAtMs + SETTLE_MS;
   const isUndrained = truth.drains.isUndrainedSince(server, sinceMs - SETTLE_MS);
-  const isRegistered = !server.isLeaving && server.reuse === undefined;
+  const isRegistered = !server.isLeaving && server.reuse === undefined && !awaitsFirstCheck(server);
   return (
     condition === 'silent' &&
     wasHealthy(server) &&

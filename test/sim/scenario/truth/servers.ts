@@ -33,6 +33,8 @@ export type Condition = 'passing' | 'failing' | 'silent' | 'gone';
 export interface Period {
   readonly condition: Condition;
   readonly sinceMs: number;
+  /** Set if the server's reporter has lost contact with the cluster during the period. */
+  contact?: 'lost' | 'regained';
 }
 
 export interface Server {

@@ -256,6 +256,9 @@ export class Truth {
       const condition = this.#getCondition(server);
       if (server.history.at(-1)?.condition !== condition)
         server.history.push({ condition, sinceMs: this.nowMs() });
+      const period = getPeriod(server);
+      if (!this.#isHeard(server)) period.contact ??= 'lost';
+      else if (period.contact === 'lost') period.contact = 'regained';
       // An agent that has lost its session registers its service files anew.
       if (server.kind === 'agent-file' && condition === 'silent') server.reuse &&= 'unnoticed';
     }
