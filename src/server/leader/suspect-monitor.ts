@@ -405,13 +405,15 @@ export class SuspectMonitor {
       // While other instances are still timing out, the selection can be withdrawn: the end of an
       // older suspect may lift the service above its protection threshold.
       if (shouldRelease && reason === 'cut') {
-        isTimingOut ??= this.#hasSilentInstance(service);
+        isTimingOut ??= this.#hasInstance(service, this.#isSilent);
         shouldRelease = !isTimingOut;
       }
       if (!shouldRelease && sessions.clock.getDeadline(since, timeoutMs) <= sessions.now) {
         // The other sessions may have timed out too, with only their expiry still to be committed.
         if (reason === 'cut')
-          servedOnceExpired ??= this.#predictServed(service, this.#isOverdue).servedForAnySide;
+          servedOnceExpired ??= this.#hasInstance(service, this.#isOverdue)
+            ? this.#predictServed(service, this.#isOverdue).servedForAnySide
+            : selected;
         shouldRelease = reason !== 'cut' || !servedOnceExpired!.has(path);
       }
       if (shouldRelease) timer.hold = undefined;
@@ -458,9 +460,10 @@ export class SuspectMonitor {
     for (const [path, timer] of holds) if (!servedForAnySide.has(path)) timer.hold = undefined;
   }
 
-  #hasSilentInstance({ path }: ServiceSnapshot): boolean {
+  /** Returns whether an instance that is not a suspect matches. */
+  #hasInstance({ path }: ServiceSnapshot, matches: (instance: ServiceMember) => boolean): boolean {
     for (const instance of this.#instances(path))
-      if (instance.suspect !== true && this.#isSilent(instance)) return true;
+      if (instance.suspect !== true && matches(instance)) return true;
     return false;
   }
 
