@@ -68,9 +68,10 @@ test('a call to a dead server is excused if nothing can reveal that it is dead',
 });
 
 test('a call to the successor at an address violates B, if a check has failed in between', () => {
-  const { a, add, change, check } = setUp();
+  const { truth, a, add, change, check } = setUp();
   change(crash(a));
   add('billing', 'x', a.port).isRunning = true;
+  change(() => truth.changeService(truth.getService('billing')));
   a.reuse = 'noticed';
   expect(check([a])).toContain('other-service');
   a.reuse = 'unnoticed';
