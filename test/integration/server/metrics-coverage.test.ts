@@ -3,6 +3,7 @@
  * cluster members handle writes, watches, session expiries and failures, and are scraped after each
  * phase. The test fails with a list of the metrics that never changed.
  */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { afterAll, expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
+import { EMPTY_REPORT } from '../../../src/model/agent-problems.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asRevision, type SessionId } from '../../../src/model/id-types.js';
 import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
@@ -84,9 +86,9 @@ class InProcessClient {
     );
   }
 
-  write(body: CommandBody): number {
+  write(body: CommandBody, seq = 0): number {
     const id = ++this.#lastRequestId;
-    const common = { type: 'write', id, timeoutMs: 0, kind: body.kind, seq: 0 } as const;
+    const common = { type: 'write', id, timeoutMs: 0, kind: body.kind, seq } as const;
     this.submit({ ...common, body: encodeBody(body) });
     return id;
   }
@@ -225,9 +227,12 @@ function call(client: Client, metadata = new Metadata()): Promise<void> {
 
 /**
  * Opens three sessions without heartbeats, which end by timeout, by grace period and by revocation.
+ * The first is that of an agent, which is then down.
  */
 async function expireSessions(follower: RunningMember): Promise<void> {
-  await new InProcessClient(follower).open(1);
+  const agent = new InProcessClient(follower);
+  await agent.open(1);
+  agent.write({ kind: 'announceHost', host: 'h1', address: '127.0.0.1', ...EMPTY_REPORT }, 1);
   const dropped = new InProcessClient(follower);
   await dropped.open(2, 250);
   dropped.close('peerClosed');
