@@ -213,7 +213,9 @@ export function builtInGrants(role: string): readonly string[] | undefined {
   const service = serviceOfRole(role);
   if (service === undefined)
     return Object.hasOwn(BUILT_IN_ROLES, role) ? BUILT_IN_ROLES[role] : undefined;
-  const paths = ['/config', '/locks', '/elections'].map((parent) => `${parent}/${service}`);
+  const paths = ['/config', '/kv/config', '/locks', '/elections'].map(
+    (parent) => `${parent}/${service}`,
+  );
   return [
     `register ${service}`,
     'read *',

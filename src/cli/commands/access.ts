@@ -122,7 +122,7 @@ function addTokens(group: Command): void {
     .argument('[name]', 'name of the token, whose identity is token:NAME; default: the service')
     .option(
       '--service <name>',
-      'may register this service, discover all, and use /config/NAME, /locks/NAME and /elections/NAME',
+      'may register this service, discover all, and use /config/NAME, /kv/config/NAME, /locks/NAME and /elections/NAME',
       parseName,
     )
     .option('--role <role...>', 'roles of the token: caller, operator, admin, or a custom role')

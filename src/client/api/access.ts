@@ -126,7 +126,8 @@ export interface AccessAdmin {
 export interface TokenOptions {
   /**
    * Gives the token the role `service:NAME`. It may register this service and no other, discover and
-   * report on all services, and read and write `/config/NAME`, `/locks/NAME` and `/elections/NAME`.
+   * report on all services, and read and write `/config/NAME`, `/kv/config/NAME`, `/locks/NAME` and
+   * `/elections/NAME`.
    */
   readonly service?: string | undefined;
   /** Roles to assign to the token. Required unless `service` is set. */

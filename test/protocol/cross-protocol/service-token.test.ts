@@ -220,3 +220,14 @@ test('through ZooKeeper, a user with the service role uses only its own nodes', 
   for (const [attempt] of cases) codes.push((await zkClient.do(...attempt)).code);
   expect(codes).toEqual(cases.map(([, code]) => code));
 });
+
+test("a service token reads and writes only its own keys in Consul's KV store", async () => {
+  const { token } = await createNamespace('keys');
+  const kv = (method: string, key: string) => request(2, method, `/v1/kv/${key}`, token);
+  expect(await kv('GET', 'config/web/?recurse')).toBe(404);
+  for (const method of ['PUT', 'GET', 'DELETE']) {
+    expect(await kv(method, 'config/web/db/url'), method).toBe(200);
+    for (const key of ['config', 'config/db/url', 'config/web2'])
+      expect(await kv(method, key), `${method} ${key}`).toBe(403);
+  }
+});
