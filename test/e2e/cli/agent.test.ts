@@ -22,6 +22,18 @@ async function setUp() {
   return { cluster, client, agent, listPorts };
 }
 
+test('`agent validate` names each broken file without a running agent', async () => {
+  const { agent } = await setUp();
+  const validate = () => agent.cli.run('agent', 'validate', agent.servicesDir);
+  expect(await validate()).toMatchObject({ code: 0, out: mentioning('1 service') });
+  agent.writeFile('broken.yaml', { service: 'db', prot: 5432 });
+  agent.writeFile('db.hcl', 'service {}');
+  expect(await validate()).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/broken\.yaml.*db\.hcl/s),
+  });
+});
+
 test('a broken file is skipped at startup, and makes a reload change nothing', async () => {
   const { agent, listPorts } = await setUp();
   agent.writeFile('broken.yaml', { service: 'db', prot: 5432 });

@@ -5,13 +5,13 @@ import { homedir, hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
 import { findEndpoints } from '../../../client/find-endpoints.js';
-import { describeDuration } from '../../../format/units.js';
+import { count, describeDuration } from '../../../format/units.js';
 import { validateHostName } from '../../../model/hosts.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
 import { type Command, getExplicitEndpoints } from '../../command-helpers.js';
-import { UsageError } from '../../errors.js';
+import { Failure, UsageError } from '../../errors.js';
 import { parseHost, parseName, parsePort } from '../../option-parsers.js';
-import { note, printLine } from '../../output.js';
+import { note, printLine, printText } from '../../output.js';
 import { SYSTEM_AGENT_DATA_DIR } from '../../system-agent.js';
 import { addVariables, checkVariables } from './environment.js';
 import { addListenFlags, type ListenFlags, toNetworkOptions } from './listen-flags.js';
@@ -104,6 +104,27 @@ export function addAgent(program: Command): void {
   addVariables(command);
   addControl(command, 'reload', 'apply the service files, or change nothing if one is invalid');
   addControl(command, 'leave', 'drain and deregister all instances of the running agent');
+  addValidate(command);
+}
+
+function addValidate(parent: Command): void {
+  parent
+    .child('validate', 'check service files without a running agent')
+    .argument('<dir>', 'directory of service files')
+    .action(async (dir: string) => {
+      const { loadConfig } = await import('../../../agent/config/load-config.js');
+      const flags = parent.opts<AgentFlags>();
+      const settings = { host: resolveHostName(flags), address: flags.address };
+      const { services, errors } = await loadConfig(resolve(dir), settings);
+      for (const { file, message } of errors) printText(`${file}: ${message}`);
+      if (errors.length > 0)
+        throw new Failure(
+          `the agent would skip ${count(errors.length, 'file')}`,
+          'correct the errors above',
+        );
+      printLine(`valid: ${count(services.length, 'service')}`);
+    })
+    .examples([['/etc/rollcall-agent/services', 'before the agent is started']]);
 }
 
 function addControl(parent: Command, action: 'reload' | 'leave', description: string): void {
@@ -129,11 +150,8 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
       `--session-timeout ${describeDuration(sessionTimeout)} is out of range`,
       `use ${describeDuration(SESSION_TIMEOUT_MS_MIN)} to ${describeDuration(SESSION_TIMEOUT_MS_MAX)}`,
     );
-  const host = flags.name ?? (process.env.ROLLCALL_HOST || hostname());
-  const hostError = validateHostName(host);
-  if (hostError !== undefined) throw new UsageError(hostError, 'set another name with --name');
   const settings = {
-    host,
+    host: resolveHostName(flags),
     address: flags.address,
     servicesDir: flags.services && resolve(flags.services),
     containers: toContainerSettings(flags),
@@ -176,6 +194,13 @@ function parseSocket(text: string): string {
   const path = text.replace(/^unix:\/\//, '');
   if (path !== '' && !path.includes('://')) return resolve(path);
   throw new InvalidArgumentError('Expected the path of a Unix socket, such as /run/docker.sock.');
+}
+
+function resolveHostName(flags: AgentFlags): string {
+  const host = flags.name ?? (process.env.ROLLCALL_HOST || hostname());
+  const hostError = validateHostName(host);
+  if (hostError !== undefined) throw new UsageError(hostError, 'set another name with --name');
+  return host;
 }
 
 function getDataDir(command: Command): string {
