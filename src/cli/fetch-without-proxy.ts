@@ -4,7 +4,7 @@
  * network or loopback. Redirects are not followed.
  */
 import { once } from 'node:events';
-import { type IncomingMessage, request as requestPlain } from 'node:http';
+import { type Agent, type IncomingMessage, request as requestPlain } from 'node:http';
 import { request as requestTls } from 'node:https';
 import { Readable } from 'node:stream';
 import type { SecureContext } from 'node:tls';
@@ -18,6 +18,8 @@ export interface DirectRequest {
   readonly signal: AbortSignal;
   /** For HTTPS: the trusted CAs and the client certificate. */
   readonly secureContext?: SecureContext | undefined;
+  /** A connection pool. By default, each request has its own connection. */
+  readonly agent?: Agent;
 }
 
 /** Status codes for which a `Response` must not have a body. */

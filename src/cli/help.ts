@@ -36,7 +36,7 @@ export function validateHelpArgs(program: Command, args: readonly string[]): voi
     if (word.startsWith('-') && word !== '-') {
       const takesNextArgument = word.startsWith('--') ? !word.includes('=') : word.length === 2;
       if (resolveOption(command, word).required && takesNextArgument) i++;
-    } else if (command.commands.length > 0) command = resolveSubcommand(command, word);
+    } else if (isSubcommandName(command, word)) command = resolveSubcommand(command, word);
     else if (++argumentCount > maxArguments(command)) {
       throw new UsageError(
         `too many arguments for '${command.name()}': ${word}`,
@@ -44,6 +44,12 @@ export function validateHelpArgs(program: Command, args: readonly string[]): voi
       );
     }
   }
+}
+
+/** If a command has both arguments and subcommands, any other word is an argument. */
+function isSubcommandName(command: Command, word: string): boolean {
+  if (command.registeredArguments.length === 0) return command.commands.length > 0;
+  return command.commands.some((subcommand) => subcommand.name() === word);
 }
 
 /**

@@ -86,8 +86,10 @@ export const DEFAULT_CA = 'default';
  * Reads TLS options from ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY, each a PEM file path or PEM
  * text. Returns undefined if none is set.
  */
-export function findTls(): TlsOptions | undefined {
-  const { ROLLCALL_CA: ca, ROLLCALL_CERT: certificate, ROLLCALL_KEY: key } = process.env;
+export function findTls(
+  env: Readonly<Record<string, string | undefined>> = process.env,
+): TlsOptions | undefined {
+  const { ROLLCALL_CA: ca, ROLLCALL_CERT: certificate, ROLLCALL_KEY: key } = env;
   if (!ca && !certificate && !key) return undefined;
   const customCa = ca === DEFAULT_CA ? undefined : ca;
   return {

@@ -169,7 +169,7 @@ async function mirror({ listeners, token }: Context): Promise<void> {
     name: 'other',
     graceMs: 0,
     async *watch(signal) {
-      yield () => ({ instances, unusable: [] });
+      yield () => ({ instances, unusable: [], identity: 'anonymous' });
       await once(signal, 'abort');
     },
   };

@@ -115,6 +115,9 @@ function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const body = Buffer.concat(parts);
   const { length } = body;
   const short = Buffer.from([tag, length]);
-  const long = Buffer.from([tag, 0x82, length >> 8, length & 0xff]);
+  // Go accepts only the shortest encoding of a length.
+  const long = Buffer.from(
+    length < 0x100 ? [tag, 0x81, length] : [tag, 0x82, length >> 8, length & 0xff],
+  );
   return Buffer.concat([length < 0x80 ? short : long, body]);
 }

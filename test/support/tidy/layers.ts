@@ -170,7 +170,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: '@peculiar/x509 commander reflect-metadata node:',
   },
   'cli/commands/mirror': {
-    imports: `${CLI} protocols/zookeeper/jute protocols/consul-common`,
+    imports: `${CLI} protocols/zookeeper/jute protocols/consul-common protocols/consul`,
     packages: 'commander node:',
   },
   'cli/member': {

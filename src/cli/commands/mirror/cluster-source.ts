@@ -1,5 +1,7 @@
 /** Mirror source that reads another Rollcall cluster through a single watch on its catalog. */
-import { connect } from '../../../client/index.js';
+
+import { findTls } from '../../../client/find-endpoints.js';
+import { type Client, type ClientOptions, connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
 import { getDisplayState } from '../../../format/addresses-and-ids.js';
 import type { Instance } from '../../../model/instance.js';
@@ -10,6 +12,7 @@ import {
   type SourceInstance,
   type SourceListReader,
 } from './source-interface.js';
+import { readSourceToken } from './source-token.js';
 
 /**
  * How long the watch may stay stale before the source counts as unreachable. This tolerates a
@@ -25,6 +28,31 @@ function toMirroredSpec(instance: Instance, withData: SourceInstance): SourceIns
   return getDisplayState(instance) === 'SUSPECT' ? { ...withData, state: 'DOWN' } : withData;
 }
 
+/** Sets every option for which `connect` would use the variables of the mirror's own cluster. */
+function toSourceOptions(env: NodeJS.ProcessEnv): ClientOptions {
+  const token = readSourceToken(env, 'ROLLCALL_SOURCE_TOKEN');
+  const tls = findTls({
+    ROLLCALL_CA: env.ROLLCALL_SOURCE_CA,
+    ROLLCALL_CERT: env.ROLLCALL_SOURCE_CERT,
+    ROLLCALL_KEY: env.ROLLCALL_SOURCE_KEY,
+  });
+  return {
+    label: 'rollcall mirror',
+    token: () => token,
+    tls: tls ?? false,
+    insecure: token === '' || env.ROLLCALL_SOURCE_INSECURE === 'true',
+    namespace: env.ROLLCALL_SOURCE_NAMESPACE ?? '',
+  };
+}
+
+/** Omits the client's address, which differs for a standby. */
+async function readIdentity(client: Client, { namespace }: ClientOptions, signal: AbortSignal) {
+  const request = { verb: 'read', path: SERVICES_ROOT } as const;
+  const { identities } = await client.admin.access.explain(request, { signal });
+  const names = identities.filter((name) => name !== 'anonymous' && !name.startsWith('ip:'));
+  return `${names.sort().join(' and ') || 'anonymous'}${namespace && ` in namespace ${namespace}`}`;
+}
+
 export class ClusterSource implements MirrorSource {
   readonly name: string;
   /**
@@ -33,19 +61,23 @@ export class ClusterSource implements MirrorSource {
    */
   readonly graceMs = 0;
   readonly #endpoints: readonly string[];
+  readonly #env: NodeJS.ProcessEnv;
 
-  constructor(endpoints: readonly string[]) {
+  constructor(endpoints: readonly string[], env: NodeJS.ProcessEnv = process.env) {
+    this.#env = env;
     this.name = `rollcall://${endpoints.join()}`;
     this.#endpoints = endpoints;
   }
 
   async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
-    await using client = connect(this.#endpoints, { label: 'rollcall mirror' });
+    const options = toSourceOptions(this.#env);
+    await using client = connect(this.#endpoints, options);
     // Start with a linearizable read, because a partitioned member would serve stale state.
     await client.get(SERVICES_ROOT, { signal });
+    const identity = await readIdentity(client, options, signal);
     const nodes = new CatalogReplica();
     const specs = new Map<string, SourceInstance>();
-    const readList = () => ({ instances: [...specs.values()], unusable: [] });
+    const readList = () => ({ instances: [...specs.values()], unusable: [], identity });
     const watch = client.watch(SERVICES_ROOT, { scope: 'subtree', signal });
     let hasSnapshot = false;
     let staleTimer: NodeJS.Timeout | undefined;

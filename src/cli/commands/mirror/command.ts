@@ -12,11 +12,16 @@ import type { MirrorSource } from './source-interface.js';
 
 const HELP = `
 Replicates every join, change and leave. While the source is unreachable, its instances stay registered.
+If the identity with which the mirror reads the source changes, it removes nothing until you confirm the new one.
 
 ZooKeeper: copies the registrations of Curator service discovery, Spring Cloud and Dubbo. Specify the parent node of the
 services, such as /services or /dubbo.
 
-Consul: copies all services with their health. If Consul requires a token, set CONSUL_HTTP_TOKEN.
+Consul: copies all services with their health. It uses the variables of Consul's CLI, such as CONSUL_HTTP_TOKEN,
+CONSUL_HTTP_SSL, CONSUL_CACERT, CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY. consul:// alone means CONSUL_HTTP_ADDR.
+
+Rollcall: the source's credentials are ROLLCALL_SOURCE_TOKEN, ROLLCALL_SOURCE_CA, ROLLCALL_SOURCE_CERT and
+ROLLCALL_SOURCE_KEY. Those of the mirror's own cluster are never sent to a source.
 
 Kubernetes: copies the pods behind all Services as NAME.NAMESPACE or, if the URL ends in /NAMESPACE, those of one
 namespace as NAME. In a pod it authenticates as the pod's service account, which needs the get, list and watch verbs
@@ -31,18 +36,26 @@ for 2m after the last mirror process exits.`;
 /** Creates a source, loading the module for its registry type on demand. */
 type SourceFactory = () => Promise<MirrorSource>;
 
+interface MirrorFlags {
+  readonly as: string;
+  readonly dryRun?: true;
+}
+
 export function addMirror(program: Command): void {
   const command: Command = program
     .child('mirror', 'copy the instances of another registry during a migration')
+    .usage('[options] <source>')
     .argument(
       '<source>',
       'zk://HOST:PORT/PATH of a ZooKeeper, consul://HOST:PORT of a Consul, kubernetes://HOST:PORT/NAMESPACE of an API server, or rollcall://HOST:PORT of a cluster',
       parseSource,
     )
     .requiredOption('--as <tag>', 'tag of the copies: mirrored-from=TAG', parseName)
-    .action(async (createSource: SourceFactory, flags: { readonly as: string }) => {
-      const { runMirror } = await import('./reconciler.js');
+    .option('--dry-run', 'list what will not carry over; change nothing')
+    .action(async (createSource: SourceFactory, flags: MirrorFlags) => {
       const source = await createSource();
+      if (flags.dryRun) return (await import('./dry-run.js')).printDryRun(source, flags.as);
+      const { runMirror } = await import('./reconciler.js');
       await withClient(command, async (client) => {
         // Exit without closing the client. Closing would deregister the mirrored instances, which
         // the next mirror process should take over.
@@ -58,6 +71,13 @@ export function addMirror(program: Command): void {
       ['rollcall://10.1.0.1:8655 --as east', 'another cluster'],
     ])
     .addHelpText('after', HELP);
+  command
+    .child('confirm', 'let a mirror remove copies again after its identity has changed')
+    .quickAction(async (client) => {
+      const { as: tag, dryRun = false } = command.opts<MirrorFlags>();
+      await (await import('./source-identity.js')).confirmIdentity(client, tag, dryRun);
+    })
+    .examples([['--as consul', "after replacing the mirror's Consul token"]]);
 }
 
 function parseSource(text: string): SourceFactory {
@@ -66,10 +86,14 @@ function parseSource(text: string): SourceFactory {
     return async () => new (await import('./cluster-source.js')).ClusterSource(endpoints);
   }
   if (text.startsWith('consul://')) {
-    const endpoint = parseEndpoint(text.slice('consul://'.length).replace(/\/$/, ''));
-    if (endpoint === undefined) throw new InvalidArgumentError('Expected consul://HOST:PORT.');
-    const token = process.env.CONSUL_HTTP_TOKEN ?? '';
-    return async () => new (await import('./consul-source.js')).ConsulSource(endpoint, token);
+    const defaultAddress = process.env.CONSUL_HTTP_ADDR?.replace(/^https?:\/\//, '') ?? '';
+    const address = text.slice('consul://'.length) || defaultAddress;
+    const endpoint = parseEndpoint(address.replace(/\/$/, ''));
+    if (endpoint === undefined)
+      throw new InvalidArgumentError(
+        'Expected consul://HOST:PORT, or consul:// with HOST:PORT in CONSUL_HTTP_ADDR.',
+      );
+    return async () => new (await import('./consul-source.js')).ConsulSource(endpoint);
   }
   if (text.startsWith('kubernetes://')) {
     const [hostPort = '', namespace = '', ...extraSegments] = text

@@ -3,11 +3,13 @@
  * every minute, so it depends neither on how long the API server retains changes nor on detecting a
  * dead connection.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { applySpecDefaults } from '../../../catalog/registration-spec.js';
+import { asString, parseObject } from '../../../codec/untrusted-json.js';
 import {
   KUBERNETES_LIST_CHARACTERS_MAX,
   KUBERNETES_PAGES_MAX,
@@ -15,6 +17,7 @@ import {
 import type { InstanceSpec, InstanceState } from '../../../model/instance.js';
 import { type DirectRequest, fetchDirectly } from '../../fetch-without-proxy.js';
 import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
+import { toDigest } from './source-identity.js';
 import {
   decodeBodyStream,
   type MirrorSource,
@@ -68,12 +71,13 @@ export class KubernetesSource implements MirrorSource {
 
   async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
     const slices = new EndpointSliceCache(this.#namespace === '');
-    const readList = () => slices.list();
     while (!signal.aborted) {
       const pause = sleep(LIST_PAUSE_MS, undefined, { signal });
       pause.catch(() => {});
+      const identity = await this.#readIdentity();
       const { items, version } = await this.#list(signal);
       slices.replace(items);
+      const readList = () => ({ ...slices.list(), identity });
       yield readList;
       for await (const event of this.#watch(version, signal)) {
         // The API server no longer has the changes since this resource version, so relist.
@@ -83,6 +87,15 @@ export class KubernetesSource implements MirrorSource {
       }
       await pause;
     }
+  }
+
+  /** Returns the subject of the token, which stays the same when Kubernetes rotates the token. */
+  async #readIdentity(): Promise<string> {
+    if (this.#serviceAccountDir === undefined) return 'the user of kubectl proxy';
+    const { headers } = await loadServiceAccountCredentials(this.#serviceAccountDir);
+    const bearer = headers!.authorization!;
+    const claims = parseObject(Buffer.from(bearer.split('.')[1] ?? '', 'base64url'));
+    return asString(claims?.sub) ?? `token ${toDigest(bearer)}`;
   }
 
   async #list(signal: AbortSignal): Promise<{ items: readonly EndpointSlice[]; version: string }> {

@@ -1,7 +1,8 @@
 /**
  * Reconciles the catalog with another registry while this process is the active mirror. Three loops
  * share one notifier: a watch on the source, a watch on the local catalog, and the reconciler that
- * updates the catalog to match the source. Invariant: an unreachable source never causes changes.
+ * updates the catalog to match the source. Invariants: an unreachable source never causes changes,
+ * and only a list that was read with the confirmed identity causes removals.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,7 +24,6 @@ import {
   MASS_DISCONNECT_SESSIONS_MIN,
   MASS_DISCONNECT_SHARE,
 } from '../../../model/limits.js';
-import { childPath } from '../../../model/path.js';
 import { isTransient } from '../../../model/registration-errors.js';
 import { describeFailure, EXIT, Failure } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
@@ -36,6 +36,7 @@ import {
   serializeExtension,
   toInstanceFields,
 } from './reconcile-plan.js';
+import { IdentityGuard, mirrorPath } from './source-identity.js';
 import {
   CatalogReplica,
   forEachInBatches,
@@ -79,6 +80,9 @@ export class Mirror {
   readonly #notifier = new Notifier();
   #catalog: CatalogReplica | undefined;
   #pendingUpdate: SourceUpdate | undefined;
+  /** The source and the identity of the latest list that was applied. */
+  #identity: string | undefined;
+  #hasSourceFailed = false;
   /** Errors for the entries of the latest source list that could not be copied. */
   #unusable: readonly string[] = [];
 
@@ -105,6 +109,7 @@ export class Mirror {
     const runSignal = AbortSignal.any([signal, stopController.signal]);
     runSignal.addEventListener('abort', () => this.#notifier.notify(), { once: true });
     this.#catalog = undefined;
+    this.#identity = undefined;
     this.#pendingUpdate = undefined;
     // Not awaited, so that shutdown does not block on a pending request to the source.
     void this.#watchSource(runSignal);
@@ -143,10 +148,12 @@ export class Mirror {
           // that was not processed yet.
           isFirst ||= this.#pendingUpdate?.isFirst === true;
           this.#pendingUpdate = { read, isFirst, abortAttempt };
+          this.#hasSourceFailed = false;
           isFirst = false;
           this.#notifier.notify();
         }
       } catch (error) {
+        this.#hasSourceFailed ||= !signal.aborted;
         if (!signal.aborted) this.#reporter.reportUnreachable(error);
       }
       clearTimeout(stableTimer);
@@ -158,8 +165,9 @@ export class Mirror {
   async #reconcileLoop(signal: AbortSignal): Promise<void> {
     while (this.#catalog === undefined && !signal.aborted) await this.#notifier.wait();
     const desired = new DesiredInstances(await this.#readExistingCopies(signal));
+    const guard = new IdentityGuard(this.#client, this.#tag);
     while (!signal.aborted) {
-      const nextMs = await this.#reconcile(desired);
+      const nextMs = await this.#reconcile(desired, guard);
       const timer = setTimeout(() => this.#notifier.notify(), nextMs);
       await this.#notifier.wait();
       clearTimeout(timer);
@@ -171,10 +179,13 @@ export class Mirror {
    * Runs one reconciliation pass. Returns the delay until the next pass, unless an event triggers
    * it earlier.
    */
-  async #reconcile(desired: DesiredInstances): Promise<number> {
+  async #reconcile(desired: DesiredInstances, guard: IdentityGuard): Promise<number> {
     const nowMs = performance.now();
     const hasUpdate = this.#applySourceUpdate(desired, nowMs);
-    const nextMs = desired.expireMissing(nowMs);
+    const isCurrent = hasUpdate || !this.#hasSourceFailed;
+    const canRemove =
+      isCurrent && this.#identity !== undefined && (await guard.check(this.#identity));
+    const nextMs = canRemove ? desired.expireMissing(nowMs) : RETRY_MS;
     const currentState = {
       tag: this.#tag,
       catalog: this.#catalog!.instances,
@@ -184,7 +195,7 @@ export class Mirror {
     const result = await this.#copies.applyPlan(plan);
     const conflictErrors = plan.conflicts.map((path) => `${path}: another server uses that ID`);
     this.#reporter.reportSkipped([...this.#unusable, ...conflictErrors]);
-    const { retained } = desired;
+    const retained = canRemove ? desired.retained : 0;
     this.#reporter.reportReconcile(result, {
       size: this.size,
       moved: plan.selfRegistered,
@@ -203,7 +214,9 @@ export class Mirror {
     this.#pendingUpdate = undefined;
     if (update === undefined) return false;
     try {
-      const { specs, unusable } = this.#copier.copy(update.read());
+      const list = update.read();
+      const { specs, unusable } = this.#copier.copy(list);
+      this.#identity = `${this.#source.name} as ${list.identity}`;
       desired.replace(specs, { nowMs, isFirst: update.isFirst, graceMs: this.#source.graceMs });
       this.#unusable = unusable;
       return true;
@@ -326,9 +339,6 @@ function printErrors(label: string, errors: readonly string[]): void {
   if (omittedCount > 0) note(`rollcall: ${label}: ${omittedCount} more`);
 }
 
-/** Parent node of the leader elections among mirror processes, one election per tag. */
-const MIRRORS_ROOT = '/mirrors';
-
 /**
  * Runs the mirror until a termination signal and returns the exit code. One process per tag is
  * elected; the others stand by. The client stays open even after a failure, because closing it
@@ -340,7 +350,7 @@ export async function runMirror(
   tag: string,
 ): Promise<number> {
   await client.ready();
-  const election = client.election(childPath(MIRRORS_ROOT, tag));
+  const election = client.election(mirrorPath(tag, 'election'));
   await checkRunningMirror(election, source, tag);
   const interruptController = new AbortController();
   const removeSignalHandlers = onSignals(terminationSignals(), () => interruptController.abort());
@@ -434,6 +444,7 @@ export class DesiredInstances {
     return [...this.#missing.values()].filter(({ isRetained }) => isRetained).length;
   }
 
+  /** Applies a list of the source. The instances that it lacks stay until `expireMissing`. */
   replace(sourceSpecs: Specs, { nowMs, isFirst, graceMs }: UpdateContext): void {
     const missingSpecs = [...this.#specs].filter(([path]) => !sourceSpecs.has(path));
     const newlyMissing = missingSpecs.filter(([path]) => !this.#missing.has(path));
@@ -445,7 +456,6 @@ export class DesiredInstances {
     for (const [path] of newlyMissing) this.#missing.set(path, { removeAtMs, isRetained });
     for (const path of sourceSpecs.keys()) this.#missing.delete(path);
     this.#specs = new Map([...sourceSpecs, ...missingSpecs]);
-    this.expireMissing(nowMs);
   }
 
   /**

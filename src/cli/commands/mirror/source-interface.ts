@@ -29,7 +29,10 @@ export interface SourceList {
  * Returns the source's current list. It is built lazily, so updates that are never read cost
  * nothing.
  */
-export type SourceListReader = () => SourceList;
+export type SourceListReader = () => SourceList & {
+  /** The identity with which the list was read. It is stored and printed, so it has no secret. */
+  readonly identity: string;
+};
 
 export interface MirrorSource {
   /** URL of the registry for display, without credentials. */
@@ -42,9 +45,12 @@ export interface MirrorSource {
   /**
    * Yields once the complete list is known, and after every change. Throws if the registry is
    * unreachable or its data may be stale, and returns if it has missed changes; in both cases the
-   * mirror calls it again. An empty list means that there are no instances.
+   * mirror calls it again. Credentials are loaded here, because a mirror that exits for lack of
+   * them would let its copies expire.
    */
   watch(signal: AbortSignal): AsyncIterable<SourceListReader>;
+  /** Describes what else the registry has that a migration does not carry over. */
+  listGaps?(signal: AbortSignal): Promise<readonly string[]>;
 }
 
 /**

@@ -5,6 +5,7 @@
  * persistent ones.
  */
 
+import { scryptSync } from 'node:crypto';
 import { applySpecDefaults } from '../../../catalog/registration-spec.js';
 import { decodeSpec } from '../../../codec/instance.js';
 import {
@@ -45,6 +46,7 @@ export class ZooKeeperSource implements MirrorSource {
 
   async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
     const { addresses, credential, path } = this.#location;
+    const identity = describeIdentity(credential.reveal(), this.name);
     const connection = await ZooKeeperConnection.open(addresses, credential);
     const close = (): void => connection.close();
     signal.addEventListener('abort', close, { once: true });
@@ -53,7 +55,7 @@ export class ZooKeeperSource implements MirrorSource {
       const nodes = new ServiceNodes(connection, path);
       for (let changedPaths: Iterable<string> = [path]; !signal.aborted; ) {
         await nodes.readAll(changedPaths);
-        yield () => nodes.list();
+        yield () => ({ ...nodes.list(), identity });
         changedPaths = await connection.changes();
       }
     } finally {
@@ -61,6 +63,16 @@ export class ZooKeeperSource implements MirrorSource {
       close();
     }
   }
+}
+
+/**
+ * ZooKeeper accepts any password, and treats each as another identity. The hash is slow and short,
+ * so that it does not reveal the password.
+ */
+function describeIdentity(credential: string, salt: string): string {
+  if (credential === '') return 'anonymous';
+  const hash = scryptSync(credential, salt, 3).toString('hex');
+  return `user ${credential.split(':')[0]} with password hash ${hash}`;
 }
 
 /**

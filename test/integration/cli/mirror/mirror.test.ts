@@ -2,10 +2,12 @@
  * Tests that the mirror keeps the catalog in sync with another registry despite failures on either
  * side, and never replaces a server that registers itself.
  */
+
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
 import { ClusterSource } from '../../../../src/cli/commands/mirror/cluster-source.js';
 import { Mirror } from '../../../../src/cli/commands/mirror/reconciler.js';
+import { confirmIdentity } from '../../../../src/cli/commands/mirror/source-identity.js';
 import type {
   MirrorSource,
   SourceListReader,
@@ -183,7 +185,11 @@ function createFakeSource(
   return { name: 'scripted://', graceMs: 0, watch: (signal) => follow(attempts++, signal) };
 }
 
-const toListReader = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
+const toListReader = (specs: readonly InstanceSpec[]) => () => ({
+  instances: specs,
+  unusable: [],
+  identity: 'anonymous',
+});
 const waitForAbort = (signal: AbortSignal) =>
   until(() => signal.aborted, 'the signal to abort', 60_000);
 const createSpec = (id: string, address: unknown) =>
@@ -291,4 +297,90 @@ test('the mirror registers Dubbo providers from their URLs in ZooKeeper', async 
   await source.delete(provider);
   await waitForIds(target, '', 'org.Greeter');
   expect(output).not.toMatch(/metadata|consumers|Greeter/);
+});
+
+test("a source cluster is read with its own credentials, never with those of the mirror's cluster", async () => {
+  const cluster = await startCluster();
+  const { access } = cluster.connect().admin;
+  const ours = await access.createToken('ours', { roles: ['caller'] });
+  const theirs = await access.createToken('theirs', { roles: ['caller'] });
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('ROLLCALL_TOKEN', ours);
+  vi.stubEnv('ROLLCALL_CERT', 'missing.crt');
+  vi.stubEnv('ROLLCALL_NAMESPACE', 'ours');
+  const readIdentity = async (ROLLCALL_SOURCE_TOKEN: string) => {
+    const source = new ClusterSource(cluster.endpoints, { ROLLCALL_SOURCE_TOKEN });
+    for await (const read of source.watch(new AbortController().signal)) return read().identity;
+    return undefined;
+  };
+  expect(await readIdentity('')).toBe('anonymous');
+  expect(await readIdentity(theirs)).toBe('token:theirs');
+  await expect(readIdentity(ours)).rejects.toThrow('ROLLCALL_SOURCE_TOKEN');
+});
+
+test.each<[string, (cluster: TestCluster, name: string) => Promise<MirrorSource>]>([
+  [
+    'Rollcall token',
+    async (cluster, name) => {
+      const token = await cluster.connect().admin.access.createToken(name, { roles: ['caller'] });
+      return new ClusterSource(cluster.endpoints, { ROLLCALL_SOURCE_TOKEN: token });
+    },
+  ],
+  [
+    'ZooKeeper password',
+    async ({ zookeeper }, name) => {
+      const location = {
+        addresses: [zookeeper],
+        credential: new Secret(`ann:${name}`),
+        path: '/services',
+      };
+      return Object.assign(new ZooKeeperSource(location), { graceMs: 0 });
+    },
+  ],
+])(
+  'a mirror that restarts with another %s adds copies, but removes none until that is confirmed',
+  async (_, createSource) => {
+    const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+    const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
+    const register = async (service: string) => {
+      const registration = await source.register(
+        service,
+        { port: 1, address: '10.0.0.1' },
+        { id: 'a' },
+      );
+      await waitForIds(target, 'old-a', service);
+      return registration;
+    };
+    const { stop } = startMirror(target, await createSource(sourceCluster, 'first'));
+    const web = await register('web');
+    await stop();
+    // A confirmation does not apply to a later change.
+    await confirmIdentity(target, 'old', false);
+    startMirror(targetCluster.connect(), await createSource(sourceCluster, 'second'));
+    await register('before');
+    await web.close();
+    await confirmIdentity(target, 'old', true);
+    for (const service of ['after', 'later']) await register(service);
+    expect(await listIds(target)).toBe('old-a');
+    await confirmIdentity(target, 'old', false);
+    await waitForIds(target, '');
+  },
+);
+
+test('a grace period that ends while the source rejects the mirror removes nothing', async () => {
+  const target = (await startCluster()).connect();
+  const [one, two] = [createSpec('one', '10.0.0.1'), createSpec('two', '10.0.0.2')];
+  let attempts = 0;
+  const source = createFakeSource(async function* (attempt) {
+    attempts = attempt;
+    if (attempt > 0) throw new Error('rejected');
+    yield toListReader([one]);
+    await waitForIds(target, 'old-one');
+    yield toListReader([two]);
+    throw new Error('rejected');
+  });
+  startMirror(target, { ...source, graceMs: 100 });
+  await waitForIds(target, 'old-one,old-two');
+  await until(() => attempts >= 2, 'two more attempts');
+  expect(await listIds(target)).toBe('old-one,old-two');
 });

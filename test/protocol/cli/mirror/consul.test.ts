@@ -71,7 +71,7 @@ test('the Consul mirror aborts a response whose body never ends', async () => {
     const writeForever = (): unknown => response.write(filler, (error) => !error && writeForever());
     writeForever();
   });
-  const source = new ConsulSource(`127.0.0.1:${port}`, '');
+  const source = new ConsulSource(`127.0.0.1:${port}`, {});
   const lists = source.watch(new AbortController().signal);
   await expect(lists.next()).rejects.toThrowErrorMatchingInlineSnapshot(
     `[Error: its response exceeds the size limit]`,

@@ -15,22 +15,30 @@ const numberedSpecs = (count: number) =>
   specsWithIds(...Array.from({ length: count }, (_, i) => i));
 const listIds = (expected: DesiredInstances): string => [...expected.specs.keys()].join();
 
+function applyList(
+  expected: DesiredInstances,
+  ...[specs, context]: Parameters<DesiredInstances['replace']>
+): void {
+  expected.replace(specs, context);
+  expected.expireMissing(context.nowMs);
+}
+
 test('instances that leave the source registry one at a time are removed immediately', () => {
   const expected = new DesiredInstances(specsWithIds('a', 'b'));
-  expected.replace(specsWithIds('a'), { ...NO_GRACE, nowMs: 0 });
+  applyList(expected, specsWithIds('a'), { ...NO_GRACE, nowMs: 0 });
   expect(listIds(expected)).toBe('a');
-  expected.replace(specsWithIds(), { ...NO_GRACE, nowMs: 0 });
+  applyList(expected, specsWithIds(), { ...NO_GRACE, nowMs: 0 });
   expect(listIds(expected)).toBe('');
   expect(expected.expireMissing(0)).toBe(Number.POSITIVE_INFINITY);
 });
 
 test('instances that are missing after a reconnect to the source registry get time to reappear', () => {
   const expected = new DesiredInstances(specsWithIds('a', 'b', 'c'));
-  expected.replace(specsWithIds('a'), { ...NO_GRACE, isFirst: true, nowMs: 1_000 });
+  applyList(expected, specsWithIds('a'), { ...NO_GRACE, isFirst: true, nowMs: 1_000 });
   expect([listIds(expected), expected.retained]).toEqual(['a,b,c', 2]);
   // A later instance list from the source neither extends nor ends the grace period of instances
   // that are still missing.
-  expected.replace(specsWithIds('a', 'c'), { ...NO_GRACE, nowMs: 2_000 });
+  applyList(expected, specsWithIds('a', 'c'), { ...NO_GRACE, nowMs: 2_000 });
   expect([listIds(expected), expected.expireMissing(2_000)]).toEqual([
     'a,c,b',
     MIRROR_MASS_LOSS_GRACE_MS - 1_000,
@@ -41,9 +49,9 @@ test('instances that are missing after a reconnect to the source registry get ti
 
 test('a mirror waits before removing instances when most vanish from the source registry together, but removes a few immediately', () => {
   const expected = new DesiredInstances(numberedSpecs(100));
-  expected.replace(numberedSpecs(75), { ...NO_GRACE, nowMs: 0 });
+  applyList(expected, numberedSpecs(75), { ...NO_GRACE, nowMs: 0 });
   expect(expected.specs.size).toBe(75);
-  expected.replace(numberedSpecs(10), { ...NO_GRACE, nowMs: 0 });
+  applyList(expected, numberedSpecs(10), { ...NO_GRACE, nowMs: 0 });
   expect([expected.specs.size, expected.retained]).toEqual([75, 65]);
   expected.expireMissing(MIRROR_MASS_LOSS_GRACE_MS);
   expect(expected.specs.size).toBe(10);
@@ -52,15 +60,15 @@ test('a mirror waits before removing instances when most vanish from the source 
 test('a mirrored instance that reappears within the grace period is never removed', () => {
   const expected = new DesiredInstances(specsWithIds('a', 'b'));
   const options = { isFirst: false, graceMs: 2_000 };
-  expected.replace(specsWithIds('a'), { ...options, nowMs: 0 });
+  applyList(expected, specsWithIds('a'), { ...options, nowMs: 0 });
   expect([listIds(expected), expected.expireMissing(500), expected.retained]).toEqual([
     'a,b',
     1_500,
     0,
   ]);
-  expected.replace(specsWithIds('a', 'b'), { ...options, nowMs: 1_000 });
+  applyList(expected, specsWithIds('a', 'b'), { ...options, nowMs: 1_000 });
   expect(expected.expireMissing(9_000)).toBe(Number.POSITIVE_INFINITY);
-  expected.replace(specsWithIds('a'), { ...options, nowMs: 10_000 });
+  applyList(expected, specsWithIds('a'), { ...options, nowMs: 10_000 });
   expected.expireMissing(12_000);
   expect(listIds(expected)).toBe('a');
 });
