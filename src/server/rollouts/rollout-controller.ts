@@ -22,7 +22,7 @@ import type { LeaderDuties, LeaderLog } from '../leader/leader-duties.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import { RolloutRun } from './rollout-run.js';
 import type { VersionTracker } from './version-tracker.js';
-import type { VersionedService } from './versioned-service.js';
+import { isShuttingDown, type VersionedService } from './versioned-service.js';
 
 const INTERVAL_MS = 1_000;
 /** The work of one session tick is limited, so very many services lengthen the interval. */
@@ -199,7 +199,10 @@ export class RolloutController {
     if (decision.action === 'rollBack') return rollBack(settings, rollout, { ...decision, now });
     // An old instance that has timed out may still run, and must not return to full traffic.
     const suspects = state.tree.members.suspects(servicePath(service.name));
-    const instances = [...service.listInstances(), ...suspects];
+    const instances = [
+      ...service.listInstances(),
+      ...suspects.filter(({ row }) => !isShuttingDown(row)),
+    ];
     return promote(settings, rollout, { instances, now });
   }
 }

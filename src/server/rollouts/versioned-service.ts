@@ -16,7 +16,7 @@ import {
   parseVersionPolicy,
   type VersionedInstance,
 } from '../../catalog/version-policy.js';
-import { decodeInstance } from '../../codec/instance.js';
+import { decodeInstance, decodeSpec } from '../../codec/instance.js';
 import { LEAVE_REASONS } from '../../codec/leave-reason.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import { isLoss } from '../../model/cluster-events.js';
@@ -24,7 +24,7 @@ import type { Cause } from '../../model/event.js';
 import type { Revision, SessionId } from '../../model/id-types.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
-import { lastPathSegment } from '../../model/path.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Rollout } from '../../model/rollout.js';
 import type { ServiceSettings } from '../../model/settings.js';
 import type { Retirement } from '../../model/split.js';
@@ -37,6 +37,7 @@ interface ObservedInstance extends VersionedInstance {
   /** An `excused` instance is drained or in maintenance mode. */
   readonly condition: 'healthy' | 'starting' | 'failing' | 'excused';
   readonly isRestored: boolean;
+  readonly isShuttingDown: boolean;
   readonly hasWeight: boolean;
   readonly owner: SessionId;
   /** When it last failed or recovered from a failure. A first start is not a recovery. */
@@ -113,6 +114,7 @@ export class VersionedService {
       tags,
       condition: getCondition(decoded),
       isRestored: restored === true,
+      isShuttingDown: decoded.state === 'DRAINING' && isShuttingDown(node),
       hasWeight: weight > 0,
       owner: node.stat.owner,
       failedAtMs: NEVER,
@@ -141,7 +143,8 @@ export class VersionedService {
     // After a timeout, a restore or a revocation, the same process may register again.
     const hasEnded = reason === 'closed' || reason === 'deregistered' || reason === 'disconnected';
     // A takeover deletes only a suspect, which has timed out too.
-    if (hasEnded && cause !== 'takeover') this.#recordStop(id, () => true);
+    if ((hasEnded && cause !== 'takeover') || instance.isShuttingDown)
+      this.#recordStop(id, () => true);
     const side = this.#getSide(instance);
     if (side === undefined || instance.condition === 'excused' || cause === 'operator') return;
     if (!isLoss({ reason }) && instance.condition !== 'failing') return;
@@ -260,6 +263,17 @@ export class VersionedService {
     this.#census = { active: countServing(active), idle, size, inUse };
     return this.#census;
   }
+}
+
+/**
+ * Returns whether the instance's own process has begun to drain it. If it then times out, as all do
+ * in a mass disconnect, it has stopped.
+ */
+export function isShuttingDown({ path, data }: Pick<TreeNode, 'path' | 'data'>): boolean {
+  return (
+    decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)?.state ===
+    'DRAINING'
+  );
 }
 
 /** An instance with weight 0 receives traffic only if all have weight 0. */
