@@ -55,6 +55,7 @@ export const SLICES = {
     debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server', 'systemd'],
   },
   'compat/consul': { debian: ['golang-go'] },
+  'compat/consul-locks': { debian: ['iproute2'] },
   'compat/containers': {
     debian: ['iproute2', 'iptables', 'podman', 'runc', 'netavark', 'docker.io', 'busybox-static'],
   },

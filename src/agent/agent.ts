@@ -376,6 +376,10 @@ function createContext(options: AgentOptions): AgentContext {
   return {
     settings,
     inheritedSockets,
+    readConsulToken:
+      settings.consulTokenFile === undefined
+        ? undefined
+        : openTokenFile('--consul-token-file', settings.consulTokenFile),
     time: systemTime,
     logger,
     metrics: new MetricsRegistry(),

@@ -22,6 +22,8 @@ export interface AgentSettings {
   readonly sessionTimeoutMs: number;
   /** If true, a local client without a token registers with the agent's own. */
   readonly allowsLocalRegistration: boolean;
+  /** The token for Consul's KV, session and catalog write requests that have none. */
+  readonly consulTokenFile?: string | undefined;
   /** The host names that the HTTP APIs and fixed ports accept besides `localhost` and IP addresses. */
   readonly allowedHosts?: readonly string[] | undefined;
   /** The request header whose value keeps a caller on one side of a traffic split. */
@@ -41,6 +43,8 @@ export interface NetworkAccess {
 export interface AgentContext {
   /** Set for the `--listen` address, where `client` and `connect` have that address's token. */
   readonly network?: NetworkAccess | undefined;
+  /** Returns the default token of forwarded Consul requests. It is never the agent's own. */
+  readonly readConsulToken?: (() => string) | undefined;
   readonly settings: AgentSettings;
   readonly time: Time;
   readonly logger: Logger;

@@ -33,6 +33,7 @@ export function createNetworkContext(agent: AgentContext, options: NetworkOption
     time,
     logger,
     inheritedSockets,
+    readConsulToken: token,
     metrics: new Registry(),
     client: connect({ cacheDir: join(settings.dataDir, 'listen-cache') }),
     connect,

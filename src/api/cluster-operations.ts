@@ -20,7 +20,7 @@ export const UTF8_BYTES_PER_CHAR_MAX = 3;
  */
 type MemberLocalMethod =
   | ('Status' | 'Members' | 'Events' | 'Callers' | 'Calls' | 'SlowRequests' | 'LargestNodes')
-  | ('Diagnose' | 'ForwardToMember' | 'ChangeMember' | 'Backup');
+  | ('Diagnose' | 'ForwardToMember' | 'ChangeMember' | 'Backup' | 'ForwardConsul');
 
 export const CLUSTER_OPERATIONS: OperationsOf<wire.Services['Cluster'], MemberLocalMethod> = {
   Audit: readOperation(

@@ -100,7 +100,10 @@ type MemberOperations<Methods> = {
 };
 
 export const MEMBER_OPERATIONS: MemberOperations<
-  Omit<wire.Services['Cluster'], keyof typeof CLUSTER_OPERATIONS | 'ForwardToMember' | 'Backup'>
+  Omit<
+    wire.Services['Cluster'],
+    keyof typeof CLUSTER_OPERATIONS | 'ForwardToMember' | 'Backup' | 'ForwardConsul'
+  >
 > = {
   Status: { requires: 'anyRole', handle: getStatus },
   Members: {

@@ -3,8 +3,10 @@
  * the adapters; the server does not depend on any of them.
  */
 
+import type { ForwardConsulRequest, ForwardConsulResponse } from '../gen/index.js';
 import type { Cancel, Logger, Time } from '../lib/environment.js';
 import { HIDDEN_COUNTS, qualifyPath, toNamespaceRoot } from '../model/namespace.js';
+import type { RemoteClient } from '../security/auth/token-authenticator.js';
 import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
 import type {
   AccessChecker,
@@ -40,6 +42,8 @@ export interface ProtocolContext {
   /** The member. Its requests go to `namespace`, if that is set. */
   readonly service: MemberApi;
   readonly api: ApiContext;
+  /** Set for the client port. Adapters do not import each other, so it is injected. */
+  readonly serveConsul?: ForwardedConsulHandler | undefined;
   /** The namespace of all clients of this listener, for a protocol that cannot name one. */
   readonly namespace?: string | undefined;
   readonly metrics: ProtocolMetrics;
@@ -179,3 +183,14 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     backup: () => service.backup(),
   };
 }
+
+/** The agent that forwards a request. `signal` aborts when its call ends. */
+export interface ForwardingAgent extends RemoteClient {
+  readonly namespace: string;
+  readonly signal: AbortSignal;
+}
+
+export type ForwardedConsulHandler = (
+  request: ForwardConsulRequest,
+  agent: ForwardingAgent,
+) => Promise<ForwardConsulResponse>;

@@ -130,7 +130,7 @@ function toSessionInfoMessage(
   info: SessionInfo,
   getMemberName: (id: string) => string,
 ): Outgoing<wire.SessionInfo> {
-  const { id, ephemeralCount, openedTime, member, isPlaceholder: _, ...rest } = info;
+  const { id, ephemeralCount, openedTime, member, isPlaceholder: _, lockCount: __, ...rest } = info;
   const renamedFields = { session: id, nodes: ephemeralCount, openedAt: openedTime };
   return { ...rest, ...renamedFields, member: getMemberName(member) };
 }

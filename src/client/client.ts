@@ -17,6 +17,7 @@ import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
 import type { AnnounceHostOptions, InternalClient, PruneResumedOptions } from './api/internal.js';
 import { EndSignal } from './core/async-context.js';
+import { BlockingQueries } from './core/blocking-queries.js';
 import type { ChannelFactory } from './core/channel.js';
 import { runCloseHooks } from './core/close-hooks.js';
 import { Connection } from './core/connection.js';
@@ -69,6 +70,8 @@ export interface ClientDeps {
   readonly random: Random;
   readonly entropy: Entropy;
   readonly machine: HostNetwork;
+  /** Returns whether a token may be sent to the endpoint. Default: to none. */
+  readonly isSafeForTokens?: (endpoint: string) => boolean;
   /** The timers of periodic health checks. Default: the global ones. */
   readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
 }
@@ -94,6 +97,7 @@ const SUBSET_SEED_COUNT = 2 ** 32;
 
 export class RollcallClient extends TreeCalls implements InternalClient {
   readonly admin: api.Admin;
+  readonly blockingQueries: BlockingQueries;
   readonly #context: ClientContext;
   readonly #adminRpc: AdminRpc;
   readonly #registrations: Registrations;
@@ -133,6 +137,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       sendReport: (report) => connection.sendCallReport(report),
     });
     this.#polls = new PollReporter({ time, sendReport: (take) => connection.sendPollReport(take) });
+    this.blockingQueries = new BlockingQueries(this.#context);
     this.#adminRpc = new AdminRpc(this.#context);
     this.admin = createAdminApi(this.#adminRpc, config.namespace);
     this.#registrations = new Registrations({
@@ -262,6 +267,18 @@ export class RollcallClient extends TreeCalls implements InternalClient {
 
   forwardCalls(report: ServiceReport): boolean {
     return this.#callStats.forward(report);
+  }
+
+  async forwardConsul(
+    ...[request, { kind, ...options }]: Parameters<InternalClient['forwardConsul']>
+  ) {
+    const call = { method: services.Cluster.ForwardConsul, request, kind };
+    return (await this.#adminRpc.send(call, options)).response;
+  }
+
+  get canForwardTokens(): boolean {
+    const { endpoints, isSafeForTokens } = this.#context;
+    return isSafeForTokens !== undefined && endpoints.all.every(isSafeForTokens);
   }
 
   getUnconfirmedMs(): number {

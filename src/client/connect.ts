@@ -58,6 +58,7 @@ export function connectInternal(
       token.canSendTo(discoveredEndpoint),
     ),
     open: createChannelFactory({ ...config, tls }, token),
+    isSafeForTokens: (endpoint: string) => token.isSafe(endpoint),
     time: systemTime,
     random,
     entropy: systemEntropy,

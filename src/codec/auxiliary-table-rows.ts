@@ -36,6 +36,7 @@ import {
 import { HOST_NAME, HOST_ROW_KEY, HOST_ROW_VALUE, type HostRow } from './host-row.js';
 import { isInstancePath } from './instance.js';
 import { EXTENSION, HOST, trailing } from './instance-extension.js';
+import { KEY_VALUE, type KeyRow, LOCK_SESSION_VALUE, type LockSessionRow } from './key-locks.js';
 import { PRIMARY_RECORD } from './primary-record.js';
 import { RULE } from './rbac-rule.js';
 import { optional, structCodec } from './struct-codec.js';
@@ -155,7 +156,9 @@ export type RecordRow =
   | SuspectRow
   | ExtensionRow
   | HostMaintenanceRow
-  | HostRow;
+  | HostRow
+  | LockSessionRow
+  | KeyRow;
 
 /**
  * The reasons why an instance left the catalog. A reason is encoded by its index, so only append to
@@ -295,6 +298,11 @@ const ROW_CODECS: {
     }),
   ],
   host: [HOST_ROW_KEY, HOST_ROW_VALUE],
+  lockSession: [
+    structCodec<Pick<LockSessionRow, 'id'>>({ id: SORTABLE_NUMBER }),
+    LOCK_SESSION_VALUE,
+  ],
+  key: [PATH_KEY, KEY_VALUE],
 };
 
 export function writeRecordKey(row: RecordRow, writer: ByteWriter): void {
@@ -321,9 +329,11 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
   switch (row.table) {
     case 'override':
       return validateQualifiedName(row.service) ?? validateName(row.id);
+    case 'key':
     case 'primary':
     case 'quota':
       return validateQualifiedPath(row.path);
+    case 'lockSession':
     case 'host':
     case 'hostMaintenance':
       return validateQualifiedPath(row.root);

@@ -140,6 +140,8 @@ const RECORD_TABLES = {
   primary: 16,
   restore: 17,
   epochStart: 18,
+  lockSession: 19,
+  key: 20,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

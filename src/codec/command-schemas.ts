@@ -35,6 +35,7 @@ import {
   PROBE_SOURCE,
   trailing,
 } from './instance-extension.js';
+import { LOCK_SESSION_SPEC } from './key-locks.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
 import { RULE, RULE_NAME } from './rbac-rule.js';
 import { structCodec } from './struct-codec.js';
@@ -207,6 +208,9 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     revision: COUNT,
     data: field.data(SETTINGS_BYTES_MAX, 'settings'),
   },
+  openLockSession: { ...LOCK_SESSION_SPEC, timeoutMs: COUNT },
+  renewLockSession: { uuid: TEXT },
+  closeLockSession: { uuid: TEXT },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

@@ -359,6 +359,8 @@ function validateOperation(operation: TransactOperation): string | undefined {
   switch (operation.kind) {
     case 'check':
       return validatePath(operation.path) ?? validateVersion(operation.version);
+    case 'setKey':
+      return validatePath(operation.path) ?? validateData(operation.data);
     case 'raise':
       return validateAdvanceCounters(operation);
     default:

@@ -2,6 +2,7 @@
  * Codecs for node operations, guards and ACLs: the parts of a command body that can repeat in a
  * transaction. Readers throw `DecodeError`.
  */
+
 import { unreachable } from '../lib/assert.js';
 import type {
   Create,
@@ -11,6 +12,7 @@ import type {
   TreeOperation,
 } from '../model/command.js';
 import { asRevision, asSessionId } from '../model/id-types.js';
+import type { SetKey } from '../model/key-locks.js';
 import {
   ACL_ENTRIES_MAX,
   NODE_DATA_BYTES_MAX,
@@ -32,6 +34,7 @@ const OPERATION_KINDS: readonly TransactOperation['kind'][] = [
   'delete',
   'check',
   'raise',
+  'setKey',
 ];
 
 /** The node kinds, encoded by index. Append only. */
@@ -73,6 +76,9 @@ export function writeOperation(body: TransactOperation, writer: ByteWriter): voi
       writer.varint(body.version);
       writer.varint(body.createCount);
       break;
+    case 'setKey':
+      writeSetKey(body, writer);
+      break;
     default:
       unreachable(body);
   }
@@ -84,6 +90,22 @@ function writeCreate(body: Create, writer: ByteWriter): void {
   writer.varint(body.ttlMs);
   writeAcl(body.acl, writer);
   writeData(body.data, writer);
+}
+
+function writeSetKey({ data, flags, lock }: SetKey, writer: ByteWriter): void {
+  writer.block(data);
+  writer.text(flags);
+  writer.bool(lock !== undefined);
+  if (lock === undefined) return;
+  writer.text(lock.holder);
+  writer.varint(lock.lockIndex);
+}
+
+function readSetKey(path: string, reader: ByteReader): SetKey {
+  const data = reader.block(NODE_DATA_BYTES_MAX);
+  const flags = reader.text(TEXT_BYTES_MAX);
+  const lock = reader.bool() && { holder: reader.text(TEXT_BYTES_MAX), lockIndex: reader.varint() };
+  return { kind: 'setKey', path, data, flags, ...(lock && { lock }) };
 }
 
 function writeData(data: Uint8Array, writer: ByteWriter): void {
@@ -166,6 +188,8 @@ export function readOperation(
       const version = reader.varint();
       return { kind, path, version, createCount: reader.varint() };
     }
+    case 'setKey':
+      return readSetKey(path, reader);
     default:
       return unreachable(kind);
   }

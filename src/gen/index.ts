@@ -73,6 +73,8 @@ export interface Messages {
   ExpiringToken: cluster.ExpiringToken;
   ExplainRequest: access.ExplainRequest;
   ExplainResponse: access.ExplainResponse;
+  ForwardConsulRequest: cluster.ForwardConsulRequest;
+  ForwardConsulResponse: cluster.ForwardConsulResponse;
   ForwardToMemberRequest: cluster.ForwardToMemberRequest;
   ForwardToMemberResponse: cluster.ForwardToMemberResponse;
   GetAclRequest: tree.GetAclRequest;

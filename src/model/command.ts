@@ -11,6 +11,7 @@ import type { ExpireCheck, HealthCommand, ReviewInstance } from './health-comman
 import type { ExpireHost, HostCommand } from './host-commands.js';
 import type { MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { ExtensionSpec, HealthSpec } from './instance-extension.js';
+import type { LockSessionCommand, SetKey } from './key-locks.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
 
 /** An expected version that matches every node version. */
@@ -132,7 +133,7 @@ export interface AdvanceCounters {
 }
 
 export type TreeOperation = Create | SetData | Delete;
-export type TransactOperation = TreeOperation | Check | AdvanceCounters;
+export type TransactOperation = TreeOperation | Check | AdvanceCounters | SetKey;
 
 /**
  * An atomic transaction at one revision. It checks the guards first, then applies the operations in
@@ -410,7 +411,8 @@ export type CommandBody =
   | Promote
   | ResetPrimary
   | HealthCommand
-  | HostCommand;
+  | HostCommand
+  | LockSessionCommand;
 
 /** The commands that a client sends for a managed instance, apart from its deregistration. */
 export type ManagedChange = Register | Exclude<HealthCommand, LeaderCommand>;

@@ -1,6 +1,8 @@
 /** Types for tree nodes and their metadata, following ZooKeeper's data model and its full stat. */
+
 import type { Revision, SessionId } from './id-types.js';
 import type { InstanceExtension } from './instance-extension.js';
+import type { KeyMetadata } from './key-locks.js';
 
 /**
  * Sentinel for null node data, which ZooKeeper clients distinguish from empty data. Compare it by
@@ -98,6 +100,11 @@ export interface TreeNode {
   readonly override?: Override;
   /** Instances only: the data stored beside the node. A client receives only its `health`. */
   readonly extension?: InstanceExtension;
+}
+
+/** A node with its flags and lock. Only reads that ask for them, and events, have these. */
+export interface KeyNode extends TreeNode {
+  readonly keyMetadata?: KeyMetadata | undefined;
 }
 
 /** The sort key that orders all nodes by creation. */

@@ -24,6 +24,8 @@ export interface SessionInfo {
    * instances.
    */
   readonly isPlaceholder: boolean;
+  /** Set only for a lock session (`model/key-locks.ts`), whose `timeoutMs` is 0 for none. */
+  readonly lockCount?: number;
 }
 
 /**

@@ -119,7 +119,7 @@ export const LISTENERS: readonly ListenerDefinition[] = [
     name: 'client',
     port: 8655,
     purpose: 'port for client connections',
-    load: async () => (await import('./grpc/server.js')).startGrpcServer,
+    load: async () => (await import('./client-port.js')).startClientPort,
   },
   { name: 'peer', port: 8656, purpose: 'port for connections between members' },
   {

@@ -11,6 +11,7 @@ import type { DrainPreview, DrainTarget } from '../model/hosts.js';
 import type { Revision, SessionId } from '../model/id-types.js';
 import type { InstanceFilter, RememberedSuspect } from '../model/instance.js';
 import type { ManagedFilter } from '../model/instance-extension.js';
+import type { LockRefusal, LockSession, LockSessionFilter } from '../model/key-locks.js';
 import type {
   AclEntry,
   CreationOrder,
@@ -54,11 +55,15 @@ interface RoutingParams {
   readonly effective?: { readonly filter: InstanceFilter | undefined };
 }
 
+/** A node and all its descendants, parents first. `after` is a path. */
+type SubtreeQuery = PathQuery<'subtree'> & PageParams & { readonly withData: boolean };
+
+export type NodeQuery = PathQuery<'get'> | SubtreeQuery;
+
 export type Query =
   | PointRead
   | (PathQuery<'list'> & PageParams & { readonly withData: boolean })
-  /** A node and all its descendants, parents first. `after` is a path. */
-  | (PathQuery<'subtree'> & PageParams & { readonly withData: boolean })
+  | SubtreeQuery
   /** The number of descendants of a node. */
   | PathQuery<'count'>
   /** The ephemeral nodes of the client's session whose paths start with `prefix`. */
@@ -113,6 +118,12 @@ export type Query =
       /** If true, also includes the changes to nodes whose previous values are retained. */
       readonly withValues: boolean;
     }
+  /** A read whose nodes are `KeyNode`s. */
+  | { readonly type: 'keys'; readonly query: NodeQuery }
+  /** Without a filter, the result has only the index. */
+  | { readonly type: 'lockSessions'; readonly filter: LockSessionFilter | undefined }
+  /** A dry run of acquiring a key. `time` is in milliseconds since the Unix epoch. */
+  | (PathQuery<'previewLock'> & { readonly uuid: string; readonly time: number })
   /** All access rules. */
   | { readonly type: 'rules' }
   /** A dry run of a registration. `time` is in milliseconds since the Unix epoch. */
@@ -233,6 +244,13 @@ export type QueryResult =
       readonly entries: readonly DisplayedAuditEntry[];
       readonly more: boolean;
     }
+  /** No lock session has been opened or has ended after the revision `index`. */
+  | {
+      readonly type: 'lockSessions';
+      readonly sessions: readonly LockSession[];
+      readonly index: number;
+    }
+  | { readonly type: 'lockPreview'; readonly refusal: LockRefusal | undefined }
   | { readonly type: 'rules'; readonly rules: readonly NamedRule[] }
   | { readonly type: 'registration'; readonly preview: RejectedOutcome | RegistrationPreview }
   | { readonly type: 'managedPreview'; readonly preview: ManagedPreview }

@@ -6,6 +6,7 @@
 
 import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../codec/author.js';
 import { isInServicesTree, isServicesRoot } from '../codec/instance.js';
+import type { KeyRow } from '../codec/key-locks.js';
 import type { MutableNodeStat } from '../codec/node-row.js';
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
 import {
@@ -29,7 +30,13 @@ import {
 } from '../model/id-types.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
 import { extractNamespaceRoot, qualifyName, toNamespaceRoot } from '../model/namespace.js';
-import { type AclEntry, NODE_VERSION_MAX, type NodeKind, type NodeStat } from '../model/node.js';
+import {
+  type AclEntry,
+  NODE_VERSION_MAX,
+  type NodeKind,
+  type NodeStat,
+  NULL_DATA,
+} from '../model/node.js';
 import { type AccessList, isAllowedByAcl, isAllowedByEntries, OPEN_ACCESS } from './acl.js';
 import {
   buildDepartureDetails,
@@ -52,7 +59,7 @@ export type SessionEndCause = 'close' | 'expiry' | 'grace' | 'revoke' | 'denied'
 /** The effect of a log entry on a session, reported for the member's local bookkeeping. */
 export type SessionChange =
   | {
-      readonly type: 'opened' | 'attached' | 'detached';
+      readonly type: 'opened' | 'renewed' | 'attached' | 'detached';
       readonly session: SessionId;
       readonly epoch: number;
     }
@@ -110,6 +117,8 @@ export class ApplyContext {
    */
   session: SessionRecord | undefined = undefined;
   sessionChange: SessionChange | undefined = undefined;
+  /** One log entry can end any number of lock sessions. */
+  lockSessionChanges: SessionChange[] | undefined = undefined;
   /** The actor and reason of this change, if it is an operator action. */
   author: ChangeAuthor = NO_AUTHOR;
   /**
@@ -377,6 +386,7 @@ export class ApplyContext {
     this.#beforeChange(node);
     const { stat } = node;
     this.#writeData(node, stat, data);
+    if (data === NULL_DATA) this.#clearKeyRow(node);
     this.emit('changed', node, cause, wasVacant);
     return stat;
   }
@@ -472,10 +482,27 @@ export class ApplyContext {
     parentStat.childrenRevision = this.revision;
     this.state.rewrite(parent, parentStat);
     this.#undo?.push(undoDeleted(this.state, node));
+    this.#clearKeyRow(node);
     this.emit('deleted', node, cause);
     if (!isInstance(node)) return;
     this.setExtension(node, undefined);
     this.#queueDeparture(node, cause, this.author);
+  }
+
+  /** Replaces the metadata of a key. The caller then writes the node, which emits the event. */
+  setKeyRow(row: KeyRow): void {
+    const undo = this.state.keys.set(row);
+    this.#undo?.push(undo);
+  }
+
+  #clearKeyRow({ path }: NodeRecord): void {
+    const { keys } = this.state;
+    if (keys.get(path) !== undefined) this.setKeyRow(keys.toBlankRow(path));
+  }
+
+  addLockSessionChange(change: SessionChange): void {
+    this.lockSessionChanges ??= [];
+    this.lockSessionChanges.push(change);
   }
 
   /** Replaces or removes an instance's extension. The caller emits the event. */
@@ -529,6 +556,7 @@ export class ApplyContext {
     const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, position, {
       override,
       extension,
+      keyMetadata: this.state.keys.getMetadata(node.path),
     });
     // Most entries emit a single event, and the array is retained for a long time. A literal avoids
     // the sixteen spare slots that V8 allocates on `push`.

@@ -5,6 +5,7 @@ import { assert } from '../lib/assert.js';
 import { NO_SESSION } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
+import { NULL_DATA } from '../model/node.js';
 import { isWithin, lastPathSegment } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { hasSinglePrimary, readClaim } from './annotations/primary.js';
@@ -47,7 +48,22 @@ export function checkState(state: TreeState): void {
   checkExtensions(state);
   checkHosts(state);
   checkPrimaries(state);
+  checkLocks(state);
   checkDigest(state);
+}
+
+function checkLocks({ keys, lockSessions, nodes, sessions }: TreeState): void {
+  for (const { row } of lockSessions.records()) {
+    assert(sessions.get(row.id) !== undefined, 'lock session without a session');
+    if (row.hasEnded || row.agentSession === NO_SESSION) continue;
+    assert(sessions.get(row.agentSession) !== undefined, 'lock session outlives its agent');
+  }
+  for (const { row } of keys.records()) {
+    const session = lockSessions.get(row.session);
+    assert(row.session === NO_SESSION || session !== undefined, 'key held by an unknown session');
+    const hasValue = (nodes.get(row.path)?.data ?? NULL_DATA) !== NULL_DATA;
+    assert(hasValue || session?.hasEnded === true, 'metadata of a deleted key');
+  }
 }
 
 function checkNamespaces(nodes: NodeTable): void {

@@ -6,6 +6,7 @@
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/id-types.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
+import type { KeyMetadata } from '../model/key-locks.js';
 import type { NodeStat, Override } from '../model/node.js';
 import { readRowData, readRowStat, type StoredRow } from './node-row-allocator.js';
 
@@ -15,10 +16,11 @@ export interface NodeSnapshot extends StoredRow {
   readonly childCount: number;
 }
 
-/** What is stored beside an instance's node. */
-interface InstanceData {
+/** What is stored beside the node of an instance or a key. */
+interface AttachedData {
   readonly override?: Override | undefined;
   readonly extension?: InstanceExtension | undefined;
+  readonly keyMetadata?: KeyMetadata | undefined;
 }
 
 /** Returns a copy of the event with a different path. */
@@ -41,6 +43,7 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
   readonly aclId: number;
   declare readonly override?: Override;
   declare readonly extension?: InstanceExtension;
+  declare readonly keyMetadata?: KeyMetadata;
   declare readonly wasVacant?: boolean;
   declare readonly isHidden?: boolean;
   readonly #childCount: number;
@@ -56,7 +59,7 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
     change: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant' | 'isHidden'>,
     node: NodeSnapshot,
     position: Pick<TreeEvent, 'revision' | 'ordinal'>,
-    { override, extension }: InstanceData = {},
+    { override, extension, keyMetadata }: AttachedData = {},
   ) {
     this.type = change.type;
     this.path = node.path;
@@ -70,6 +73,7 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
     this.#large = node.large;
     if (override !== undefined) this.override = override;
     if (extension !== undefined) this.extension = extension;
+    if (keyMetadata !== undefined) this.keyMetadata = keyMetadata;
     if (change.wasVacant) this.wasVacant = true;
     if (change.isHidden) this.isHidden = true;
   }
@@ -101,10 +105,10 @@ export class NodeEvent implements TreeEvent, NodeSnapshot {
 
   /**
    * True if the event has none of the rarely used fields (`wasVacant`, `isHidden`, `override`,
-   * `extension`, `large`), so the event history can store it in its compact form.
+   * `extension`, `keyMetadata`, `large`), so the event history can store it in compact form.
    */
   get isPlain(): boolean {
-    if (this.wasVacant || this.isHidden) return false;
+    if (this.wasVacant || this.isHidden || this.keyMetadata !== undefined) return false;
     return this.#large === undefined && this.override === undefined && this.extension === undefined;
   }
 }

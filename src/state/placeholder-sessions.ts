@@ -13,6 +13,7 @@ import { RESTORED_SESSION_MS, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js'
 import { comparePaths } from '../model/path.js';
 import { ApplyContext } from './apply-context.js';
 import { diagnoseAgentLoss } from './hosts/agent-loss.js';
+import { endAllLockSessions } from './key-locks/session-end.js';
 import { isInstance, type NodeRecord } from './node-table.js';
 import { type PlaceholderKind, placeholderSecretHash, SessionRecord } from './sessions.js';
 import type { TreeState } from './state-tables.js';
@@ -31,7 +32,7 @@ const PLACEHOLDER_TIMEOUTS_MS: Readonly<Record<PlaceholderKind, number>> = {
  * A stand-in log entry header (envelope), with no sender or session, for state changes that no
  * client requested.
  */
-const INTERNAL_ENVELOPE: Envelope = {
+export const INTERNAL_ENVELOPE: Envelope = {
   kind: 'expireSession',
   origin: { member: asMemberId(''), boot: 0, number: 0 },
   session: NO_SESSION,
@@ -56,6 +57,7 @@ export interface PlaceholderOptions extends PlaceholderSpec {
 /** Ends the sessions of a restored state. Returns the context that holds the changes. */
 export function endAllSessions(state: TreeState, context: EntryContext): ApplyContext {
   const applyContext = new ApplyContext(state, INTERNAL_ENVELOPE, context);
+  endAllLockSessions(applyContext);
   // An instance whose checks the cluster times has no session. It is marked until one gets a response.
   const managedPaths = [...state.extensions.records()]
     .filter(({ row }) => row.extension.owner !== undefined && row.extension.definitions.size > 0)

@@ -50,6 +50,11 @@ export function placeholderSecretHash(id: SessionId, placeholderKind: Placeholde
   return hash;
 }
 
+/** Returns the synthetic secret hash of a lock session, to which no client can attach either. */
+export function lockSessionSecretHash(id: SessionId): Uint8Array {
+  return placeholderSecretHash(id, 'restore').fill(0xfe, 0, 1);
+}
+
 function detectPlaceholderKind({ id, secretHash }: SessionFields): PlaceholderKind | undefined {
   // Fast path: bytes 1 and 2 of a placeholder session's synthetic hash are zero, which is almost
   // never true of a real secret's hash.

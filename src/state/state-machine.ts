@@ -42,10 +42,11 @@ import type { DirtyRows } from './dirty-tracking.js';
 import { previewDrain } from './drain-preview.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
+import { endAllLockSessions, endDependentSessions } from './key-locks/session-end.js';
 import { FIRST_REGISTRATION_AGE_MS_MAX } from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
 import { isInstance } from './node-table.js';
-import { endAllSessions } from './placeholder-sessions.js';
+import { endAllSessions, INTERNAL_ENVELOPE } from './placeholder-sessions.js';
 import type { SessionRecord } from './sessions.js';
 import { StateLoader } from './state-loader.js';
 import { TreeView } from './state-queries.js';
@@ -62,6 +63,7 @@ export interface ApplyResult {
   readonly applied: CommandResult | undefined;
   readonly events: readonly TreeEvent[];
   readonly session?: SessionChange;
+  readonly lockSessions?: readonly SessionChange[];
   /**
    * The grant that the sender lacks under the access rules, whether or not the command was rejected
    * for it.
@@ -196,12 +198,22 @@ export class Tree extends TreeView {
   }
 
   /** Applies a membership change, which is recorded in the audit log. */
-  reconfigure({ change }: Configuration, { revision, time }: EntryContext): void {
+  reconfigure({ change }: Configuration, context: EntryContext): void {
+    const { revision, time } = context;
     this.advance(revision);
     if (change === undefined) return;
     this.state.audit.add({ ...change, revision, time });
-    if (change.action === 'recover') this.#setEpochStart(0);
+    if (change.action === 'recover') this.#applyRecovery(context);
     this.state.tracker.flush();
+  }
+
+  /** A recovery may have lost the entries that passed a lock on, so no holder keeps its lock. */
+  #applyRecovery(context: EntryContext): void {
+    const applyContext = new ApplyContext(this.state, INTERNAL_ENVELOPE, context);
+    endAllLockSessions(applyContext);
+    const { revision, events, dataBytes } = applyContext;
+    if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
+    this.#setEpochStart(0);
   }
 
   /** A restore or recovery runs offline, so its own time does not say when the cluster resumed. */
@@ -269,6 +281,7 @@ export class Tree extends TreeView {
         : undefined;
     if (body.kind !== 'updateSuspect') endObsoleteSuspects(applyContext);
     updateAnnotations(applyContext);
+    endDependentSessions(applyContext);
     applyContext.recordDepartures();
     applyContext.recordValueHistory();
     storeOutcome(applyContext, bodyHash, outcome);
@@ -280,13 +293,15 @@ export class Tree extends TreeView {
   #finish(commandResult: CommandResult, applyContext: ApplyContext): ApplyResult {
     const { events, sessionChange, revision, dataBytes, missingGrant, departures } = applyContext;
     if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
-    if (missingGrant === undefined && departures === undefined)
+    const { lockSessionChanges: lockSessions } = applyContext;
+    if (missingGrant === undefined && departures === undefined && lockSessions === undefined)
       return sessionChange === undefined
         ? { applied: commandResult, events }
         : { applied: commandResult, events, session: sessionChange };
     const optionalFields = {
       ...(missingGrant !== undefined && { missingGrant }),
       ...(departures && { departures }),
+      ...(lockSessions && { lockSessions }),
     };
     return {
       applied: commandResult,

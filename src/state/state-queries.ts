@@ -47,6 +47,7 @@ import {
 import { getExpiry, type HostRef } from './hosts/host-table.js';
 import type { ReadonlyExtensionTable } from './instance-extensions.js';
 import type { OverridesRequest } from './instance-overrides.js';
+import type { LockReader } from './key-locks/reader.js';
 import {
   type AclPrincipal,
   type ChildrenRequest,
@@ -219,6 +220,10 @@ export class TreeView {
       yield { root: row.root, name: row.name, time: getExpiry(row) };
   }
 
+  get locks(): LockReader {
+    return this.state.locks;
+  }
+
   get hidden(): HiddenNodes {
     return this.state.hidden;
   }
@@ -333,7 +338,7 @@ export class TreeView {
 
   session(id: SessionId): SessionInfo | undefined {
     const session = this.state.sessions.get(id);
-    return session && toSessionInfo(session);
+    return session && toSessionInfo(session, this.state);
   }
 
   /**
@@ -346,7 +351,7 @@ export class TreeView {
 
   findSessionBySecret(secretHash: Uint8Array): SessionInfo | undefined {
     const session = this.state.sessions.findBySecret(secretHash);
-    return session && toSessionInfo(session);
+    return session && toSessionInfo(session, this.state);
   }
 
   expiringTokens(now: number): readonly ExpiringToken[] {
@@ -363,7 +368,7 @@ export class TreeView {
   }
 
   *sessions(): Iterable<SessionInfo> {
-    for (const session of this.state.sessions.values()) yield toSessionInfo(session);
+    for (const session of this.state.sessions.values()) yield toSessionInfo(session, this.state);
   }
 
   /**
@@ -421,7 +426,7 @@ export class TreeView {
   /** Returns a session's details if it belongs to the given namespace. */
   sessionInfo(id: SessionId, namespace = ''): SessionInfo | undefined {
     const session = this.state.sessions.get(id);
-    return session?.namespace === namespace ? toSessionInfo(session) : undefined;
+    return session?.namespace === namespace ? toSessionInfo(session, this.state) : undefined;
   }
 
   /**
@@ -433,7 +438,7 @@ export class TreeView {
     for (const session of this.state.sessions.values()) {
       if (session.id <= after || session.namespace !== namespace) continue;
       if (sessions.length >= limit) return { sessions, more: true };
-      sessions.push(toSessionInfo(session));
+      sessions.push(toSessionInfo(session, this.state));
     }
     return { sessions, more: false };
   }
@@ -755,7 +760,7 @@ function withVisibleAcl(value: NodeVersion, identities: readonly string[]): Node
   return { ...value, acl: getVisibleAcl(value.acl, identities) ?? [] };
 }
 
-function toSessionInfo(session: SessionRecord): SessionInfo {
+function toSessionInfo(session: SessionRecord, { lockSessions, keys }: TreeState): SessionInfo {
   return {
     id: session.id,
     timeoutMs: session.timeoutMs,
@@ -769,5 +774,6 @@ function toSessionInfo(session: SessionRecord): SessionInfo {
     openedTime: session.openedTime,
     member: session.member,
     isPlaceholder: session.placeholderKind !== undefined,
+    ...(lockSessions.get(session.id) && { lockCount: keys.pathsOf(session.id).size }),
   };
 }

@@ -39,6 +39,8 @@ import { HostIndex } from './hosts/host-index.js';
 import { HostTable } from './hosts/host-table.js';
 import { ExtensionTable, HostMaintenanceTable } from './instance-extensions.js';
 import { OverrideTable } from './instance-overrides.js';
+import { LockReader } from './key-locks/reader.js';
+import { KeyTable, LockSessionTable } from './key-locks/tables.js';
 import {
   NO_DATA,
   RowStore,
@@ -114,6 +116,9 @@ export class TreeState {
   /** The last restore from a backup, which may have missed the promotion of any primary. */
   readonly lastRestore = new SingleRowTable<RestoreRow>(this.tracker, 'R');
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
+  readonly lockSessions = new LockSessionTable(this.tracker);
+  readonly keys = new KeyTable(this.tracker, this.lockSessions);
+  readonly locks: LockReader = new LockReader(this);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
@@ -131,6 +136,8 @@ export class TreeState {
     extension: this.extensions,
     hostMaintenance: this.hostMaintenance,
     host: this.hosts,
+    lockSession: this.lockSessions,
+    key: this.keys,
   };
   /** The container and TTL nodes, which the leader may delete automatically. */
   readonly reapCandidates = new Set<NodeRecord>();
@@ -145,6 +152,7 @@ export class TreeState {
 
   constructor(options: EventHistoryOptions = {}, revision: Revision = NO_INDEX) {
     this.revision = revision;
+    this.lockSessions.changeRevision = revision;
     this.history = new EventHistory(revision, options);
     this.write(this.nodes.root, EMPTY_ROOT, EMPTY_CONTENT);
   }

@@ -3,7 +3,6 @@ import { createFaultHandler } from '../../api/fault-isolation.js';
 import { RollcallError } from '../../model/errors.js';
 import { type CatalogDeps, createCatalogRoutes } from '../../protocols/consul/catalog-endpoints.js';
 import { CONSUL_PROTOCOL } from '../../protocols/consul/protocol.js';
-import { SESSION_ROUTES } from '../../protocols/consul/unsupported.js';
 import type { CompatRoute } from '../../protocols/http-common/compat-api.js';
 import {
   type CompatBackend,
@@ -14,6 +13,7 @@ import type { AgentContext, Listener } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { createAgentRoutes } from './consul-agent-routes.js';
 import { createClusterAccess } from './consul-cluster.js';
+import { ConsulForwarder } from './consul-forwarder.js';
 import { createHostCheck, createListenerDeps, parseBearerToken } from './listener.js';
 
 export interface ConsulApiOptions {
@@ -23,25 +23,6 @@ export interface ConsulApiOptions {
   readonly instances: LocalInstances;
   readonly identities: LocalIdentities;
 }
-
-/** The routes that only a member serves, because they read or write its tree directly. */
-const MEMBER_ROUTES: readonly CompatRoute<unknown>[] = (
-  [
-    ['GET', '/v1/kv/*'],
-    ['PUT', '/v1/kv/*'],
-    ['DELETE', '/v1/kv/*'],
-    ['PUT', '/v1/txn'],
-    ['PUT', '/v1/catalog/register'],
-    ['PUT', '/v1/catalog/deregister'],
-  ] as const
-).map(([verb, path]) => ({
-  verb,
-  path,
-  handle: () => {
-    const text = `${verb} ${path.replace('/*', '')} is not served by the agent: send it to the Consul port of a member that was started with --consul`;
-    throw new RollcallError('UNIMPLEMENTED', text);
-  },
-}));
 
 /** A registration would make the agent run checks from inside the host, against any address. */
 const LOOPBACK_ROUTES: readonly CompatRoute<unknown>[] = (['GET', 'PUT'] as const).map((verb) => ({
@@ -58,15 +39,19 @@ export async function startConsulApi(
   context: AgentContext,
   options: ConsulApiOptions,
 ): Promise<Listener> {
-  return startCompatListener(createBackend(context, options), {
+  const forwarder = new ConsulForwarder(context);
+  const listener = await startCompatListener(createBackend(context, options), {
     ...CONSUL_PROTOCOL,
     routes: [
       ...(context.network ? LOOPBACK_ROUTES : await createAgentRoutes(context, options.instances)),
       ...createCatalogRoutes(createClusterAccess(context, options.catalog)),
-      ...MEMBER_ROUTES,
-      ...SESSION_ROUTES,
+      ...forwarder.routes,
     ],
   });
+  return {
+    address: listener.address,
+    close: (timeoutMs) => listener.close(timeoutMs).finally(() => forwarder.close()),
+  };
 }
 
 function createBackend(
@@ -82,7 +67,7 @@ function createBackend(
     authenticate: async (authorization) => ({
       identity: identities.identify(parseBearerToken(authorization)),
     }),
-    // The catalog and the registry authorize each operation.
+    // The catalog, the registry and the members authorize each operation.
     authorize: async () => {},
     onFault: createFaultHandler(logger),
   };

@@ -48,7 +48,7 @@ function sessionColumns(now: number): readonly Column<SessionSummary>[] {
       paint: (text, row) => (row.detached ? paint('yellow', text) : text),
     },
     { title: 'MEMBER', value: (row) => row.member },
-    { title: 'TIMEOUT', value: (row) => describeDuration(row.timeoutMs), align: 'right' },
+    { title: 'TIMEOUT', value: (row) => describeTimeout(row.timeoutMs), align: 'right' },
     { title: 'GRACE', value: formatGrace, align: 'right' },
     { title: 'NODES', value: (row) => String(row.nodes), align: 'right' },
     { title: 'AGE', value: (row) => describeAge(row.openedAt, now), align: 'right' },
@@ -168,7 +168,7 @@ function printDetails(session: SessionDetails, now: number): void {
       `${formatSessionState(session)}, last connected to ${member}, ${count(epoch, 'connection')} so far`,
     ],
     ['opened', describeAgo(openedAt, now)],
-    ['timeout', describeDuration(timeoutMs)],
+    ['timeout', describeTimeout(timeoutMs)],
     ['grace', formatGrace(session)],
     ['last change', `seq ${lastSeq}, revision ${lastRevision}`],
     ['nodes', String(session.nodes)],
@@ -205,4 +205,9 @@ export function describeRemovedNodes(nodes: number, instances: number): string {
   if (nodes === 0) return 'it has no nodes';
   const instanceSuffix = instances === 0 ? '' : `, including ${count(instances, 'instance')}`;
   return `${count(nodes, 'node')} deleted${instanceSuffix}`;
+}
+
+/** A Consul session without a TTL has no timeout. */
+function describeTimeout(timeoutMs: number): string {
+  return timeoutMs === 0 ? 'none' : describeDuration(timeoutMs);
 }

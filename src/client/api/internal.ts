@@ -1,5 +1,6 @@
 /** The part of the client that only the agent uses. The package does not export it. */
 
+import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
 import type { AgentReport } from '../../model/agent-problems.js';
 import type { ServiceReport } from '../../model/call-stats.js';
 import type { ObservableValue } from '../core/observable.js';
@@ -60,4 +61,18 @@ export interface InternalClient extends Client {
    * waiting to be reported.
    */
   forwardCalls(report: ServiceReport): boolean;
+  /** Sends a Consul request that does not block. `kind` says whether it is safe to retry. */
+  forwardConsul(
+    request: ForwardConsulRequest,
+    options: CallOptions & { readonly kind: 'read' | 'repeatable' | 'once' },
+  ): Promise<ForwardConsulResponse>;
+  readonly blockingQueries: {
+    /** Makes one attempt, which ends with undefined if the member fails or stops responding. */
+    send(
+      request: ForwardConsulRequest,
+      options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+    ): Promise<ForwardConsulResponse | undefined>;
+  };
+  /** False if a token might cross an untrusted network in plaintext. */
+  readonly canForwardTokens: boolean;
 }

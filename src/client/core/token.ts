@@ -212,6 +212,10 @@ export class TokenGuard {
   }
 
   canSendTo(endpoint: string): boolean {
-    return this.#token === undefined || this.#isSafe || isLoopback(extractHost(endpoint));
+    return this.#token === undefined || this.isSafe(endpoint);
+  }
+
+  isSafe(endpoint: string): boolean {
+    return this.#isSafe || isLoopback(extractHost(endpoint));
   }
 }

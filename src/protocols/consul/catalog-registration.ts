@@ -80,7 +80,7 @@ type Node = NonNullable<ConsulServiceData['node']>;
  * The prefix keeps a node apart from the machines of the agent API, whatever its name. As in Consul,
  * the name ignores case.
  */
-function getNodeAgent(
+export function getNodeAgent(
   { name, address }: Pick<Node, 'name' | 'address'>,
   request: CompatRequest,
   deps: CompatDeps,

@@ -37,3 +37,5 @@ export const CONSUL_KV_ATTEMPTS_MAX = 32;
 export const CONSUL_FILTER_LENGTH_MAX = 4_096;
 /** Maximum nesting of parentheses and `not` in a filter expression. It bounds the recursion. */
 export const CONSUL_FILTER_DEPTH_MAX = 32;
+/** Maximum size of a response to an agent. It must fit into one gRPC message of the SDK. */
+export const CONSUL_FORWARDED_BYTES_MAX = 15 * 1024 * 1024;

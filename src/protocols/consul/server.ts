@@ -16,7 +16,7 @@ import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
 import { withConsistency } from './consistency.js';
 import { KV_ROUTES } from './kv/routes.js';
 import { CONSUL_PROTOCOL } from './protocol.js';
-import { SESSION_ROUTES } from './unsupported.js';
+import { createSessionRoutes } from './sessions.js';
 
 const MEMBER_CLUSTER: ClusterAccess<CompatDeps> = {
   withConsistency,
@@ -35,7 +35,7 @@ export const createConsulApi = (settings: AgentSettings): CompatApi => ({
     ...CATALOG_WRITE_ROUTES,
     ...createCatalogRoutes(MEMBER_CLUSTER),
     ...KV_ROUTES,
-    ...SESSION_ROUTES,
+    ...createSessionRoutes(settings),
   ],
 });
 

@@ -35,6 +35,7 @@ export interface GrpcContext extends Omit<ApiContext, 'close'> {
   readonly backups: { inProgress: number };
   readonly writeBatcher: WriteBatcher;
   readonly diagnostics?: ProtocolContext['diagnostics'];
+  readonly serveConsul?: ProtocolContext['serveConsul'];
 }
 
 /**
@@ -43,7 +44,7 @@ export interface GrpcContext extends Omit<ApiContext, 'close'> {
  */
 export function createContext(
   options: Pick<GrpcContext, 'service' | 'metrics' | 'deps' | 'tls' | 'diagnostics'> &
-    Pick<ProtocolContext, 'api'>,
+    Pick<ProtocolContext, 'api' | 'serveConsul'>,
 ): GrpcContext {
   const { api, ...sharedOptions } = options;
   const { deps, service } = sharedOptions;

@@ -50,8 +50,8 @@ export async function startGrpcServer(
   context: ProtocolContext,
   { everyMs, timeoutMs }: Keepalive = KEEPALIVE,
 ): Promise<ProtocolServer> {
-  const { service, api, metrics, tls, diagnostics, time } = context;
-  const contextOptions = { service, api, metrics, tls, diagnostics };
+  const { service, api, metrics, tls, diagnostics, time, serveConsul } = context;
+  const contextOptions = { service, api, metrics, tls, diagnostics, serveConsul };
   const grpcContext = createContext({ ...contextOptions, deps: createEnvironment(time) });
   const server = new WireServer({
     everyMs,

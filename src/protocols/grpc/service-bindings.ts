@@ -22,6 +22,7 @@ import {
 import type { GrpcContext } from './adapter-context.js';
 import { backup } from './backup-handler.js';
 import { clusterHandlers } from './cluster-handlers.js';
+import { createConsulHandler } from './consul-handler.js';
 import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
 import {
   createTtlHandlers,
@@ -81,7 +82,11 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
     bindService('Sessions', sessions),
     bindService('Catalog', catalog),
     bindService('Access', unaryHandlers(context, 'Access', ACCESS_OPERATIONS)),
-    bindService('Cluster', { ...clusterHandlers(context), Backup: toStreamHandler(backup) }),
+    bindService('Cluster', {
+      ...clusterHandlers(context),
+      Backup: toStreamHandler(backup),
+      ForwardConsul: createConsulHandler(context),
+    }),
   ];
 }
 

@@ -27,6 +27,8 @@ export interface CompatRequest {
   readonly identities: readonly string[];
   /** The client's source address. */
   readonly address: string;
+  /** The host of the agent that forwarded the request, if one did. It is not verified. */
+  readonly agentHost?: string;
   /** Aborts when the client disconnects. GET requests have none, because they write nothing. */
   readonly signal?: AbortSignal | undefined;
   /** Reads the request body. Rejects with TOO_LARGE if it exceeds the limit. */

@@ -6,10 +6,11 @@ import { authorize } from '../../api/member-operations.js';
 import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import { unmapIpv4 } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
+import type { RemoteClient } from '../../security/auth/token-authenticator.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import type { CompatApi, CompatDeps } from './compat-api.js';
-import { type CompatBackend, startCompatListener } from './compat-listener.js';
+import { type Authentication, type CompatBackend, startCompatListener } from './compat-listener.js';
 import { HostCheck } from './host-check.js';
 
 export function startCompatServer(
@@ -19,15 +20,27 @@ export function startCompatServer(
   return startCompatListener(createMemberBackend(context), api);
 }
 
+interface MemberBackend extends CompatBackend<CompatDeps> {
+  /** Like `authenticate`, for a request that an agent has forwarded. */
+  authenticateClient(authorization: string, client: RemoteClient): Promise<Authentication>;
+}
+
 /** Returns the member's authentication and data, independently of any socket. */
-export function createMemberBackend(context: ProtocolContext): CompatBackend<CompatDeps> {
+export function createMemberBackend(context: ProtocolContext): MemberBackend {
   const { service, time, namespace } = context;
   const { onFault, catalogCache, ttlRegistrations, tokenAuthenticator } = context.api;
   const callContext = { service, onFault, deps: createEnvironment(time) };
   const withClient: CompatDeps['withClient'] = (principal, action, signal) =>
     withLocalClient(callContext, { principal, timeoutMs: 0, signal }, action);
+  const authenticateClient: MemberBackend['authenticateClient'] = async (authorization, client) => {
+    const bearer = await tokenAuthenticator.identify(authorization, client);
+    if (bearer instanceof RollcallError) throw bearer;
+    const validate = tokenAuthenticator.createValidator(authorization, bearer, client);
+    return { identity: bearer.identity, validate };
+  };
   return {
     ...context,
+    authenticateClient,
     onFault,
     hostCheck: new HostCheck(context),
     deps: {
@@ -44,10 +57,7 @@ export function createMemberBackend(context: ProtocolContext): CompatBackend<Com
     authenticate: async (authorization, socket) => {
       const address = unmapIpv4(socket.remoteAddress ?? '');
       const client = { address, isLocal: isFromThisMachine(socket) };
-      const bearer = await tokenAuthenticator.identify(authorization, client);
-      if (bearer instanceof RollcallError) throw bearer;
-      const validate = tokenAuthenticator.createValidator(authorization, bearer, client);
-      return { identity: bearer.identity, validate };
+      return authenticateClient(authorization, client);
     },
     authorize: (principal) =>
       new Promise((resolve, reject) =>

@@ -39,8 +39,10 @@ import { redactStat } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { listHosts, previewDrain } from './host-queries.js';
 import type { InstanceCounts } from './instance-counts.js';
+import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
 import { listManagedNodes, toDryRunSender } from './managed-queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
+import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 
@@ -134,6 +136,12 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       return listNodes(tree.subtree(path, page), path, context);
     },
   },
+  keys: {
+    execute: (tree, { query }, context) =>
+      addKeyMetadata(tree, executeQuery(tree, query, context), context),
+  },
+  lockSessions: { requiredPermission: () => 'anyRole', execute: listLockSessions },
+  previewLock: { ...NODE_QUERY_DEFAULTS, execute: previewLock },
   count: {
     ...NODE_QUERY_DEFAULTS,
     execute: (tree, { path }, context) => {
@@ -773,35 +781,4 @@ function isAllowedByAcl(
   if (tree.isAllowedByNodeAcl(path, identities)) return true;
   const parent = parentPath(path);
   return type === 'stat' && parent !== undefined && tree.isAllowedByNodeAcl(parent, identities);
-}
-
-/**
- * Estimates the wire size of a response, for the per-connection send limits. Only responses that
- * carry node data or many names are counted.
- */
-export function estimateResponseBytes(response: QueryResult): number {
-  switch (response.type) {
-    case 'node':
-      return response.node?.data.length ?? 0;
-    case 'nodes':
-      return sum(
-        response.nodes ?? [],
-        ({ path, data, extension }) =>
-          path.length + data.length + estimateHealthBytes(extension?.health),
-      );
-    case 'names':
-      return response.names.bytes;
-    case 'owned':
-      return sum(response.paths, ({ length }) => length);
-    case 'batch':
-      return sum(response.results, estimateResponseBytes);
-    default:
-      return 0;
-  }
-}
-
-function sum<Item>(items: readonly Item[], measure: (item: Item) => number): number {
-  let bytes = 0;
-  for (const item of items) bytes += measure(item);
-  return bytes;
 }

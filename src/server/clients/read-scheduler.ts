@@ -19,8 +19,9 @@ import { canWatchAsRegistrant } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
 import type { InstanceCounts } from './instance-counts.js';
-import { estimateResponseBytes, executeQuery } from './queries.js';
+import { executeQuery } from './queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
+import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 

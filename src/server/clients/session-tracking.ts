@@ -82,6 +82,7 @@ export class SessionTracker {
     const { session } = change;
     switch (change.type) {
       case 'opened':
+      case 'renewed':
         return leaderDuties.sessionStarted(session);
       case 'attached':
         reports.resolved(session, change.epoch - 1);

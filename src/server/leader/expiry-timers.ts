@@ -29,7 +29,7 @@ import { CreditedClock, type Instant, TimerWheel, type WheelTimer } from './time
 
 export type TimedSession = Pick<
   SessionInfo,
-  'id' | 'epoch' | 'timeoutMs' | 'graceMs' | 'detached' | 'lastRevision'
+  'id' | 'epoch' | 'timeoutMs' | 'graceMs' | 'detached' | 'lastRevision' | 'lockCount'
 >;
 
 interface ExpiryTimer extends WheelTimer {
@@ -74,6 +74,8 @@ export class SessionExpiryWheel {
    * disconnect detection.
    */
   readonly #closedWithoutGrace = new Set<SessionId>();
+  /** Lock sessions have no connection, so they do not count toward a mass disconnect. */
+  readonly #lockSessions = new Set<SessionId>();
   #massCloseUntil = 0;
   #graceSessions = 0;
   #longestGraceMs = 0;
@@ -156,6 +158,8 @@ export class SessionExpiryWheel {
   start(session: TimedSession): void {
     const { epoch, timeoutMs, graceMs } = session;
     this.end(session.id);
+    if (timeoutMs === 0) return;
+    if (session.lockCount !== undefined) this.#lockSessions.add(session.id);
     const touchedAt = this.#wheel.instant;
     const graceStartedAt = session.detached && graceMs > 0 ? touchedAt : undefined;
     const state = { session: session.id, slot: 0, isExpiring: false, droppedEpoch: 0 };
@@ -174,6 +178,7 @@ export class SessionExpiryWheel {
     const timer = this.#timers.get(session);
     if (timer === undefined) return;
     this.#timers.delete(session);
+    this.#lockSessions.delete(session);
     this.#closed.delete(session);
     this.#closedWithoutGrace.delete(session);
     if (timer.graceMs > 0) this.#graceSessions--;
@@ -285,7 +290,8 @@ export class SessionExpiryWheel {
     if (this.now < this.#massCloseUntil) return;
     this.#closed.add(session);
     const closed = this.#closedWithoutGrace.add(session);
-    if (!this.#isMassDisconnect(closed.size, this.count - this.#graceSessions)) return;
+    const total = this.count - this.#graceSessions - this.#lockSessions.size;
+    if (!this.#isMassDisconnect(closed.size, total)) return;
     for (const closedSession of closed) this.#closed.delete(closedSession);
     closed.clear();
     this.#massCloseUntil = this.now + timeoutMs;

@@ -363,7 +363,7 @@ export class LeaderDuties {
       if (nodeCount >= EXPIRED_NODES_PER_TICK_MAX) return false;
       const session = this.#deps.state.tree.session(id);
       if (session === undefined) return true;
-      nodeCount += session.ephemeralCount;
+      nodeCount += session.lockCount ?? session.ephemeralCount;
       const isTimeout = !session.isPlaceholder && this.#sessionTimers.isSilent(id);
       if (!isTimeout) return true;
       const paths = this.#suspects.selectServed(session);

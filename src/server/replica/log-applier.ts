@@ -206,6 +206,8 @@ export class Applier {
     this.#deps.recentEvents.onApplied(result, context.time);
     this.#deps.leaderDuties.eventsApplied(result.events);
     if (result.session !== undefined) sessions.onSessionChanged(result.session);
+    if (result.lockSessions !== undefined)
+      for (const change of result.lockSessions) sessions.onSessionChanged(change);
     sessions.onActive(envelope);
     if (envelope.origin.number === 0) this.#deps.onLeaderCommandApplied(body, context.revision);
     if (body.kind === 'expireSession' && result.session === undefined)

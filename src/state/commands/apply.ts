@@ -40,6 +40,12 @@ import {
 } from './instance-health.js';
 import { applyExpireOverride, applyOverride } from './instance-override.js';
 import { applyDeregister, applyRegister, applyUpdate } from './instance-registration.js';
+import {
+  applyCloseLockSession,
+  applyOpenLockSession,
+  applyRenewLockSession,
+  authorizeLockSession,
+} from './key-locks.js';
 import { applyCreateNamespace, applyRemoveNamespace } from './namespace.js';
 import {
   applyCreate,
@@ -112,6 +118,9 @@ const COMMAND_HANDLERS: {
   expireSession: { authorize: requireLeader, apply: applyExpire },
   reviewSession: { authorize: requireLeader, apply: applyReview },
   revokeSession: { authorize: requireGrant('operate', namespaceResource), apply: applyRevoke },
+  openLockSession: { authorize: authorizeLockSession, apply: applyOpenLockSession },
+  renewLockSession: { authorize: authorizeLockSession, apply: applyRenewLockSession },
+  closeLockSession: { authorize: authorizeLockSession, apply: applyCloseLockSession },
   register: { authorize: authorizeRegister, apply: applyRegister },
   updateInstance: { authorize: authorizeInstanceChange, apply: applyUpdate },
   deregister: { authorize: authorizeInstanceChange, apply: applyDeregister },

@@ -25,6 +25,7 @@ import { asSessionId } from '../../model/id-types.js';
 import { comparePaths } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected, type SessionEndCause } from '../apply-context.js';
 import { diagnoseAgentLoss } from '../hosts/agent-loss.js';
+import { endLockSession } from '../key-locks/session-end.js';
 import type { NodeRecord } from '../node-table.js';
 import { findRevokedResources } from '../rbac/revocation.js';
 import { constantTimeEqual, SessionRecord } from '../sessions.js';
@@ -112,7 +113,8 @@ export function applyExpire(body: ExpireSession, context: ApplyContext): DoneOut
   if (session === undefined || body.term !== context.term) return DONE;
   if (session.epoch !== body.epoch || session.lastRevision > body.lastRevision) return DONE;
   if (body.cause === 'grace' && !session.detached) return DONE;
-  if (body.suspects === 'none' || session.placeholderKind !== undefined)
+  const isLockSession = context.state.lockSessions.get(session.id) !== undefined;
+  if (body.suspects === 'none' || session.placeholderKind !== undefined || isLockSession)
     endSession(session, body.cause, context);
   else timeOutSession(session, body, context);
   return DONE;
@@ -184,6 +186,8 @@ function toAttachedOutcome(session: SessionRecord): SessionAttached {
  * S12).
  */
 function endSession(session: SessionRecord, cause: SessionEndCause, context: ApplyContext): number {
+  const lockSession = context.state.lockSessions.get(session.id);
+  if (lockSession !== undefined) return endLockSession(lockSession, cause, context);
   const nodes = sortByPath(session.ephemerals);
   const deleteCause = cause === 'expiry' ? (session.placeholderKind ?? cause) : cause;
   for (const node of nodes) context.delete(node, deleteCause);

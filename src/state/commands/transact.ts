@@ -2,6 +2,7 @@
  * Applies transactions: checks the guards (preconditions on nodes), then runs the operations in
  * order. Any rejection rolls back the whole transaction (guarantees, section 10).
  */
+
 import { unreachable } from '../../lib/assert.js';
 import { NO_AUTHOR } from '../../model/audit-records.js';
 import {
@@ -23,6 +24,7 @@ import { CREATE, READ, WRITE } from '../../model/node.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
+import { applySetKey } from './key-locks.js';
 import { applyCreate, applyDelete, applySet } from './node-writes.js';
 
 export function applyTransact(body: Transact, context: ApplyContext): Outcome {
@@ -58,6 +60,8 @@ function applyOperation(
       return applyCreate(operation, context);
     case 'set':
       return applySet(operation, context);
+    case 'setKey':
+      return applySetKey(operation, context);
     case 'delete':
       return applyDelete(operation, context);
     default:

@@ -34,6 +34,7 @@ import { parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import type { InstanceHealthChange } from '../commands/instance-health.js';
 import { hasAddress } from '../commands/instance-registration.js';
+import { authorizeLockSession } from '../commands/key-locks.js';
 import {
   isCriticalManaged,
   isManagedBySender,
@@ -175,6 +176,11 @@ function authorizeOperation(
   switch (operation.kind) {
     case 'check':
       return authorizeCheck(operation.path, context);
+    case 'setKey': {
+      const uuid = operation.lock?.holder;
+      const denial = checkGrant(context, 'write', operation.path);
+      return denial ?? (uuid ? authorizeLockSession({ uuid }, context) : undefined);
+    }
     case 'raise':
       return checkGrant(context, 'write', operation.path);
     case 'create':

@@ -3,6 +3,7 @@
  * from Rollcall's Consul adapter. ROLLCALL_DIFFER_REQUESTS sets the number of requests of each
  * workload, and ROLLCALL_DRILL_SEED the seed. To cover another part of the API, add a workload.
  */
+
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -18,6 +19,7 @@ import {
 import type { Random } from '../../../src/lib/environment.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
+import { startAgentApis } from '../../support/agent/apis.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
 import { installConsul, startConsul } from '../../support/consul/server.js';
 import {
@@ -35,6 +37,7 @@ import { Differ } from './differ/differ.js';
 import { formatDifferences } from './differ/difference.js';
 import { KV_DIFFERENCES } from './differ/kv-differences.js';
 import { KvWorkload } from './differ/kv-workload.js';
+import { LockWorkload } from './differ/lock-workload.js';
 import type { WorkloadFactory } from './differ/request.js';
 import { Server } from './differ/server.js';
 
@@ -43,6 +46,12 @@ const APIS = [
     name: 'KV',
     file: 'kv-differences.ts',
     createWorkload: (random: Random) => new KvWorkload(random),
+    differences: KV_DIFFERENCES,
+  },
+  {
+    name: 'session',
+    file: 'kv-differences.ts',
+    createWorkload: (random: Random) => new LockWorkload(random),
     differences: KV_DIFFERENCES,
   },
   {
@@ -86,12 +95,14 @@ async function startConsulServer(context: TestContext): Promise<Server> {
   return new Server('Consul', address, async () => (await client.get('never-written')).index);
 }
 
-async function startRollcallServer(): Promise<Server> {
+async function startRollcallServer(via: string): Promise<Server> {
   const settings = { 'trusted-proxies': '127.0.0.1' };
   const rollcall = await ConsulHarness.start({ time: systemTime, settings });
   onTestFinished(() => rollcall.stop());
   const { service } = rollcall.harness.member;
-  const { host } = new URL(rollcall.base);
+  const agent = via === 'agent' ? await startAgentApis([rollcall.harness.address]) : undefined;
+  onTestFinished(() => agent?.close());
+  const host = agent?.at.consul ?? new URL(rollcall.base).host;
   return new Server('Rollcall', host, () => service.status().self.appliedIndex);
 }
 
@@ -104,23 +115,29 @@ async function runWorkload(differ: Differ, create: WorkloadFactory, count: numbe
   }
 }
 
-describe.for(APIS)('$name API', ({ createWorkload, differences }) => {
-  async function startDiffer(context: TestContext): Promise<Differ> {
-    return new Differ(await startConsulServer(context), await startRollcallServer(), differences);
+describe.for(APIS)('$name API', ({ name, createWorkload, differences }) => {
+  async function startDiffer(context: TestContext, via = 'member'): Promise<Differ> {
+    return new Differ(
+      await startConsulServer(context),
+      await startRollcallServer(via),
+      differences,
+    );
   }
 
-  test(
-    'random requests get the same responses as from Consul',
-    async (context) => {
-      const differ = await startDiffer(context);
-      const startedMs = performance.now();
-      await runWorkload(differ, createWorkload, REQUESTS);
-      recordMeasurement('requests', differ.requests);
-      recordMeasurement('seconds', Math.round((performance.now() - startedMs) / 1_000));
-      for (const [name, count] of [...differ.counts].sort()) recordMeasurement(name, count);
-    },
-    TEST_MS + REQUESTS * MS_PER_REQUEST,
-  );
+  // An agent's catalog follows the cluster asynchronously, so its responses cannot be compared.
+  for (const via of name === 'catalog' ? ['member'] : ['member', 'agent'])
+    test(
+      `random requests to the ${via} get the same responses as from Consul`,
+      async (context) => {
+        const differ = await startDiffer(context, via);
+        const startedMs = performance.now();
+        await runWorkload(differ, createWorkload, REQUESTS);
+        recordMeasurement('requests', differ.requests);
+        recordMeasurement('seconds', Math.round((performance.now() - startedMs) / 1_000));
+        for (const [name, count] of [...differ.counts].sort()) recordMeasurement(name, count);
+      },
+      TEST_MS + REQUESTS * MS_PER_REQUEST,
+    );
 
   test(
     'two Consul servers give the same responses, so the comparison is deterministic',

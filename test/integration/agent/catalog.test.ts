@@ -135,13 +135,12 @@ describe('with a cluster that is up', () => {
     await agent.expectRead('/v1/status/peers', { json: ['127.0.0.1:8300'] });
   });
 
-  test('the KV store and other namespaces get 501 and a pointer to a member', async () => {
+  test('other namespaces get 501 and a pointer to a member', async () => {
     const agent = await startAgent((await startCluster()).endpoints);
-    for (const path of ['/v1/kv/a/b', '/v1/kv/?recurse', `${WEB}?ns=other`])
-      expect(await agent.read(path)).toMatchObject({
-        status: 501,
-        text: expect.stringContaining('a member'),
-      });
+    expect(await agent.read(`${WEB}?ns=other`)).toMatchObject({
+      status: 501,
+      text: expect.stringContaining('a member'),
+    });
   });
 
   test('a foreign Host header is rejected, also with a token', async () => {

@@ -130,7 +130,6 @@ test.each([
   ['/v1/health/service/web?dc=dc2', 500, ['No path to datacenter']],
   ['/v1/health/service/web?token=rct_none.x', 403, []],
   ['/v1/health/service/web?stale&consistent', 400, ['stale', 'consistent']],
-  ['/v1/session/list', 501, ['--zookeeper', 'rollcall lock']],
   ['/v1/query', 501, ['GET /v1/query']],
 ])('the Consul request %s is rejected with status %i', async (path, status, mentions) => {
   const response = await consul.request(path);

@@ -157,7 +157,11 @@ test('a query returns at once if a key is deleted while the member reads the pre
   const spy = vi.spyOn(LocalClient.prototype, 'send');
   onTestFinished(() => spy.mockRestore());
   spy.mockImplementation(async function (this: LocalClient, request) {
-    if (request.type === 'read' && request.query.type === 'subtree') {
+    if (
+      request.type === 'read' &&
+      request.query.type === 'keys' &&
+      request.query.query.type === 'subtree'
+    ) {
       spy.mockRestore();
       await kv.delete('app/a');
     }

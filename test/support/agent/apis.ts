@@ -36,7 +36,7 @@ export async function startAgentApis(
     logger: NOOP_LOGGER,
     metrics: new Registry(),
     client: connect(endpoints, clientOptions),
-    connect: (options) => connect(endpoints, options),
+    connect: (options) => connect(endpoints, { token: clientOptions.token, ...options }),
   };
   const identities = new RecentIdentities();
   const catalog = new AgentCatalog(context, identities);

@@ -10,9 +10,9 @@ import { text } from 'node:stream/consumers';
 import { Client, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
 import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
+import { startClientPort } from '../../../src/protocols/client-port.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
@@ -24,7 +24,7 @@ import { NOOP_LOGGER } from './grpc/harness.js';
 
 const STEP_MS = 100;
 const ADAPTERS = {
-  grpc: (context) => startGrpcServer(context),
+  grpc: startClientPort,
   http: startHttpServer,
   consul: startConsulServer,
   eureka: startEurekaServer,

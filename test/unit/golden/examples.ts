@@ -46,6 +46,7 @@ import {
   remove,
   set,
 } from '../../support/state/driver.js';
+import { acquire, openLockSession } from '../../support/state/key-locks.js';
 import { createRandom, makeBatchFromEntries } from '../../support/storage/wal-support.js';
 
 const MEMBER = asMemberId('1111111122222222');
@@ -408,6 +409,22 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   },
   'the last restore': { table: 'restore', revision: toRevision(70), time: 1_790_000_000_000 },
   'the start of the epoch': { table: 'epochStart', time: 1_790_000_060_000 },
+  'a lock session': {
+    table: 'lockSession',
+    id: asSessionId(9),
+    root: STAGING,
+    owner: 'token:db',
+    agentSession: asSessionId(4),
+    hasEnded: false,
+    uuid: 's',
+    host: 'node1',
+    endsWithAgent: true,
+    checks: [{ service: 'db', id: 'a', checkId: 'ttl' }],
+    lockDelayMs: 15_000,
+    behavior: 'delete',
+    protocolData: '{}',
+  },
+  'a key': { table: 'key', path: '/kv/a', flags: '7', lockIndex: 2, session: asSessionId(9) },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -654,6 +671,10 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     revision: asRevision(9),
     data: Uint8Array.of(123, 125),
   },
+  'the opening of a lock session': openLockSession('s'),
+  'the renewal of a lock session': { kind: 'renewLockSession', uuid: 's' },
+  'the closing of a lock session': { kind: 'closeLockSession', uuid: 's' },
+  'the acquisition of a key': acquire('/kv/a', 's'),
   'the expiry of a host': { kind: 'expireHost', root: STAGING, host: 'node1' },
 };
 /**

@@ -5,6 +5,7 @@
  * The examples are tables keyed by kind, so a new kind without an example does not compile and
  * cannot be forgotten.
  */
+
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
@@ -19,6 +20,7 @@ import {
   set,
   setQuota,
 } from '../../support/state/driver.js';
+import { openLockSession } from '../../support/state/key-locks.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 
 type Examples<Variant, Key extends keyof Variant> = {
@@ -42,6 +44,9 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
   set: set('/config', 'changed'),
   delete: remove('/config'),
   transact: { kind: 'transact', guards: [], operations: [set('/config', 'changed')] },
+  openLockSession: openLockSession('new'),
+  renewLockSession: { kind: 'renewLockSession', uuid: 's' },
+  closeLockSession: { kind: 'closeLockSession', uuid: 's' },
   deleteTree: { kind: 'deleteTree', path: '/config' },
   forget: { kind: 'forget', path: '/config', value: asRevision(0), ...AUDIT_INFO },
   setAcl: { kind: 'setAcl', path: '/config', acl: [], version: -1 },
@@ -163,6 +168,9 @@ const QUERIES: Examples<Query, 'type'> = {
   hosts: { type: 'hosts', name: '', recordsOnly: false, after: undefined, limit: 0 },
   previewDrain: { type: 'previewDrain', host: '', service: 'web', ids: ['a'] },
   get: { type: 'get', path: '/config' },
+  keys: { type: 'keys', query: { type: 'get', path: '/config' } },
+  lockSessions: { type: 'lockSessions', filter: {} },
+  previewLock: { type: 'previewLock', path: '/config', uuid: 's', time: 0 },
   stat: { type: 'stat', path: '/config' },
   names: { type: 'names', path: '/' },
   batch: {
@@ -207,6 +215,7 @@ function createPopulatedMember(): SingleMemberCluster {
   for (const body of [
     create('/config', { data: bytes(SECRET) }),
     create(`/${SECRET}`),
+    openLockSession('s', { host: SECRET }),
     setQuota(`/${SECRET}`, { nodes: 9 }),
     register('web', SECRET, { isStatic: true }),
     register('web', 'a', { isStatic: true }),
@@ -247,7 +256,9 @@ function dumpStateAsAdmin(solo: SingleMemberCluster): string {
   );
 }
 
-function bytesToText(_: string, value: unknown): unknown {
+function bytesToText(name: string, value: unknown): unknown {
+  // Like the revision, the index of lock sessions is shared by all namespaces.
+  if (name === 'index') return 0;
   return value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
 }
 

@@ -275,6 +275,8 @@ export class ReferenceTree {
     const parentPath = op.path.slice(0, op.path.lastIndexOf('/')) || '/';
     const parent = this.nodes.get(parentPath)!;
     switch (op.kind) {
+      case 'setKey':
+        throw new Error('the model has no key locks');
       case 'create': {
         if (parent === undefined) return 'NO_PARENT';
         if (!this.#hasPermission(parent, 4)) return 'DENIED';

@@ -45,6 +45,7 @@ type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> &
     readonly zone?: string;
     readonly sessionTimeout: number;
     readonly allowLocalRegistration?: true;
+    readonly consulTokenFile?: string;
     readonly allowedHosts?: readonly string[];
     readonly stickyHeader: string;
     readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
@@ -77,6 +78,7 @@ export function addAgent(program: Command): void {
       '--allow-local-registration',
       "let local clients without a token register with the agent's token",
     )
+    .option('--consul-token-file <file>', "default token for Consul's KV, sessions, catalog writes")
     .option('--allowed-hosts <name,…>', 'other host names of the APIs and fixed ports', parseHosts)
     .option(
       '--sticky-header <name>',
@@ -158,6 +160,7 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
     dataDir: getDataDir(command),
     sessionTimeoutMs: sessionTimeout,
     allowsLocalRegistration: flags.allowLocalRegistration === true,
+    consulTokenFile: flags.consulTokenFile && resolve(flags.consulTokenFile),
     allowedHosts: flags.allowedHosts,
     stickyHeader: flags.stickyHeader,
   };

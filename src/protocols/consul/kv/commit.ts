@@ -38,6 +38,7 @@ import {
   isAllowedByAcl,
   type KvContext,
   type KvSnapshot,
+  previewLock,
   type ReadScope,
   readParents,
   readSnapshot,
@@ -47,7 +48,7 @@ import {
   type Entry,
   evaluate,
   type KvOperation,
-  NO_VALUE,
+  OPERATION_DEFAULTS,
   PENDING_INDEX,
   type TransactionResult,
   VERBS,
@@ -83,7 +84,7 @@ export async function runTransaction(
 
 /** Deletes all keys with the prefix: atomically if they fit one transaction, else in batches. */
 export async function deletePrefix(context: KvContext, key: Key): Promise<void> {
-  const operations = [{ verb: 'delete-tree', key, value: NO_VALUE, index: 0 }] as const;
+  const operations = [{ verb: 'delete-tree', key, ...OPERATION_DEFAULTS }] as const;
   const bytesMax = CONSUL_KV_DELETE_BYTES_MAX;
   const deleteBatch = async () => {
     const snapshot = await readSnapshot(context, operations.map(toScope), { bytesMax });
@@ -120,7 +121,7 @@ async function commit(
 ): Promise<TransactionResult & { readonly hasWritten: boolean }> {
   const writes = operations.filter(({ verb }) => VERBS[verb].isWrite);
   for (const operation of writes) requireWriteGrant(context, toScope(operation).base);
-  const evaluation = evaluate(operations, snapshot.nodes);
+  const evaluation = evaluate(await addRefusals(context, operations), snapshot.nodes);
   const { errors, results } = evaluation;
   const resultBytes = results.reduce(
     (sum, { key, value }) => sum + CONSUL_KV_NODE_OVERHEAD_BYTES + key.length + value.length,
@@ -146,6 +147,18 @@ async function commit(
     return { ...entry, createIndex, modifyIndex: revision };
   };
   return { errors, results: results.map(resolveIndexes), hasWritten };
+}
+
+function addRefusals(
+  context: KvContext,
+  operations: readonly KvOperation[],
+): Promise<KvOperation[]> {
+  const previews = operations.map(async (operation) => {
+    const { verb, key, session } = operation;
+    if (verb !== 'lock') return operation;
+    return { ...operation, refusal: await previewLock(context, keyToPath(key), session) };
+  });
+  return Promise.all(previews);
 }
 
 /** The state machine authorizes what is written, but never sees a write that changes nothing. */
@@ -198,7 +211,7 @@ function mayPrune(context: KvContext, path: string): boolean {
  */
 async function pruneParents(context: KvContext, deleted: ReadonlySet<string>): Promise<void> {
   const paths = [...new Set([...deleted].flatMap(listAncestors))];
-  const noChanges = { deleted: new Set<string>(), written: new Map<string, Uint8Array>() };
+  const noChanges = { deleted: new Set<string>(), written: new Map() };
   const prune = async (): Promise<boolean> => {
     const nodes = new Map((await readParents(context, paths)).map((node) => [node.path, node]));
     const plan = planChanges(noChanges, nodes, (path) => mayPrune(context, path));

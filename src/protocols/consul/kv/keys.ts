@@ -3,12 +3,13 @@
  * `/kv/a/b`, and the folder key `a/` is `/kv/a/%`. Bytes that a path cannot contain, and `%`
  * itself, are percent-encoded. A node with null data is only a parent, not a key.
  */
+
 import { invalidArgument } from '../../../model/errors.js';
+import { KV_ROOT } from '../../../model/key-locks.js';
 import { NULL_DATA, type TreeNode } from '../../../model/node.js';
 import { parentPath, validateName, validatePath } from '../../../model/path.js';
 import { CONSUL_KEY_SEGMENTS_MAX } from '../limits.js';
 
-export const KV_ROOT = '/kv';
 /** The node name of an empty last segment. */
 const FOLDER_NAME = '%';
 

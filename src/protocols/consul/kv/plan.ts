@@ -1,30 +1,44 @@
 /** Translates the effect of a KV transaction into the guards and operations of the tree. Pure. */
-import { ANY_VERSION, type Guard, type TreeOperation } from '../../../model/command.js';
+
+import { ANY_VERSION, type Guard, type TransactOperation } from '../../../model/command.js';
+import { KV_ROOT, NO_KEY_METADATA, type SetKey } from '../../../model/key-locks.js';
 import { NULL_DATA, type TreeNode } from '../../../model/node.js';
 import { comparePaths, isWithin, parentPath, ROOT } from '../../../model/path.js';
-import { findKeyInScope, holdsValue, KV_ROOT, keyToPath, listAncestors } from './keys.js';
+import { findKeyInScope, holdsValue, keyToPath, listAncestors } from './keys.js';
 import type { KvSnapshot } from './reader.js';
 import { type Evaluation, type KvOperation, PENDING_INDEX, VERBS } from './transaction.js';
 
 export interface KeyChanges {
   /** The paths of the keys that are deleted, including those that are then created again. */
   readonly deleted: ReadonlySet<string>;
-  /** The new values by path. */
-  readonly written: ReadonlyMap<string, Uint8Array>;
+  /** The writes by path. */
+  readonly written: ReadonlyMap<string, SetKey>;
 }
 
 export interface Plan {
   readonly guards: readonly Guard[];
-  readonly operations: readonly TreeOperation[];
+  readonly operations: readonly TransactOperation[];
 }
 
 export function listChanges({ before, after }: Evaluation): KeyChanges {
   const deleted = new Set<string>();
-  const written = new Map<string, Uint8Array>();
+  const written = new Map<string, SetKey>();
   for (const { key, createIndex } of before.values())
     if (after.get(key)?.createIndex !== createIndex) deleted.add(keyToPath(key));
-  for (const { key, value, modifyIndex } of after.values())
-    if (modifyIndex === PENDING_INDEX) written.set(keyToPath(key), value);
+  for (const { key, value: data, modifyIndex, flags, holder, lockIndex } of after.values()) {
+    if (modifyIndex !== PENDING_INDEX) continue;
+    const path = keyToPath(key);
+    const old = before.get(key) ?? NO_KEY_METADATA;
+    // A blind write has no guard, so it must not write back the lock that it has read.
+    const setsLock = deleted.has(path) || old.holder !== holder || old.lockIndex !== lockIndex;
+    written.set(path, {
+      kind: 'setKey',
+      path,
+      data,
+      flags,
+      ...(setsLock && { lock: { holder, lockIndex } }),
+    });
+  }
   return { deleted, written };
 }
 
@@ -39,7 +53,7 @@ export function planChanges(
   mayPrune: (path: string) => boolean,
 ): Plan {
   const guards: Guard[] = [];
-  const operations: TreeOperation[] = [];
+  const operations: TransactOperation[] = [];
   const existing = new Set([ROOT, ...nodes.keys()]);
   const needed = new Set([...written.keys()].flatMap(listAncestors));
   const removedChildren = new Map<string | undefined, number>();
@@ -57,9 +71,9 @@ export function planChanges(
     }
   }
   for (const path of [...new Set([...needed, ...written.keys()])].sort(comparePaths)) {
-    const data = written.get(path);
-    if (!existing.has(path)) operations.push(toCreate(path, data ?? NULL_DATA));
-    else if (data !== undefined) operations.push({ kind: 'set', path, data, version: ANY_VERSION });
+    const write = written.get(path);
+    if (write !== undefined) operations.push(write);
+    else if (!existing.has(path)) operations.push(toCreateParent(path));
   }
   return { guards, operations };
 }
@@ -72,11 +86,11 @@ function isPlainParent(node: TreeNode): boolean {
   );
 }
 
-function toCreate(path: string, data: Uint8Array): TreeOperation {
+function toCreateParent(path: string): TransactOperation {
   return {
     kind: 'create',
     path,
-    data,
+    data: NULL_DATA,
     nodeKind: 'persistent',
     sequential: false,
     ttlMs: 0,
@@ -109,7 +123,7 @@ export function planGuards(
       continue;
     }
     const path = keyToPath(key);
-    if (isBlind && (deleted.has(path) || written.has(path))) continue;
+    if (isBlind && (deleted.has(path) || (verb === 'set' && written.has(path)))) continue;
     const stat = nodes.get(path)?.stat;
     guards.push(stat ? { path, modifyRevision: stat.modifyRevision } : { path, exists: false });
   }

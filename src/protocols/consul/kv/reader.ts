@@ -1,4 +1,5 @@
 /** Reads the nodes of keys and prefixes at one revision, with the client's permissions. */
+
 import type { LocalClient } from '../../../api/local-client.js';
 import type { Principal } from '../../../api/member-fanout.js';
 import { expectQueryResult, type SuccessDelivery } from '../../../api/operation.js';
@@ -6,9 +7,10 @@ import { LOCAL_MEMBER_IDENTITY, type Verb } from '../../../model/access.js';
 import { RollcallError } from '../../../model/errors.js';
 import type { TreeEvent } from '../../../model/event.js';
 import { asRevision } from '../../../model/id-types.js';
+import type { LockRefusal } from '../../../model/key-locks.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../../model/namespace.js';
-import { type NodeStat, READ, type TreeNode } from '../../../model/node.js';
+import { type KeyNode, type NodeStat, READ, type TreeNode } from '../../../model/node.js';
 import { pathByteLength } from '../../../model/path.js';
 import type { WatchStart } from '../../../server/member-api.js';
 import type { Query } from '../../../server/read-query-types.js';
@@ -47,7 +49,7 @@ export interface ReadOptions {
 
 export interface KvSnapshot {
   /** The nodes in the scopes by path, including those without a value. */
-  readonly nodes: ReadonlyMap<string, TreeNode>;
+  readonly nodes: ReadonlyMap<string, KeyNode>;
   /** The stat of each prefix's base node, from no later than `revision`, if it exists. */
   readonly bases: ReadonlyMap<string, NodeStat | undefined>;
   readonly revision: number;
@@ -103,6 +105,19 @@ export function readParents(
     });
     return (await Promise.all(reads)).flat();
   });
+}
+
+/** Reads from the local state, so call it after a linearizable read. */
+export function previewLock(
+  { deps, principal }: KvContext,
+  path: string,
+  uuid: string,
+): Promise<LockRefusal | undefined> {
+  const query = { type: 'previewLock', path, uuid, time: deps.time.wallMs() } as const;
+  return deps.withClient(
+    principal,
+    async (client) => expectQueryResult(await sendRead(client, query, 0), 'lockPreview').refusal,
+  );
 }
 
 /** Sends a read, which is linearizable unless it has a minimum revision. */
@@ -184,7 +199,10 @@ class SnapshotReader {
   }
 
   async #readNode(path: string, scope: ReadScope): Promise<void> {
-    const { node } = expectQueryResult(await this.#send({ type: 'get', path }), 'node');
+    const { node } = expectQueryResult(
+      await this.#send({ type: 'keys', query: { type: 'get', path } }),
+      'node',
+    );
     if (node !== undefined) this.#add(node, scope);
   }
 
@@ -200,7 +218,8 @@ class SnapshotReader {
     if (after.startsWith(start) && isAllowedByAcl(this.#context, READ, after))
       await this.#readNode(after, scope);
     for (let limit = FIRST_PAGE_NODES; ; limit = Math.min(4 * limit, PAGE_NODES_MAX)) {
-      const page = await this.#send({ type: 'subtree', path, after, limit, withData: true });
+      const query = { type: 'subtree', path, after, limit, withData: true } as const;
+      const page = await this.#send({ type: 'keys', query });
       const { nodes = [], more } = expectQueryResult(page, 'nodes');
       for (const node of nodes) {
         if (!node.path.startsWith(start)) return true;

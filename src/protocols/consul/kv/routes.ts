@@ -12,7 +12,6 @@ import { allowsStaleRead, getLeaderContact, toLeaderHeaders } from '../consisten
 import { CONSUL_KV_BODY_BYTES_MAX } from '../limits.js';
 import { jsonArray } from '../list-responses.js';
 import { parseWaitOptions, toPrincipal } from '../query-options.js';
-import { createFlagsError, createSessionsError } from '../unsupported.js';
 import { deletePrefix, runTransaction } from './commit.js';
 import {
   type Key,
@@ -27,11 +26,11 @@ import type { KvContext } from './reader.js';
 import {
   type Entry,
   type KvOperation,
-  NO_VALUE,
+  OPERATION_DEFAULTS,
   type TransactionResult,
   VERBS,
 } from './transaction.js';
-import { parseTransaction } from './txn-request.js';
+import { parseFlags, parseTransaction } from './txn-request.js';
 
 /** A browser must not interpret a value, which any writer controls, as a page. */
 const RAW_HEADERS = {
@@ -39,6 +38,12 @@ const RAW_HEADERS = {
   'x-content-type-options': 'nosniff',
   'content-security-policy': 'sandbox',
 };
+/** The verb that each option of a PUT request selects. */
+const PUT_VERBS = new Map<string, KvOperation['verb']>([
+  ['cas', 'cas'],
+  ['acquire', 'lock'],
+  ['release', 'unlock'],
+]);
 const NANOSECONDS_PER_MS = 1_000_000;
 
 function toContext(request: CompatRequest, deps: CompatDeps): KvContext {
@@ -73,7 +78,7 @@ function rejectConflicts(query: URLSearchParams, names: readonly string[]): void
 }
 
 /** The error has Consul's text, which makes OpenTofu split its state into chunks. */
-async function readLimitedBody(request: CompatRequest): Promise<Buffer> {
+export async function readLimitedBody(request: CompatRequest): Promise<Buffer> {
   try {
     return await request.bytes(CONSUL_KV_BODY_BYTES_MAX);
   } catch (error) {
@@ -84,15 +89,16 @@ async function readLimitedBody(request: CompatRequest): Promise<Buffer> {
   }
 }
 
-function toPair({ key, value, createIndex, modifyIndex }: Entry) {
-  return {
-    LockIndex: 0,
-    Key: keyToText(key),
-    Flags: 0,
+function serializePair(entry: Entry): string {
+  const { key, value, flags, holder, lockIndex } = entry;
+  const rest = JSON.stringify({
     Value: value.length === 0 ? null : Buffer.from(value).toString('base64'),
-    CreateIndex: createIndex,
-    ModifyIndex: modifyIndex,
-  };
+    Session: holder || undefined,
+    CreateIndex: entry.createIndex,
+    ModifyIndex: entry.modifyIndex,
+  });
+  // JSON.stringify cannot write a 64-bit integer.
+  return `{"LockIndex":${lockIndex},"Key":${JSON.stringify(keyToText(key))},"Flags":${flags},${rest.slice(1)}`;
 }
 
 /** Cuts each key after the first separator behind the prefix, and removes duplicates. */
@@ -127,20 +133,22 @@ async function getKeys(request: CompatRequest, deps: CompatDeps): Promise<Compat
     return { headers: { ...headers, ...RAW_HEADERS }, body: Buffer.from(entries[0]!.value) };
   const texts = isKeysOnly
     ? jsonArray(listKeyNames(entries, key, query), (name) => JSON.stringify(keyToText(name)))
-    : jsonArray(entries, (entry) => JSON.stringify(toPair(entry)));
+    : jsonArray(entries, serializePair);
   return { headers: { ...headers, ...JSON_TYPE }, body: await encodeInSlices(texts, deps.time) };
 }
 
 async function putKey(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const { query } = request;
   const key = requireKeyName(request);
-  rejectConflicts(query, ['cas', 'acquire', 'release']);
-  for (const name of ['acquire', 'release']) if (query.has(name)) throw createSessionsError(name);
-  if ((readUnsigned(query, 'flags') ?? 0) !== 0) throw createFlagsError('flags');
-  const index = readUnsigned(query, 'cas');
-  const value = await readLimitedBody(request);
-  const verb = index === undefined ? 'set' : 'cas';
-  return runOperation(toContext(request, deps), { verb, key, value, index: index ?? 0 });
+  rejectConflicts(query, [...PUT_VERBS.keys()]);
+  return runOperation(toContext(request, deps), {
+    verb: [...PUT_VERBS].find(([option]) => query.has(option))?.[1] ?? 'set',
+    key,
+    index: readUnsigned(query, 'cas') ?? 0,
+    flags: parseFlags(query.get('flags'), 'flags'),
+    session: query.get('acquire') ?? query.get('release') ?? '',
+    value: await readLimitedBody(request),
+  });
 }
 
 async function deleteKeys(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -154,11 +162,12 @@ async function deleteKeys(request: CompatRequest, deps: CompatDeps): Promise<Com
   const key = requireKeyName(request);
   const index = readUnsigned(query, 'cas');
   const verb = index === undefined ? 'delete' : 'delete-cas';
-  return runOperation(context, { verb, key, value: NO_VALUE, index: index ?? 0 });
+  return runOperation(context, { ...OPERATION_DEFAULTS, verb, key, index: index ?? 0 });
 }
 
 async function runOperation(context: KvContext, operation: KvOperation): Promise<CompatResponse> {
   const { errors } = await runTransaction(context, [operation]);
+  if (errors[0]?.isSessionError) throw new RollcallError('NO_SESSION', errors[0].message);
   return jsonResponse(errors.length === 0);
 }
 
@@ -194,7 +203,7 @@ function* serializeResult({ results, errors }: TransactionResult, extraFields: o
     return;
   }
   yield '{"Results":[';
-  yield* joinLazily(results, (entry) => JSON.stringify({ KV: toPair(entry) }), ',');
+  yield* joinLazily(results, (entry) => `{"KV":${serializePair(entry)}}`, ',');
   yield `],${JSON.stringify({ Errors: null, ...extraFields }).slice(1)}\n`;
 }
 

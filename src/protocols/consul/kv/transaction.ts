@@ -1,6 +1,13 @@
 /** Evaluates Consul's KV operations against a snapshot of the keys. Pure. */
+
 import { unreachable } from '../../../lib/assert.js';
-import type { TreeNode } from '../../../model/node.js';
+import {
+  type KeyLock,
+  type KeyMetadata,
+  type LockRefusal,
+  NO_KEY_METADATA,
+} from '../../../model/key-locks.js';
+import type { KeyNode } from '../../../model/node.js';
 import { compareNames } from '../../../model/path.js';
 import { holdsValue, type Key, keyToText, pathToKey } from './keys.js';
 
@@ -10,6 +17,9 @@ export const VERBS = {
   'get-tree': { isWrite: false, isPrefix: true, isBlind: false },
   'check-index': { isWrite: false, isPrefix: false, isBlind: false },
   'check-not-exists': { isWrite: false, isPrefix: false, isBlind: false },
+  'check-session': { isWrite: false, isPrefix: false, isBlind: false },
+  lock: { isWrite: true, isPrefix: false, isBlind: false },
+  unlock: { isWrite: true, isPrefix: false, isBlind: false },
   set: { isWrite: true, isPrefix: false, isBlind: true },
   cas: { isWrite: true, isPrefix: false, isBlind: false },
   delete: { isWrite: true, isPrefix: false, isBlind: true },
@@ -27,9 +37,16 @@ export interface KvOperation {
   readonly value: Uint8Array;
   /** The expected ModifyIndex. */
   readonly index: number;
+  readonly flags: string;
+  /** The UUID of a session, or an empty string. */
+  readonly session: string;
+  /** For `lock`: why the state machine would refuse it. */
+  readonly refusal?: LockRefusal | undefined;
 }
 
-export interface Entry {
+export const OPERATION_DEFAULTS = { value: NO_VALUE, index: 0, flags: '0', session: '' } as const;
+
+export interface Entry extends KeyMetadata {
   readonly key: Key;
   readonly value: Uint8Array;
   readonly createIndex: number;
@@ -39,6 +56,8 @@ export interface Entry {
 export interface OperationError {
   readonly position: number;
   readonly message: string;
+  /** True if the operation names no valid session, and so could not succeed on any key. */
+  readonly isSessionError?: boolean;
 }
 
 export interface TransactionResult {
@@ -53,13 +72,13 @@ export interface Evaluation extends TransactionResult {
   readonly after: ReadonlyMap<Key, Entry>;
 }
 
-export function toEntries(nodes: ReadonlyMap<string, TreeNode>): Map<Key, Entry> {
+export function toEntries(nodes: ReadonlyMap<string, KeyNode>): Map<Key, Entry> {
   const entries = new Map<Key, Entry>();
-  for (const { path, data, stat } of nodes.values()) {
+  for (const { path, data, stat, keyMetadata = NO_KEY_METADATA } of nodes.values()) {
     if (!holdsValue({ data })) continue;
     const key = pathToKey(path)!;
     const { createRevision: createIndex, modifyRevision: modifyIndex } = stat;
-    entries.set(key, { key, value: data, createIndex, modifyIndex });
+    entries.set(key, { key, value: data, createIndex, modifyIndex, ...keyMetadata });
   }
   return entries;
 }
@@ -72,16 +91,47 @@ export function listEntries(entries: ReadonlyMap<Key, Entry>, prefix: Key): Entr
 /** Applies the operations in order. As in Consul, it continues after an error to report them all. */
 export function evaluate(
   operations: readonly KvOperation[],
-  nodes: ReadonlyMap<string, TreeNode>,
+  nodes: ReadonlyMap<string, KeyNode>,
 ): Evaluation {
   const before = toEntries(nodes);
   const after = new Map(before);
   const outcomes = operations.map((operation) => apply(operation, after));
   const results = outcomes.flatMap((outcome) => (typeof outcome === 'string' ? [] : outcome));
-  const errors = outcomes.flatMap((message, position) =>
-    typeof message === 'string' ? [{ position, message }] : [],
-  );
-  return { before, after, results, errors };
+  const errors = outcomes.flatMap((message, position) => {
+    if (typeof message !== 'string') return [];
+    return {
+      position,
+      message,
+      isSessionError: message === findSessionError(operations[position]!),
+    };
+  });
+  // Consul checks lock-delays before anything else.
+  const delayed = errors.filter(({ position }) => operations[position]!.refusal === 'delayed');
+  return { before, after, results, errors: delayed.length > 0 ? delayed : errors };
+}
+
+/** Patroni recognizes these texts. */
+function findSessionError({ session, refusal }: KvOperation): string | undefined {
+  if (session === '') return 'missing session';
+  return refusal === 'invalidSession' ? `invalid session ${JSON.stringify(session)}` : undefined;
+}
+
+function applyLockVerb(
+  operation: KvOperation,
+  entries: Map<Key, Entry>,
+  quoted: string,
+): readonly Entry[] | string {
+  const { verb, key, session, refusal } = operation;
+  const { holder, lockIndex } = entries.get(key) ?? NO_KEY_METADATA;
+  if (refusal === 'delayed') return `failed to lock key ${quoted} due to lock delay`;
+  const sessionError = findSessionError(operation);
+  if (sessionError !== undefined) return sessionError;
+  if (holder === session)
+    return [set(operation, entries, { holder: verb === 'lock' ? holder : '', lockIndex })];
+  if (verb === 'unlock')
+    return `failed to unlock key ${quoted}, lock isn't held, or is held by another session`;
+  if (holder !== '') return `failed to lock key ${quoted}, lock is already held`;
+  return [set(operation, entries, { holder: session, lockIndex: lockIndex + 1 })];
 }
 
 /** Returns the operation's results, or Consul's error message. */
@@ -100,6 +150,13 @@ function apply(operation: KvOperation, entries: Map<Key, Entry>): readonly Entry
       return `failed index check for key ${quoted}, current modify index ${formatIndex(entry)} != ${index}`;
     case 'check-not-exists':
       return entry === undefined ? [] : `key ${quoted} exists`;
+    case 'check-session':
+      if (entry === undefined) return `failed to check session, key ${quoted} doesn't exist`;
+      if (entry.holder === operation.session) return [{ ...entry, value: NO_VALUE }];
+      return `failed session check for key ${quoted}, current session "${entry.holder}" != "${operation.session}"`;
+    case 'lock':
+    case 'unlock':
+      return applyLockVerb(operation, entries, quoted);
     case 'set':
       return [set(operation, entries)];
     case 'cas':
@@ -123,12 +180,20 @@ function formatIndex({ modifyIndex }: Entry): string {
   return modifyIndex === PENDING_INDEX ? '(this transaction)' : String(modifyIndex);
 }
 
-/** Writing the value that a key already has changes no index. */
-function set({ key, value }: KvOperation, entries: Map<Key, Entry>): Entry {
+/** Writing the value, flags and holder that a key already has changes no index. */
+function set({ key, value, flags }: KvOperation, entries: Map<Key, Entry>, lock?: KeyLock): Entry {
   const entry = entries.get(key);
-  if (entry === undefined || Buffer.compare(entry.value, value) !== 0) {
-    const createIndex = entry?.createIndex ?? PENDING_INDEX;
-    entries.set(key, { key, value, createIndex, modifyIndex: PENDING_INDEX });
+  const { holder, lockIndex } = lock ?? entry ?? NO_KEY_METADATA;
+  if (
+    entry?.flags !== flags ||
+    entry.holder !== holder ||
+    Buffer.compare(entry.value, value) !== 0
+  ) {
+    const indexes = {
+      createIndex: entry?.createIndex ?? PENDING_INDEX,
+      modifyIndex: PENDING_INDEX,
+    };
+    entries.set(key, { key, value, flags, holder, lockIndex, ...indexes });
   }
   return { ...entries.get(key)!, value: NO_VALUE };
 }

@@ -1,7 +1,6 @@
 /** Parses and validates the body of `PUT /v1/txn`. Field names are case-insensitive, as in Go. */
 import { invalidArgument, RollcallError } from '../../../model/errors.js';
 import { CONSUL_TXN_OPERATIONS_MAX } from '../limits.js';
-import { createFlagsError, createSessionsError } from '../unsupported.js';
 import { normalizeDeletePrefix, normalizeKey, textToKey } from './keys.js';
 import { type KvOperation, VERBS } from './transaction.js';
 
@@ -9,7 +8,8 @@ import { type KvOperation, VERBS } from './transaction.js';
 type JsonFields = ReadonlyMap<string, unknown>;
 
 const KV_FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session'];
-const SESSION_VERBS = ['lock', 'unlock', 'check-session'];
+/** Matches the number in a `Flags` field, which JSON.parse would round. */
+const FLAGS_NUMBER = /("flags"\s*:\s*)(\d+)(?=\s*[,}])/gi;
 const CATALOG_OPERATIONS = ['Node', 'Service', 'Check'];
 
 export function parseTransaction(text: string): KvOperation[] {
@@ -25,7 +25,7 @@ export function parseTransaction(text: string): KvOperation[] {
 function parseArray(text: string): readonly unknown[] {
   try {
     // Go encodes a nil slice as null.
-    const value: unknown = JSON.parse(text) ?? [];
+    const value: unknown = JSON.parse(text.replace(FLAGS_NUMBER, '$1"$2"')) ?? [];
     if (Array.isArray(value)) return value;
   } catch {
     // Reported below with a generic message, because the parser's error quotes part of the input.
@@ -44,16 +44,28 @@ function parseOperation(operation: JsonFields, position: number): KvOperation {
   const fields = toJsonFields(operation.get('kv'), `KV of operation ${position}`);
   rejectUnknownFields(fields, KV_FIELDS, position);
   const verb = readString(fields, 'Verb');
-  if (SESSION_VERBS.includes(verb)) throw createSessionsError(`the verb "${verb}"`);
-  if (readString(fields, 'Session') !== '') throw createSessionsError('Session');
-  if (readUnsigned(fields, 'Flags') !== 0) throw createFlagsError('Flags');
   if (!isVerb(verb))
     throw invalidArgument(
       `unknown Verb in operation ${position}: use one of ${Object.keys(VERBS).join(', ')}`,
     );
   const normalize = verb === 'delete-tree' ? normalizeDeletePrefix : normalizeKey;
   const key = normalize(textToKey(readString(fields, 'Key')));
-  return { verb, key, value: readValue(fields), index: readUnsigned(fields, 'Index') };
+  return {
+    verb,
+    key,
+    value: readValue(fields),
+    index: readUnsigned(fields, 'Index'),
+    flags: parseFlags(fields.get('flags'), 'Flags'),
+    session: readString(fields, 'Session'),
+  };
+}
+
+/** Returns the flags of a key in canonical decimal form. They are 0 if absent. */
+export function parseFlags(value: unknown, name: string): string {
+  const text = value ?? '0';
+  if (typeof text === 'string' && /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n)
+    return String(BigInt(text));
+  throw invalidArgument(`${name} must be an integer from 0 to 2^64 - 1`);
 }
 
 function isVerb(name: string): name is KvOperation['verb'] {

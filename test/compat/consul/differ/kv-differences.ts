@@ -1,4 +1,4 @@
-/** All known differences between Consul and Rollcall in `/v1/kv` and `/v1/txn`. */
+/** All known differences between Consul and Rollcall in `/v1/kv`, `/v1/txn` and `/v1/session`. */
 import type { Difference, Mismatch } from './difference.js';
 import type { Request } from './request.js';
 
@@ -10,6 +10,10 @@ const put = (target: string, body: string | Buffer = ''): Request => {
 };
 const txn = (...operations: object[]): Request => {
   return { method: 'PUT', path: '/v1/txn', body: JSON.stringify(operations) };
+};
+
+const createSession = (fields: object): Request => {
+  return { method: 'PUT', path: '/v1/session/create', body: JSON.stringify(fields) };
 };
 
 const isEarlier = ({ expected, found }: Mismatch) => Number(found) < Number(expected);
@@ -65,7 +69,9 @@ function listTransientKeys(request: Request): string[] {
   const operations = listOperations(request);
   const isDeletedAfter = (key: string, position: number) =>
     operations.slice(position).some(({ Verb, Key }) => Verb?.startsWith('delete') && Key === key);
-  return operations.filter((it, i) => isSet(it) && isDeletedAfter(it.Key, i)).map(({ Key }) => Key);
+  return operations
+    .filter((it, i) => (isSet(it) || it.Verb === 'lock') && isDeletedAfter(it.Key, i))
+    .map(({ Key }) => Key);
 }
 
 function isOfTransientKey(mismatch: Mismatch): boolean {
@@ -88,17 +94,23 @@ function isWriteResult(mismatch: Mismatch): boolean {
 
 export const KV_DIFFERENCES: readonly Difference[] = [
   {
-    topic: 'Sessions',
-    consul:
-      '`acquire`, `release` and the verbs `lock`, `unlock` and `check-session` use a session.',
-    rollcall: 'They get 501. Use `rollcall lock` or the [SDK](../guides/locks.md).',
-    example: [put('a?release=00000000-0000-0000-0000-000000000000')],
+    topic: '`LockIndex` after a plain write',
+    consul: 'It starts again at 0, so its numbers repeat.',
+    rollcall: 'It is kept until the key is deleted.',
+    example: [createSession({}), put('a?acquire=session-0'), put('a', 'x'), get('a')],
+    covers: (mismatch) =>
+      mismatch.field.endsWith('.LockIndex') &&
+      isLater(mismatch) &&
+      mismatch.history
+        .filter(({ path }) => !/acquire|release/.test(path))
+        .flatMap(listWrittenKeys)
+        .includes(findEntry(mismatch).Key),
   },
   {
-    topic: 'Flags',
-    consul: 'A key stores a 64-bit number.',
-    rollcall: 'Any number other than 0 gets 501.',
-    example: [put('a?flags=1')],
+    topic: 'A `LockDelay` above 60 s, or an unknown field of a session',
+    consul: 'The delay is shortened, and the field is ignored.',
+    rollcall: 'They get 400.',
+    example: [createSession({ LockDelay: '61s' })],
   },
   {
     topic: 'Catalog operations in a transaction',

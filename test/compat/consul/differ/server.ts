@@ -4,9 +4,10 @@ import { KvClient } from '../../../support/protocols/consul/kv.js';
 import { CatalogNormalizer } from './catalog-response.js';
 import { INDEX_PLACEHOLDER, type Request, type Response } from './request.js';
 
-const KV_PATH = /^\/v1\/(kv|txn)/;
+const KV_PATH = /^\/v1\/(kv|txn|session)/;
 /** Tells Rollcall that all services are on one machine, whatever addresses they register. */
 const MACHINE_HEADER = { 'x-forwarded-for': '127.0.0.1' };
+const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 const INDEX_FIELDS = ['CreateIndex', 'ModifyIndex'];
 /** Headers that describe only the transfer. */
 const IGNORED_HEADERS = [
@@ -27,6 +28,8 @@ export class Server {
   readonly #lastIndexes: number[] = [];
   /** The index that the server has reported for a step. */
   readonly #reported = new Map<number, number>();
+  /** The IDs of the sessions. Requests and responses name them as `session-POSITION`. */
+  readonly #sessions: string[] = [];
 
   constructor(
     name: string,
@@ -45,6 +48,8 @@ export class Server {
       .catch((cause) => {
         throw new Error(`${this.#name} did not respond to ${method} ${path} ${body}`, { cause });
       });
+    if (path === '/v1/session/create' && response.status === 200)
+      this.#sessions.push(response.body.ID);
     const isKv = KV_PATH.test(path);
     const unchanged = method === 'GET' || !isKv ? this.#lastIndexes.at(-1) : undefined;
     this.#lastIndexes.push(unchanged ?? (await this.#readLastIndex(this.#client)));
@@ -59,16 +64,28 @@ export class Server {
       });
     if ('x-consul-index' in headers) headers['x-consul-index'] = this.#toStep(response.index);
     const isJson = headers['content-type'] === 'application/json';
-    const text = response.bytes.toString(isJson ? 'utf8' : 'latin1');
+    const text = response.bytes
+      .toString(isJson ? 'utf8' : 'latin1')
+      .replace(/(?<="Flags": ?)\d+/g, '"$&"')
+      .replace(UUID, (id) => `session-${this.#sessions.indexOf(id)}`);
+    if (response.status >= 400 && !isJson)
+      return { status: response.status, headers, body: text.trimEnd() };
+    if (path.startsWith('/v1/session/')) {
+      // Steps follow only the index of keys, and each server has its own name.
+      const masked = text.replace(/(?<="(Node|CreateIndex|ModifyIndex)": ?)[^,}\s]+/g, '0');
+      return { status: response.status, headers: {}, body: JSON.parse(masked) };
+    }
     const parsed = isJson ? JSON.parse(text, (name, value) => this.#normalize(name, value)) : text;
     return { status: response.status, headers, body: parsed };
   }
 
   /** A step for which this server has reported no index gets the last index at that time. */
   #resolve(text: string): string {
-    return text.replace(INDEX_PLACEHOLDER, (_, step) =>
-      String(this.#reported.get(Number(step)) ?? this.#lastIndexes[Number(step)]),
-    );
+    return text
+      .replace(/session-(\d+)/g, (_, position) => this.#sessions[position]!)
+      .replace(INDEX_PLACEHOLDER, (_, step) =>
+        String(this.#reported.get(Number(step)) ?? this.#lastIndexes[Number(step)]),
+      );
   }
 
   #normalize(name: string, value: unknown): unknown {

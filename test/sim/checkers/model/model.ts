@@ -229,6 +229,10 @@ export class Model {
       case 'revokeSession':
         if (!knownSessions.has(body.session)) return rejection('SESSION_EXPIRED');
         return { type: 'removed', nodes: sessions.end(body.session, 'revoke', context) };
+      case 'openLockSession':
+      case 'renewLockSession':
+      case 'closeLockSession':
+        throw new Error('the model has no key locks');
     }
   }
 

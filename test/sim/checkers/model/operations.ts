@@ -37,6 +37,7 @@ export function applyOperation(
 ): TransactResult | RejectedOutcome {
   if (body.kind === 'create') return create(body, context);
   if (body.kind === 'check') return check(body, context);
+  if (body.kind === 'setKey') throw new Error('the model has no key locks');
   if (body.kind === 'raise') return raise(body, context);
   return body.kind === 'set' ? set(body, context) : remove(body, context);
 }

@@ -149,6 +149,7 @@ export class DirectoryModel implements SearchState<DirectoryStep> {
     context: { readonly session: number; readonly observed: Outcome | undefined },
   ): string | undefined {
     if (operation.kind === 'create') return this.#create(operation, context);
+    if (operation.kind === 'setKey') throw new Error('the model has no key locks');
     const entry = this.#entries.get(operation.path);
     if (entry === undefined) return 'NO_NODE';
     if (operation.version !== -1 && operation.version !== entry.version) return 'BAD_VERSION';

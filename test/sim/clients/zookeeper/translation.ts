@@ -59,7 +59,10 @@ export function toRecordedRequest(request: ZkRequest): RecordedRequest {
     case 'setData':
       return {
         type: 'change',
-        body: toOperation(request) as Exclude<TransactOperation, TransactionOnlyOperation>,
+        body: toOperation(request) as Exclude<
+          TransactOperation,
+          TransactionOnlyOperation | { kind: 'setKey' }
+        >,
       };
     case 'multi': {
       const operations = request.parts.map(toOperation);

@@ -53,6 +53,17 @@ export class KvClient {
     return this.send('DELETE', `/v1/kv/${target}`);
   }
 
+  /** Creates a session and returns its ID. */
+  async createSession(fields: object = {}): Promise<string> {
+    const { status, body } = await this.send('PUT', '/v1/session/create', JSON.stringify(fields));
+    if (status !== 200) throw new Error(`${status} ${body}`);
+    return body.ID;
+  }
+
+  session(action: 'renew' | 'destroy' | 'info', id: string): Promise<KvResponse> {
+    return this.send(action === 'info' ? 'GET' : 'PUT', `/v1/session/${action}/${id}`);
+  }
+
   txn(...operations: readonly object[]): Promise<KvResponse> {
     return this.send('PUT', '/v1/txn', JSON.stringify(operations.map((KV) => ({ KV }))));
   }

@@ -1,4 +1,5 @@
 /** Test harness with one real member and its gRPC listener on loopback, plus client helpers. */
+
 import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,6 +8,7 @@ import type { ProtocolServerFactory } from '../../../../src/api/protocol-adapter
 import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { withConsulHandler } from '../../../../src/protocols/client-port.js';
 import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/server.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
@@ -79,7 +81,10 @@ export class Harness {
       checkNetworks: options.checkNetworks,
       tasks: [startProbes],
       protocols: [
-        { listen: '127.0.0.1:0', open: (context) => startGrpcServer(context, options.keepalive) },
+        {
+          listen: '127.0.0.1:0',
+          open: (context) => startGrpcServer(withConsulHandler(context), options.keepalive),
+        },
         ...(options.extraListeners ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
       ],
       ...(options.maxConnections === undefined ? {} : { maxConnections: options.maxConnections }),

@@ -1,0 +1,108 @@
+/** Serves the requests that agents forward, with the routes of the member's own Consul port. */
+import type {
+  ForwardedConsulHandler,
+  ForwardingAgent,
+  ProtocolContext,
+} from '../../api/protocol-adapter.js';
+import type { ForwardConsulRequest } from '../../gen/index.js';
+import { CheckAllowlist } from '../../health/allowlist.js';
+import { type ErrorCode, isRollcallError, RollcallError } from '../../model/errors.js';
+import { HTTP_BODY_BYTES_MAX } from '../../model/limits.js';
+import { findTokenNamespace } from '../../model/namespace.js';
+import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
+import { createMemberBackend } from '../http-common/compat-server.js';
+import { LongPollLimiter, ResponseScheduler } from '../http-common/request-limits.js';
+import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
+import { createTooManyKeysError } from './kv/query.js';
+import { KV_ROUTES } from './kv/routes.js';
+import { CONSUL_FORWARDED_BYTES_MAX } from './limits.js';
+import { CONSUL_PROTOCOL } from './protocol.js';
+import { toPrincipal } from './query-options.js';
+import { createSessionRoutes } from './sessions.js';
+
+/** The routes that need a member's state. */
+export const FORWARDED_ROUTES: readonly CompatRoute[] = [
+  ...KV_ROUTES,
+  ...CATALOG_WRITE_ROUTES,
+  ...createSessionRoutes({ allowlist: new CheckAllowlist(undefined), trustedProxies: [] }),
+];
+
+/** These errors fail the agent's call, so that it tries another member. */
+const MEMBER_ERRORS: readonly ErrorCode[] = ['NO_QUORUM', 'UNAVAILABLE', 'TIMEOUT'];
+
+export function createForwardedHandler(context: ProtocolContext): ForwardedConsulHandler {
+  const backend = createMemberBackend(context);
+  const waiters = new LongPollLimiter();
+  const scheduler = new ResponseScheduler(
+    context.time,
+    context.service.connections.sendBufferBudget,
+  );
+  const serve = async (
+    message: ForwardConsulRequest,
+    agent: ForwardingAgent,
+  ): Promise<CompatResponse> => {
+    const route = FORWARDED_ROUTES.find(({ verb, path }) => `${verb} ${path}` === message.route);
+    if (route === undefined)
+      throw new RollcallError('UNIMPLEMENTED', 'the member does not know this route: upgrade it');
+    const token = message.authorization
+      ? await backend.authenticateClient(message.authorization, agent)
+      : undefined;
+    const identities = [`ip:${agent.address}`, ...(token ? [token.identity] : [])];
+    const longPoll: CompatRequest['longPoll'] = async (task) => {
+      const release = waiters.acquire({ setTimeout: () => {} }, identities, () => {});
+      const result = await task(agent.signal).finally(release);
+      await scheduler.wait();
+      const tokenError = token?.validate?.();
+      if (tokenError !== undefined) throw tokenError;
+      return result;
+    };
+    const request = { ...toRequest(message, agent, identities), longPoll };
+    await backend.authorize(toPrincipal(request));
+    const response = await route.handle(request, backend.deps);
+    const bytes = Buffer.byteLength(response.body ?? '');
+    if (bytes > CONSUL_FORWARDED_BYTES_MAX)
+      throw createTooManyKeysError(CONSUL_FORWARDED_BYTES_MAX);
+    if (route.verb === 'GET') await scheduler.waitOrReject(bytes);
+    return response;
+  };
+  return async (message, agent) => {
+    const {
+      status = 200,
+      headers = {},
+      body = '',
+    } = await serve(message, agent).catch((error) => {
+      if (!isRollcallError(error) || MEMBER_ERRORS.includes(error.code)) throw error;
+      return CONSUL_PROTOCOL.toErrorResponse(error);
+    });
+    return { status, headers, body: typeof body === 'string' ? Buffer.from(body) : body };
+  };
+}
+
+function toRequest(
+  { pathParams, rawPath, body, host, ...message }: ForwardConsulRequest,
+  { address, namespace, signal }: ForwardingAgent,
+  identities: readonly string[],
+): Omit<CompatRequest, 'longPoll'> {
+  const query = new URLSearchParams(message.query);
+  if (!query.get('ns')) query.set('ns', findTokenNamespace(identities) ?? namespace);
+  const bytes = async (bytesMax: number) => {
+    if (body.length <= bytesMax) return Buffer.from(body);
+    throw new RollcallError(
+      'TOO_LARGE',
+      `the body has ${body.length} bytes: send at most ${bytesMax}`,
+    );
+  };
+  const text = async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString();
+  return {
+    pathParams,
+    rawPath,
+    query,
+    headers: {},
+    identities,
+    address,
+    agentHost: host,
+    signal,
+    bytes,
+    text,
+  };
+}

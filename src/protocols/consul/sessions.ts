@@ -1,0 +1,221 @@
+/** Consul's `/v1/session` endpoints, on lock sessions (`model/key-locks.ts`). */
+
+import { randomUUID } from 'node:crypto';
+import { expectQueryResult } from '../../api/operation.js';
+import { sleep } from '../../lib/time/timeout.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import { NO_INDEX } from '../../model/id-types.js';
+import type { Instance } from '../../model/instance.js';
+import type {
+  LockSession,
+  LockSessionCommand,
+  LockSessionFilter,
+  SessionCheck,
+} from '../../model/key-locks.js';
+import { PAGE_NODES_MAX } from '../../model/limits.js';
+import { messageWithoutCode } from '../../rpc/error-conversion.js';
+import type { Query } from '../../server/read-query-types.js';
+import type {
+  CompatDeps,
+  CompatRequest,
+  CompatResponse,
+  CompatRoute,
+} from '../http-common/compat-api.js';
+import { encodeInSlices } from '../http-common/response-body-cache.js';
+import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
+import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
+import { getNodeAgent } from './catalog-registration.js';
+import { allowsStaleRead, getLeaderContact, toLeaderHeaders } from './consistency.js';
+import { jsonArray } from './list-responses.js';
+import { parseWaitOptions, toPrincipal } from './query-options.js';
+import { createSessionError, parseSession } from './session-parser.js';
+
+/** Sessions emit no events, so a blocking query reads their index at this interval. */
+const POLL_MS = 500;
+
+function write(request: CompatRequest, deps: CompatDeps, command: LockSessionCommand) {
+  return deps.withClient(
+    toPrincipal(request),
+    (client) => client.write(command, 0),
+    request.signal,
+  );
+}
+
+function read(request: CompatRequest, deps: CompatDeps, filter: LockSessionFilter | undefined) {
+  const isStale = allowsStaleRead(request.query, deps.service);
+  const consistency = isStale ? 'session' : 'linearizable';
+  const query = { type: 'lockSessions', filter } as const;
+  return deps.withClient(toPrincipal(request), async (client) =>
+    expectQueryResult(
+      await client.send({ type: 'read', query, consistency, minRevision: NO_INDEX }),
+      'lockSessions',
+    ),
+  );
+}
+
+function toEntry({ uuid, host, behavior, protocolData, id }: LockSession): object {
+  return {
+    ID: uuid,
+    Node: host,
+    Behavior: behavior,
+    ...JSON.parse(protocolData),
+    CreateIndex: id,
+    ModifyIndex: id,
+  };
+}
+
+function requireName({ pathParams: { name } }: CompatRequest, subject = 'session'): string {
+  if (name) return name;
+  throw invalidArgument(`Missing ${subject}`);
+}
+
+function listHostInstances(
+  request: CompatRequest,
+  deps: CompatDeps,
+  name: string,
+): Promise<Instance[]> {
+  return deps.withClient(toPrincipal(request), async (client) => {
+    const instances: Instance[] = [];
+    let after: Extract<Query, { type: 'hosts' }>['after'];
+    do {
+      const query = { type: 'hosts', name, recordsOnly: false, limit: PAGE_NODES_MAX } as const;
+      const page = expectQueryResult(await client.read({ ...query, after }), 'hosts');
+      instances.push(...page.hosts.flatMap((host) => host.instances));
+      after = page.next;
+    } while (after !== undefined);
+    return instances;
+  });
+}
+
+/** A node's checks were registered either with a member, which `agent` finds, or by its own agent. */
+async function resolveChecks(
+  request: CompatRequest,
+  deps: CompatDeps,
+  {
+    agent,
+    host,
+    checkIds,
+  }: { readonly agent: Agent; readonly host: string; readonly checkIds: readonly string[] },
+): Promise<SessionCheck[]> {
+  const onHost = checkIds.length > 0 ? await listHostInstances(request, deps, host) : [];
+  const checks = checkIds.map(async (checkId) => {
+    const instance =
+      (await agent.findCheck(checkId)) ??
+      onHost.find(({ checks }) => checks?.some(({ id }) => id === checkId));
+    if (instance === undefined) throw createSessionError(`Missing check '${checkId}' registration`);
+    return { service: instance.service, id: instance.id, checkId };
+  });
+  return Promise.all(checks);
+}
+
+async function create(
+  request: CompatRequest,
+  deps: CompatDeps,
+  settings: AgentSettings,
+): Promise<CompatResponse> {
+  const { body, checkIds, spec } = parseSession(await request.text());
+  const memberName = deps.service.status().self.name;
+  const host = body.Node || (request.agentHost ?? memberName);
+  const agent =
+    host === memberName
+      ? getLocalAgent(request, deps, settings)
+      : getNodeAgent({ name: host, address: '' }, request, deps);
+  for (const part of [body, ...body.ServiceChecks]) agent.requireNamespace(part);
+  const checks = await resolveChecks(request, deps, { agent, host, checkIds });
+  // A member's clients are anywhere, so an agent that has the member's name says nothing about them.
+  const endsWithAgent = spec.endsWithAgent && (host !== memberName || host === request.agentHost);
+  const uuid = randomUUID();
+  await write(request, deps, {
+    kind: 'openLockSession',
+    ...spec,
+    uuid,
+    host,
+    checks,
+    endsWithAgent,
+  }).catch((error) => {
+    throw isRollcallError(error, 'INVALID_ARGUMENT')
+      ? createSessionError(messageWithoutCode(error))
+      : error;
+  });
+  return jsonResponse({ ID: uuid });
+}
+
+async function renew(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const uuid = requireName(request);
+  await write(request, deps, { kind: 'renewLockSession', uuid }).catch((error) => {
+    if (!isRollcallError(error, 'SESSION_EXPIRED')) throw error;
+  });
+  const { sessions } = await read(request, deps, { uuid });
+  if (sessions.length === 0) throw new RollcallError('NO_NODE', `Session id '${uuid}' not found`);
+  return jsonResponse(sessions.map(toEntry));
+}
+
+async function destroy(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  await write(request, deps, { kind: 'closeLockSession', uuid: requireName(request) });
+  return jsonResponse(true);
+}
+
+async function query(
+  request: CompatRequest,
+  deps: CompatDeps,
+  filter: LockSessionFilter,
+): Promise<CompatResponse> {
+  const { time, service } = deps;
+  const wait = parseWaitOptions(request.query, Math.random());
+  const readState = async (withList: boolean) => {
+    const { sessions, index } = await read(
+      request,
+      deps,
+      withList || filter.uuid ? filter : undefined,
+    );
+    // A session never changes, and clients do not block on index 0.
+    return { sessions, index: (filter.uuid && sessions[0]?.id) || index || 1 };
+  };
+  if (wait !== undefined)
+    await request.longPoll(async (signal) => {
+      const endMs = time.nowMs() + wait.waitMs;
+      while (
+        !signal.aborted &&
+        time.nowMs() < endMs &&
+        (await readState(false)).index === wait.after
+      )
+        await sleep(time, Math.min(POLL_MS, endMs - time.nowMs()), signal);
+    });
+  const { sessions, index } = await readState(true);
+  return {
+    headers: {
+      'x-consul-index': String(index),
+      ...toLeaderHeaders(getLeaderContact(service)),
+      ...JSON_TYPE,
+    },
+    body: await encodeInSlices(
+      jsonArray(sessions, (session) => JSON.stringify(toEntry(session))),
+      time,
+    ),
+  };
+}
+
+export const RENEW_PATH = '/v1/session/renew/:name?';
+
+export function createSessionRoutes(settings: AgentSettings): readonly CompatRoute[] {
+  const toQueryRoute = (
+    path: string,
+    toFilter: (request: CompatRequest) => LockSessionFilter,
+  ): CompatRoute => ({
+    verb: 'GET',
+    path: `/v1/session/${path}`,
+    handle: (request, deps) => query(request, deps, toFilter(request)),
+  });
+  return [
+    {
+      verb: 'PUT',
+      path: '/v1/session/create',
+      handle: (request, deps) => create(request, deps, settings),
+    },
+    { verb: 'PUT', path: RENEW_PATH, handle: renew },
+    { verb: 'PUT', path: '/v1/session/destroy/:name?', handle: destroy },
+    toQueryRoute('list', () => ({})),
+    toQueryRoute('info/:name?', (request) => ({ uuid: requireName(request) })),
+    toQueryRoute('node/:name?', (request) => ({ host: requireName(request, 'node name') })),
+  ];
+}

@@ -1,0 +1,67 @@
+/** Tests Consul's KV and sessions through the agent: credentials and permissions. */
+import { expect, onTestFinished, test } from 'vitest';
+import { startConsulApi } from '../../../src/agent/apis/consul.js';
+import type { LocalInstances } from '../../../src/agent/local-instances.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { startAgentApis } from '../../support/agent/apis.js';
+import { connect } from '../../support/client/connect.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { KvClient } from '../../support/protocols/consul/kv.js';
+
+async function startSecured() {
+  const consul = await ConsulHarness.start({ time: systemTime });
+  onTestFinished(() => consul.stop());
+  const token = await consul.client.admin.access.createToken('admin', { roles: ['admin'] });
+  const client = connect(consul.harness.address, { token });
+  onTestFinished(() => client.close());
+  const { access } = client.admin;
+  await client.admin.createNamespace('staging');
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true, allowDeregistrations: true });
+  const agent = await startAgentApis([consul.harness.address], { token });
+  onTestFinished(agent.close);
+  const createToken = async (name: string, writable: string) => {
+    await access.setRole(name, ['read /kv', `write ${writable}`]);
+    return access.createToken(name, { roles: [name] });
+  };
+  const as = (text: string) => new KvClient(agent.at.consul, { 'x-consul-token': text });
+  return { agent, access, createToken, as, root: as(token) };
+}
+
+test("a request has its own token or the default one, and never the agent's", async () => {
+  const { agent, createToken, as } = await startSecured();
+  for (const token of ['', 'leftover']) expect((await as(token).put('a/x')).status).toBe(403);
+  const token = await createToken('a', '/kv/a');
+  const context = { ...agent.context, readConsulToken: () => token };
+  const listener = await startConsulApi(context, {
+    ...agent.options,
+    instances: {} as LocalInstances,
+  });
+  onTestFinished(() => listener.close(0));
+  for (const kv of [as(token), new KvClient(listener.address)])
+    expect([(await kv.put('a/x')).status, (await kv.put('b/x')).status]).toEqual([200, 403]);
+});
+
+test('a session is closed to other namespaces and tokens, and outlasts its token', async () => {
+  const { access, createToken, as, root } = await startSecured();
+  const [owner, peer, other] = [
+    as(await createToken('a', '/kv/a')),
+    as(await createToken('a2', '/kv/a')),
+    as(await createToken('b', '/kv/b')),
+  ];
+  await expect(as(await createToken('c', '/c')).createSession()).rejects.toThrow('403');
+  const id = await owner.createSession();
+  expect((await owner.put(`a/lock?acquire=${id}`)).body).toBe(true);
+  const denied = [
+    owner.put(`b/lock?acquire=${id}`),
+    other.put(`b/lock?acquire=${id}`),
+    other.put(`a/lock?release=${id}`),
+    other.session('renew', id),
+    other.session('destroy', id),
+  ];
+  for (const response of denied) expect((await response).status).toBe(403);
+  expect((await root.put(`x?ns=staging&acquire=${id}`)).body).toMatch(/^invalid session/);
+  expect((await root.session('renew', `${id}?ns=staging`)).status).toBe(404);
+  await root.session('destroy', `${id}?ns=staging`);
+  await access.remove('token', 'a');
+  expect((await peer.session('renew', id)).body).toMatchObject([{ Node: 'host-a' }]);
+});
