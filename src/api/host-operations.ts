@@ -54,12 +54,13 @@ function toHostsQuery({
   after,
   limit,
   refusedService,
+  recordsOnly,
 }: wire.HostsRequest): Query | RollcallError {
   const error = host === '' ? undefined : validateHostName(host);
   if (error !== undefined) return invalidArgument(error);
   const serviceError = refusedService ? validateName(refusedService) : undefined;
   if (serviceError !== undefined) return invalidArgument(`refused_service: ${serviceError}`);
-  const query = { type: 'hosts', name: host, recordsOnly: false, limit, refusedService } as const;
+  const query = { type: 'hosts', name: host, recordsOnly, limit, refusedService } as const;
   if (after === '') return { ...query, after: undefined };
   const text = Buffer.from(after, 'base64url').toString();
   // A path cannot contain the separator.

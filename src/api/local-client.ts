@@ -130,7 +130,7 @@ export class LocalClient implements CallSink {
 
   read(
     query: Query,
-    consistency: 'linearizable' | 'barrier' = 'linearizable',
+    consistency: 'linearizable' | 'barrier' | 'session' = 'linearizable',
   ): Promise<SuccessDelivery> {
     return this.send({ type: 'read', query, consistency, minRevision: NO_INDEX });
   }

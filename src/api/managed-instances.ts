@@ -3,7 +3,7 @@
  * member accepts every request. All reads are linearizable, and a request that changes nothing
  * writes nothing to the log. Every method rejects with a RollcallError.
  */
-import { validateSpec } from '../catalog/registration-spec.js';
+import { mayLackPort, validateSpec } from '../catalog/registration-spec.js';
 import { validateBody } from '../codec/command.js';
 import { decodeInstance } from '../codec/instance.js';
 import { NO_AUTHOR } from '../model/audit-records.js';
@@ -77,7 +77,7 @@ export class ManagedInstances {
   async register(registration: ManagedRegistration, caller: HostCaller): Promise<void> {
     const { checks, protocolData, replaceChecks, takeover = false } = registration;
     const spec = { ...registration.spec, registeredAt: this.#context.deps.wallMs() };
-    const validationError = validateSpec(spec);
+    const validationError = validateSpec(spec, mayLackPort(protocolData));
     if (validationError !== undefined) throw invalidArgument(validationError);
     const extension: ExtensionSpec = {
       checks,

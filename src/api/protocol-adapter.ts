@@ -137,6 +137,9 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     getAclId: (path) => access.getAclId(qualifyPath(root, path)),
     isReadableByAclId: (identities, aclId, path) =>
       access.isReadableByAclId(identities, aclId, qualifyPath(root, path)),
+    get mode() {
+      return access.mode;
+    },
     get hasAnyAcl() {
       return access.hasAnyAcl;
     },

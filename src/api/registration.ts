@@ -7,6 +7,7 @@
 import {
   applySpecDefaults,
   generateCandidateIds,
+  mayLackPort,
   validateSpec,
 } from '../catalog/registration-spec.js';
 import { parseChecks } from '../catalog/reported-checks.js';
@@ -56,6 +57,7 @@ export type Registration = Pick<
 export function toInstanceSpec(
   message: Registration,
   caller: CallerInfo,
+  isPortOptional = false,
 ): InstanceSpec | RollcallError {
   const state = message.state === 0 ? 'UP' : fromStateEnum(message.state);
   if (state === undefined) return invalidArgument(`unknown state ${message.state}`);
@@ -64,7 +66,7 @@ export function toInstanceSpec(
   const protocol = message.protocol || undefined;
   const registeredAt = message.registeredAt || caller.registeredAt;
   const spec = applySpecDefaults({ ...message, id, address, protocol, state, registeredAt });
-  const validationError = validateSpec(spec);
+  const validationError = validateSpec(spec, isPortOptional);
   return validationError === undefined ? spec : invalidArgument(validationError);
 }
 
@@ -109,7 +111,7 @@ export function parseRegisterRequest(
   message: wire.RegisterRequest,
   caller: CallerInfo,
 ): ParsedRegistration | RollcallError {
-  const spec = toInstanceSpec(message, caller);
+  const spec = toInstanceSpec(message, caller, mayLackPort(message.protocolData));
   if (spec instanceof RollcallError) return spec;
   const checks = parseChecks(message.checks);
   if (checks instanceof RollcallError) return checks;
@@ -154,7 +156,8 @@ export function parseUpdateRequest(
   if (message.instance === undefined) return invalidArgument('instance must be set');
   if (message.instance.protocolData !== undefined)
     return invalidArgument('an update cannot change protocol_data: register again');
-  const spec = toInstanceSpec(message.instance, caller);
+  // An update has no protocol data, so the state machine decides whether it needs a port.
+  const spec = toInstanceSpec(message.instance, caller, true);
   if (spec instanceof RollcallError) return spec;
   const checks = parseChecks(message.instance.checks);
   if (checks instanceof RollcallError) return checks;

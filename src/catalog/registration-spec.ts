@@ -37,9 +37,15 @@ export function applySpecDefaults(partialSpec: PartialSpec): InstanceSpec {
   return { service, id, port, ...fields, registeredAt };
 }
 
-export function validateSpec(spec: InstanceSpec): string | undefined {
+/** Only Consul's registrations may lack a port. In the other APIs, port 0 is a mistake. */
+export function mayLackPort(protocolData: { readonly protocol: string } | undefined): boolean {
+  return protocolData?.protocol === 'consul';
+}
+
+export function validateSpec(spec: InstanceSpec, isPortOptional = false): string | undefined {
   const { service, port, ports, tags, host } = spec;
-  if (!isPort(port)) return `port ${port} is outside 1..${PORT_MAX}`;
+  if (!isPort(port) && !(isPortOptional && port === 0))
+    return `port ${port} is outside 1..${PORT_MAX}`;
   for (const name of [...Object.keys(ports), ...Object.keys(tags)])
     if (name === FORBIDDEN_KEY) return `"${name}" cannot be the name of a port or a tag`;
   const invalidPortName = Object.keys(ports).find((name) => !isPort(ports[name]!));

@@ -8,7 +8,7 @@
  */
 
 import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
-import { type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
+import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
 import { type Split, VERSION_TIERS, type VersionPolicy, type VersionTier } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
@@ -28,7 +28,7 @@ export const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
 export interface Routable
-  extends Pick<Instance, 'id' | 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
+  extends Pick<Instance, 'id' | 'port' | 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
   /**
    * The number of equivalent instances that this entry represents; default 1. Only valid with
    * `maxWeight: 'none'`.
@@ -54,7 +54,7 @@ export interface Route<T> {
 /**
  * Selects the instances of a service that receive traffic.
  *
- * 1. Only instances in state UP qualify.
+ * 1. Only instances in state UP that have a port qualify.
  * 2. The version policy selects the first tier that has such an instance (`VERSION_TIERS`).
  * 3. Instances with weight 0 are left out, unless all have weight 0.
  *
@@ -81,17 +81,22 @@ export function route<T extends Routable>(
  * Returns whether `route` can select the instance under some filter. A client keeps connections and
  * health records for such instances.
  */
-export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
-  return state === 'UP';
+export function isRoutable(instance: Pick<Instance, 'state' | 'port'>): boolean {
+  return instance.state === 'UP' && hasPort(instance);
+}
+
+/** Returns whether an instance counts as capacity: it is healthy, and callers can reach it. */
+export function isCapacity(instance: Pick<Instance, 'state' | 'port' | 'suspect'>): boolean {
+  return isHealthy(instance) && hasPort(instance);
 }
 
 /** Returns true only if `route` selects the instance whatever the other instances are. */
 export function alwaysReceivesTraffic(instance: Routable, versions?: VersionPolicy): boolean {
-  return isHealthy(instance) && hasWeight(instance) && getTier(instance, versions) === 'active';
+  return isCapacity(instance) && hasWeight(instance) && getTier(instance, versions) === 'active';
 }
 
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
-  if (instances.every(isHealthy)) return instances;
+  if (instances.every(isCapacity)) return instances;
   const upInstances = instances.filter(isRoutable);
   const nonRestoredInstances = upInstances.filter(({ restored }) => restored !== true);
   return countInstances(nonRestoredInstances) * PERCENT >=
@@ -140,6 +145,11 @@ export interface WeightFormat {
    * with weight 0.
    */
   readonly includeIdle?: boolean;
+  /**
+   * If true, a list in which no instance has a port is returned unchanged, for clients that ask which
+   * workers are healthy. Beside an instance with a port, those without one always get weight 0.
+   */
+  readonly listsWorkers?: boolean;
 }
 
 /**
@@ -151,8 +161,9 @@ export interface WeightFormat {
 export function effectiveInstances<T extends Routable>(
   instances: readonly T[],
   versions: VersionPolicy | undefined,
-  { maxWeight = WEIGHT_MAX, includeIdle = false }: WeightFormat = {},
+  { maxWeight = WEIGHT_MAX, includeIdle = false, listsWorkers = false }: WeightFormat = {},
 ): readonly T[] {
+  if (listsWorkers && !instances.some(hasPort)) return instances;
   const { endpoints, sides, idle } = route(instances, versions);
   const split = versions?.split;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
@@ -177,11 +188,11 @@ export function effectiveInstances<T extends Routable>(
 
 /**
  * Returns whether routing may change this instance's weight even without a traffic split: it has
- * weight 0 or was restored from a backup. If no instance needs routing, changes can be forwarded to
+ * weight 0, no port, or is from a backup. If no instance needs routing, changes can be forwarded to
  * subscribers unmodified.
  */
-export function needsRouting({ weight, restored }: Routable): boolean {
-  return weight === 0 || restored === true;
+export function needsRouting(instance: Routable): boolean {
+  return instance.weight === 0 || instance.restored === true || !hasPort(instance);
 }
 
 /**

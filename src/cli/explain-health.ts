@@ -2,6 +2,7 @@
 import type { HealthCheck, Instance, Prober } from '../client/index.js';
 import { listFailingChecks, summarizeHealth, toOneLine } from '../format/instance-health.js';
 import { count, describeAge } from '../format/units.js';
+import { HOSTS_SERVICE, listHostChecks } from '../model/host-checks.js';
 import { getDisplayState } from '../model/instance.js';
 import { describeInstanceName } from './option-parsers.js';
 
@@ -21,7 +22,13 @@ export function explainHealth(instance: Instance, now: number): string[] {
     return `Its ${kind} check "${id}" has had status ${status} for ${age}${effect}${ending(output)}`;
   });
   const probers = (instance.checks ?? []).flatMap(explainProbers);
-  return [...maintenance, ...checks, ...probers, ...explainAnnotations(instance)];
+  const hostChecks = listHostChecks(instance)
+    .filter(({ status }) => status === 'critical')
+    .map(
+      ({ id }) =>
+        `The check "${id}" of its host is critical: see \`rollcall instances ${HOSTS_SERVICE}\`.`,
+    );
+  return [...maintenance, ...hostChecks, ...checks, ...probers, ...explainAnnotations(instance)];
 }
 
 function explainAnnotations({ service, annotations = {} }: Instance): string[] {

@@ -3,12 +3,12 @@
  * receive traffic, using the same rule as the leader. All functions are pure.
  */
 
+import { isCapacity } from '../catalog/routing.js';
 import { type SuspectPolicy, selectSuspects } from '../catalog/suspect-selection.js';
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
 import { getInactiveStatus } from '../format/version-policy.js';
-import { isHealthy } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSnapshot } from './service-settings.js';
 
@@ -72,7 +72,7 @@ function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): s
   const { minimumHealthy } = settings;
   const versions = parseVersionPolicy(settings);
   if (isSelected(suspect, snapshot, { versions, minimumHealthy: 0 }))
-    return `${instances.some(isHealthy) ? (versions?.split ? 'its side of the split' : 'its version') : service} has no healthy instance`;
+    return `${instances.some(isCapacity) ? (versions?.split ? 'its side of the split' : 'its version') : service} has no healthy instance`;
   if (isSelected(suspect, snapshot, { versions, minimumHealthy }))
     return `fewer than ${minimumHealthy}% of the instances are healthy (--minimum-healthy)`;
   const holdDuration = `for ${describeDuration(suspect.timeoutMs)} at most`;
@@ -82,7 +82,7 @@ function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): s
 function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
   const { state } = suspect.instance;
   if (state !== 'UP') return `it is ${state}`;
-  const healthyCount = snapshot.instances.filter(isHealthy).length;
+  const healthyCount = snapshot.instances.filter(isCapacity).length;
   if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
   if (isSelected(suspect, snapshot, { versions: undefined, minimumHealthy: 0 })) {
     const status = getInactiveStatus(suspect.instance, parseVersionPolicy(snapshot.settings));

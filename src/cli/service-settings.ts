@@ -5,7 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { isRolloutFinished, parseRollout } from '../catalog/rollout.js';
-import { route } from '../catalog/routing.js';
+import { isCapacity, route } from '../catalog/routing.js';
 import { readSettingsView } from '../catalog/service-view.js';
 import { getNextOldValues, listOtherValuesInUse } from '../catalog/split-weight.js';
 import {
@@ -29,7 +29,6 @@ import { countSuspectsIfNoneHealthy } from '../format/traffic-split.js';
 import { count } from '../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
-import { isHealthy } from '../model/instance.js';
 import type { Split, Version } from '../model/split.js';
 import { getCommandDeps } from './command-deps.js';
 import { Failure } from './errors.js';
@@ -213,7 +212,7 @@ const LISTED_TAGS_MAX = 5;
 /** Throws unless the new version of the split has a healthy instance to serve its users. */
 export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split: Split): void {
   const versionInstances = instances.filter((instance) => isNewVersion(instance, split));
-  if (versionInstances.some(isHealthy)) return;
+  if (versionInstances.some(isCapacity)) return;
   const versionTag = formatVersionTag(split);
   const hint = `see \`rollcall instances ${service} -o wide\``;
   if (versionInstances.length > 0)
@@ -262,7 +261,7 @@ function checkSplitCanEnd(
   const unsplit = parseVersionPolicy(withSplit(settings, undefined));
   const idleInstances = route(instances, unsplit).endpoints.filter(
     (instance) =>
-      isHealthy(instance) &&
+      isCapacity(instance) &&
       !served.has(instance) &&
       (nextSplit === undefined || !isNewVersion(instance, nextSplit)),
   );

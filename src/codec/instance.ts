@@ -6,15 +6,19 @@
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
 import type { InstanceHealth } from '../model/health-check.js';
+import { hasCriticalHostCheck } from '../model/host-checks.js';
 import { validateHostName } from '../model/hosts.js';
 import { asRevision } from '../model/id-types.js';
-import type {
-  Instance,
-  InstanceSpec,
-  InstanceState,
-  RegistrationFields,
+import {
+  FIELD_DEFAULTS,
+  hasPort,
+  INSTANCE_STATES,
+  type Instance,
+  type InstanceSpec,
+  type InstanceState,
+  type RegistrationFields,
+  TLS_PROTOCOLS,
 } from '../model/instance.js';
-import { FIELD_DEFAULTS, INSTANCE_STATES, TLS_PROTOCOLS } from '../model/instance.js';
 import { isClientExtension } from '../model/instance-extension.js';
 import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, toClientName, toClientPath } from '../model/namespace.js';
@@ -99,7 +103,7 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
     registrationTimeUTC: spec.registeredAt,
     serviceType: 'DYNAMIC',
     uriSpec: { parts: [{ value: instanceUrl(spec), variable: false }] },
-    enabled: spec.state === 'UP',
+    enabled: spec.state === 'UP' && hasPort(spec),
     ports: spec.ports,
     protocol: spec.protocol,
     basePath: spec.basePath,
@@ -217,9 +221,10 @@ export function buildInstance(
 }
 
 /**
- * Returns the state of an instance that is not drained: DOWN if it reports UP, but has a critical
- * check, is in maintenance mode or has lost its address. The checks that made an instance a suspect do
- * not count while it is served, which `ignoresTimeouts` selects, and none does while it fails open.
+ * Returns the state of an instance that is not drained: DOWN if it reports UP, but it or its host
+ * has a critical check, or it is in maintenance mode or has lost its address. The checks that made an
+ * instance a suspect do not count while it is served, which `ignoresTimeouts` selects, and none does
+ * while it fails open.
  */
 export function deriveState(
   ownState: InstanceState,
@@ -229,6 +234,7 @@ export function deriveState(
   if (ownState !== 'UP' || health === undefined) return ownState;
   if (health.maintenance.length > 0 || health.annotations?.addressReused) return 'DOWN';
   if (health.annotations?.failOpen) return 'UP';
+  if (hasCriticalHostCheck(health)) return 'DOWN';
   const isFailing = health.checks.some(
     ({ status, timedOut }) => status === 'critical' && !(ignoresTimeouts && timedOut),
   );
@@ -236,21 +242,21 @@ export function deriveState(
 }
 
 /**
- * Returns DOWN for an instance without a usable address or port, so that it is never picked.
+ * Returns DOWN for an instance without a usable address, so that it is never picked.
  * Clients such as Curator write catalog nodes directly, without validation.
  */
 function getOwnState(spec: InstanceSpec): InstanceState {
-  return spec.port > 0 && validateInstanceUrl(spec) === undefined ? spec.state : 'DOWN';
+  return validateInstanceUrl(spec) === undefined ? spec.state : 'DOWN';
 }
 
-const ZERO_WEIGHT_OR_RESTORED = /"(?:weight"\s*:\s*-?0|suspect"\s*:\s*true)/;
+const MAY_NEED_ROUTING = /"(?:(?:weight|port)"\s*:\s*-?0|suspect"\s*:\s*true)/;
 
 /**
- * Returns whether the instance JSON may have weight 0 or be restored from a backup, the two cases
+ * Returns whether the instance JSON may have weight 0, lack a port or be from a backup, the cases
  * that need routing rules applied. This text search is far cheaper than decoding.
  */
 export function mayNeedRouting(data: Uint8Array): boolean {
-  return ZERO_WEIGHT_OR_RESTORED.test(UTF8_DECODER.decode(data));
+  return MAY_NEED_ROUTING.test(UTF8_DECODER.decode(data));
 }
 
 /** Decodes only the address and port of an instance. */
@@ -328,7 +334,8 @@ export function decodeSpec(
     zone: asString(json.zone) ?? '',
     host: parseHostName(json.host),
     tags: parseTags(json.tags),
-    state: parseState(json.state, json.enabled),
+    // A Curator client has port 0 only by mistake: it has registered before it listens.
+    state: parseState(json.state, port > 0 && json.enabled),
     registeredAt: parseCount(json.registrationTimeUTC, 0),
     ...(json.suspect === true && { suspect: true, restored: true }),
     ...(json.suspect === 'session' && { suspect: true }),

@@ -3,6 +3,7 @@
  * caller must escape the text for its medium.
  */
 import type { HealthCheck } from '../model/health-check.js';
+import { listHostChecks } from '../model/host-checks.js';
 import type { Instance } from '../model/instance.js';
 
 type Health = Pick<Instance, 'checks' | 'maintenance' | 'annotations'>;
@@ -23,6 +24,9 @@ export function describeHealthFailures(health: Health): string[] {
     ...(health.annotations?.addressReused ? ['another service has its address and port'] : []),
     ...(health.maintenance ?? []).map(({ scope, reason }) =>
       join(scope === 'host' ? 'host maintenance' : 'maintenance', toOneLine(reason)),
+    ),
+    ...listHostChecks(health).flatMap(({ id, status }) =>
+      status === 'critical' ? `host check ${id} critical` : [],
     ),
     ...listFailingChecks(health).map(({ id, status, output }) =>
       join(`${id} ${status}`, toOneLine(output)),

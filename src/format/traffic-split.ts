@@ -1,10 +1,10 @@
 /** Describes a traffic split and the risk of changing it, for the CLI and the web UI. */
 
-import { isRoutable, route } from '../catalog/routing.js';
+import { isCapacity, isRoutable, route } from '../catalog/routing.js';
 import type { ServiceVersions } from '../catalog/split-weight.js';
 import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
 import { getTier, parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
-import { type Instance, isHealthy } from '../model/instance.js';
+import type { Instance } from '../model/instance.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import { count } from './units.js';
 import { getInactiveStatus, getPoolShares } from './version-policy.js';
@@ -23,7 +23,7 @@ export function describeSplit({ service, instances, settings }: ServiceInstances
   const deviation = describeDeviation(instances, policy, split);
   const upInstances = instances.filter(isRoutable);
   const canEnd =
-    upInstances.some(isHealthy) && upInstances.every((it) => getSide(it, split) === 'new');
+    upInstances.some(isCapacity) && upInstances.every((it) => getSide(it, split) === 'new');
   return [
     `${service}: ${deviation ?? describeWeight(split)}`,
     ...(deviation === undefined || pools.length > 1 ? pools : []),
@@ -51,7 +51,7 @@ function describeDeviation(
   const unused = newCount === 0 ? 'new' : 'old';
   const isUnusedUp = instances.some((it) => isRoutable(it) && getSide(it, split) === unused);
   if (isUnusedUp && getSidePercent(split, unused) === 0) return undefined;
-  if (!instances.some(isHealthy))
+  if (!instances.some(isCapacity))
     return `no server is UP; until one is, ${countServers(endpoints)} ${newCount > 0 ? 'with' : 'without'} ${name} serve all users; then ${weightText}`;
   if (newCount === 0)
     return `no server with ${name} is UP; until one is, the others serve all users; then ${weightText}`;
@@ -76,7 +76,7 @@ function describePools(all: readonly Instance[], policy: VersionPolicy | undefin
 
 /** Formats an endpoint count: "2 servers", "3 suspects" or "2 servers and 3 suspects". */
 function countServers(endpoints: readonly Instance[]): string {
-  const healthyCount = endpoints.filter(isHealthy).length;
+  const healthyCount = endpoints.filter(isCapacity).length;
   const suspects = endpoints.length - healthyCount;
   return [
     ...(healthyCount > 0 ? [count(healthyCount, 'server')] : []),
@@ -99,7 +99,7 @@ export function countSuspectsIfNoneHealthy(
   const sideInstances = allInstances.filter(
     (it) => getSide(it, split) === side && getTier(it, policy) === 'active',
   );
-  if (sideInstances.some(isHealthy)) return 0;
+  if (sideInstances.some(isCapacity)) return 0;
   return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
 }
 

@@ -202,6 +202,8 @@ export interface Instance {
    * - failOpen: "true" while the instance is served in spite of its critical checks.
    * - addressReused: "true" while it is DOWN because another service has its address and port.
    * - host: the name of the host whose agent advertises the instance's `host` or address.
+   * - hostAddress: the address of that host's agent, if the instance has another.
+   * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
    * - drainedHost: the name of the host whose drain covers the instance.
    * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
    * otherwise "unconfirmed" (after a restore), "superseded" or "refused". It is absent if the
@@ -407,6 +409,8 @@ export interface HostsRequest {
   readonly after: string;
   /** If set, lists only the hosts whose agent reports a refused registration of this service. */
   readonly refusedService: string;
+  /** If true, lists only the hosts that have an agent or a drain, without their instances. */
+  readonly recordsOnly: boolean;
 }
 
 export interface HostsResponse {

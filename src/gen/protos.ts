@@ -75,7 +75,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     Host: '{"fields":{"name":{"type":"string","id":1},"agents":{"rule":"repeated","type":"HostAgent","id":2},"drain":{"type":"HostDrain","id":3},"instances":{"rule":"repeated","type":"Instance","id":4}}}',
     HostAgent: '{"fields":{"address":{"type":"string","id":1},"isUp":{"type":"bool","id":2},"since":{"type":"uint64","id":3},"problems":{"rule":"repeated","type":"string","id":4},"refusals":{"rule":"repeated","type":"RefusedRegistration","id":5}}}',
     HostDrain: '{"fields":{"actor":{"type":"string","id":1},"reason":{"type":"string","id":2},"until":{"type":"uint64","id":3},"revision":{"type":"uint64","id":4},"services":{"rule":"repeated","type":"string","id":5}}}',
-    HostsRequest: '{"fields":{"host":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5},"refusedService":{"type":"string","id":6}}}',
+    HostsRequest: '{"fields":{"host":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5},"refusedService":{"type":"string","id":6},"recordsOnly":{"type":"bool","id":7}}}',
     HostsResponse: '{"fields":{"hosts":{"rule":"repeated","type":"Host","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
     DrainHostRequest: '{"fields":{"host":{"type":"string","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3},"until":{"type":"uint64","id":4},"force":{"type":"bool","id":5}}}',
     DrainHostResponse: '{"fields":{"revision":{"type":"uint64","id":1}}}',

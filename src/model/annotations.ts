@@ -9,6 +9,10 @@ import type { PrimaryStatus } from './primary.js';
 export type InstanceAnnotations = {
   /** The host whose agent advertises the instance's host or address. Use `getHostName` to read it. */
   readonly host?: string;
+  /** The address that the agent of the instance's host advertises, if the instance has another. */
+  readonly hostAddress?: string;
+  /** The checks of the instance's host, as a JSON list of `id` and `status`, the most severe first. */
+  readonly hostChecks?: string;
   /** The host whose drain covers the instance, even while it has an override of its own. */
   readonly drainedHost?: string;
   /**

@@ -23,6 +23,7 @@ export interface InstanceSpec {
   readonly id: string;
   /** Host name, IPv4 or IPv6 literal without brackets. */
   readonly address: string;
+  /** 0 for an instance without a port, such as a worker that a Consul client has registered. */
   readonly port: number;
   /** Additional named ports, such as `{ metrics: 9100 }`. */
   readonly ports: Readonly<Record<string, number>>;
@@ -166,6 +167,11 @@ export function toPublicInstance(instance: Instance): Instance {
  */
 export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'>): boolean {
   return state === 'UP' && suspect !== true;
+}
+
+/** Returns false for an instance without a port. It is listed and has a state, but gets no calls. */
+export function hasPort({ port }: Pick<Instance, 'port'>): boolean {
+  return port > 0;
 }
 
 /** What made an instance a suspect. See `RememberedSuspect.source`. */

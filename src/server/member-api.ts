@@ -154,6 +154,7 @@ export interface ForwardingCaller {
 }
 
 export interface AccessChecker {
+  readonly mode: AccessMode;
   /**
    * Checks whether the identities may perform the action on the path. Returns the reason if access
    * is denied, or undefined if it is allowed or the rules are not enforced (denials are then only

@@ -1,13 +1,14 @@
 /** Applies `catalog/capacity-guard.ts` to the state, for drains and for their dry runs. */
 
 import { describeRemedy, findCapacityLoss, type ServiceDrain } from '../catalog/capacity-guard.js';
+import { isCapacity } from '../catalog/routing.js';
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import { decodeInstance } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import { groupBy } from '../lib/collections/group-by.js';
 import type { RejectedOutcome } from '../model/command-outcome.js';
 import type { DrainImpact } from '../model/hosts.js';
-import { type Instance, isHealthy } from '../model/instance.js';
+import type { Instance } from '../model/instance.js';
 import type { Override } from '../model/node.js';
 import { lastPathSegment } from '../model/path.js';
 import { rejected } from './apply-context.js';
@@ -57,8 +58,8 @@ export function computeImpact(
 ): DrainImpact {
   const drain = toServiceDrain(state, service, nodes);
   const others = [...drain.others];
-  const remaining = others.filter(isHealthy).length;
-  const up = remaining + drain.drained.filter(isHealthy).length;
+  const remaining = others.filter(isCapacity).length;
+  const up = remaining + drain.drained.filter(isCapacity).length;
   const warning = findCapacityLoss({ ...drain, others }) ?? '';
   return { service: drain.service, up, remaining, warning };
 }

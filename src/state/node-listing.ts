@@ -8,6 +8,7 @@ import { getExpectedCount } from '../codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import { countBefore } from '../lib/collections/binary-search.js';
+import { HOSTS_SERVICE } from '../model/host-checks.js';
 import { estimateExtensionBytes } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
 import { type CreationOrder, compareByCreation, READ, type TreeNode } from '../model/node.js';
@@ -163,7 +164,7 @@ export function readServices(state: TreeState, request: ServicesRequest) {
     subtreeRoot === undefined ? () => undefined : iterateByName(subtreeRoot, request.after);
   for (let node = nextService(); node !== undefined; node = nextService()) {
     const name = lastPathSegment(node.path);
-    if (request.isVisible?.(name) === false) continue;
+    if (name === HOSTS_SERVICE || request.isVisible?.(name) === false) continue;
     if (services.length >= Math.max(1, request.limit)) return { services, more: true };
     services.push({ name, count: node.childCount, ...summarizeSettings(node) });
   }

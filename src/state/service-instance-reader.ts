@@ -14,7 +14,7 @@ import {
 } from '../codec/instance.js';
 import { toAnnotations } from '../model/annotations.js';
 import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
-import type { Instance } from '../model/instance.js';
+import { hasPort, type Instance } from '../model/instance.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
@@ -26,7 +26,7 @@ import { addressKey, isListed } from './suspect-instances.js';
 
 /**
  * The fields of a registered instance that the leader uses to decide whether to keep serving the
- * service's timed-out instances. `state` reflects any operator drain.
+ * service's timed-out instances. `state` reflects any operator drain, and is never UP without a port.
  */
 export interface ServiceMember extends Pick<Instance, 'id' | 'state' | 'tags' | 'suspect'> {
   readonly path: string;
@@ -59,7 +59,7 @@ export interface AddressClaim {
   readonly claimRevision: Revision;
 }
 
-type ReportedState = Pick<Instance, 'state' | 'tags'> & InstanceLocation;
+type ReportedState = Pick<Instance, 'port' | 'state' | 'tags'> & InstanceLocation;
 
 export class ServiceMembers {
   readonly #state: TreeState;
@@ -142,7 +142,8 @@ export class ServiceMembers {
       const node = nodes.get(path);
       const isListed =
         node !== undefined && (source === 'session' || this.#getMember(node)?.isListed === true);
-      const { state: ownState, tags } = this.#getReportedState(row);
+      const reported = this.#getReportedState(row);
+      const [ownState, { tags }] = [getServingState(reported), reported];
       const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
       const { state } = this.#applyOverride(
         path,
@@ -193,12 +194,13 @@ export class ServiceMembers {
     let reported = this.#reportedStates.get(row);
     if (reported === undefined) {
       const {
+        port = 0,
         state = 'DOWN',
         tags = {},
         host = '',
         address = '',
       } = decodeSpec('', '', row.data) ?? {};
-      reported = { state, tags, host, address };
+      reported = { port, state, tags, host, address };
       this.#reportedStates.set(row, reported);
       this.decodeCount++;
     }
@@ -266,6 +268,11 @@ export class ServiceMembers {
   }
 }
 
+/** An instance without a port can neither replace a suspect nor be served as one. */
+function getServingState(instance: Pick<Instance, 'state' | 'port'>): Instance['state'] {
+  return hasPort(instance) ? instance.state : 'DOWN';
+}
+
 function decodeMember(
   node: NodeRecord,
   extension: InstanceExtension | undefined,
@@ -273,7 +280,8 @@ function decodeMember(
   const { path, data, stat } = node;
   const instance = decodeInstance({ path, data, stat, ...(extension && { extension }) });
   if (instance === undefined) return {};
-  const { id, state, tags, suspect } = instance;
+  const { id, tags, suspect } = instance;
+  const state = getServingState(instance);
   return {
     member: {
       id,

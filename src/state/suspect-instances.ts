@@ -14,6 +14,7 @@
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
 import { decodeHostPort, decodeSpec } from '../codec/instance.js';
+import { hasPort } from '../model/instance.js';
 import type { ManagedFilter } from '../model/instance-extension.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, parentPath, ROOT } from '../model/path.js';
@@ -144,11 +145,12 @@ export class SuspectTable {
 
 /**
  * Returns an index key that is equal for instances with the same address and port in the same
- * namespace.
+ * namespace. An instance without a port shares its key with no other.
  */
 export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
   const hostPort = decodeHostPort(data);
   if (hostPort === undefined) return '';
+  if (!hasPort(hostPort)) return path;
   const address = toStoredAddress(hostPort.address);
   return `${extractNamespaceRoot(path)} ${formatEndpoint({ ...hostPort, address })}`;
 }

@@ -4,16 +4,23 @@ import { invalidArgument } from '../../model/errors.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { Agent } from '../../protocols/consul/agent.js';
 import { AGENT_WRITE_ENDPOINTS } from '../../protocols/consul/agent-endpoints.js';
-import { AGENT_READ_ENDPOINTS, SELF_HANDLERS } from '../../protocols/consul/agent-queries.js';
+import {
+  AGENT_READ_ENDPOINTS,
+  SELF_HANDLERS,
+  type SelfStatus,
+} from '../../protocols/consul/agent-queries.js';
+import type { PoolMember } from '../../protocols/consul/pool.js';
 import type { CompatRequest, CompatRoute } from '../../protocols/http-common/compat-api.js';
 import type { AgentContext } from '../context.js';
 import type { LocalInstances } from '../local-instances.js';
 import { toLocalMachine } from '../local-machine.js';
+import type { ClusterInfo } from './cluster-info.js';
 import { HostAddress } from './host-address.js';
 
 export async function createAgentRoutes(
   context: AgentContext,
   instances: LocalInstances,
+  cluster: ClusterInfo,
 ): Promise<CompatRoute<unknown>[]> {
   const { settings, time } = context;
   const machine = toLocalMachine(settings.host);
@@ -35,10 +42,29 @@ export async function createAgentRoutes(
     handle: async (request: CompatRequest) => {
       const address = await getAddress();
       const self = { name: settings.host, address, port: 0, isServer: false, isReachable: true };
-      return handler(request, { self, members: [self], version: VERSION, isLeader: false }, time);
+      return handler(request, toSelfStatus(self, cluster), time);
     },
   }));
   return [...routes, ...selfRoutes];
+}
+
+function toSelfStatus(self: PoolMember, cluster: ClusterInfo): SelfStatus {
+  return {
+    self,
+    version: VERSION,
+    isLeader: false,
+    listMembers: async () => {
+      const [servers = [], agents = []] = await Promise.all([
+        cluster.getServers(),
+        cluster.getAgents(),
+      ]);
+      return [self, ...servers, ...agents.filter(({ name }) => name !== self.name)];
+    },
+    getLeader: async () => {
+      const [servers, leader] = await Promise.all([cluster.getServers(), cluster.getLeaderName()]);
+      return servers?.find(({ name }) => name === leader)?.address;
+    },
+  };
 }
 
 function rejectNamespace({ query }: CompatRequest): void {

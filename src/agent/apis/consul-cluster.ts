@@ -1,17 +1,22 @@
 /** The cluster as Consul's routes see it on the agent: its leader, members and consistency modes. */
+
+import { extractHost } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import type { CatalogDeps, ClusterAccess } from '../../protocols/consul/catalog-endpoints.js';
 import { parseConsistency, toLeaderHeaders } from '../../protocols/consul/consistency.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext } from '../context.js';
+import { getClusterInfo } from './cluster-info.js';
 
 const CLUSTER_TIMEOUT_MS = 3_000;
 const CURRENT_HEADERS = toLeaderHeaders({ isKnown: true, ageMs: 0 });
 
 export function createClusterAccess(
-  { client }: AgentContext,
+  context: AgentContext,
   catalog: AgentCatalog,
 ): ClusterAccess<CatalogDeps> {
+  const { client } = context;
+  const cluster = getClusterInfo(context, catalog);
   const options = { timeoutMs: CLUSTER_TIMEOUT_MS };
   // The SDK delivers the earlier events of all subscriptions before the response to a read.
   const confirmLeader = (service: string | undefined) =>
@@ -37,8 +42,10 @@ export function createClusterAccess(
         client.status(options),
         client.members(options),
       ]);
-      return members.find(({ name }) => name === leader)?.address;
+      const address = members.find(({ name }) => name === leader)?.address;
+      return address && extractHost(address);
     },
-    getPeers: async () => (await client.members(options)).map(({ address }) => address),
+    listServers: async () => (await cluster.getServers()) ?? [],
+    listAgents: async () => (await cluster.getAgents()) ?? [],
   };
 }

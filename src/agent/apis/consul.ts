@@ -11,6 +11,7 @@ import {
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
+import { getClusterInfo } from './cluster-info.js';
 import { createAgentRoutes } from './consul-agent-routes.js';
 import { createClusterAccess } from './consul-cluster.js';
 import { ConsulForwarder } from './consul-forwarder.js';
@@ -43,7 +44,13 @@ export async function startConsulApi(
   const listener = await startCompatListener(createBackend(context, options), {
     ...CONSUL_PROTOCOL,
     routes: [
-      ...(context.network ? LOOPBACK_ROUTES : await createAgentRoutes(context, options.instances)),
+      ...(context.network
+        ? LOOPBACK_ROUTES
+        : await createAgentRoutes(
+            context,
+            options.instances,
+            getClusterInfo(context, options.catalog),
+          )),
       ...createCatalogRoutes(createClusterAccess(context, options.catalog)),
       ...forwarder.routes,
     ],
@@ -64,6 +71,9 @@ function createBackend(
     metrics: { request: () => {}, plaintext: () => {} },
     deps: { time, catalogCache: catalog },
     hostCheck: createHostCheck(context),
+    // A request gains nothing by losing its token, so an unknown mode counts as off.
+    isAccessControlOff: async () =>
+      ((await getClusterInfo(context, catalog).getAccessMode()) ?? 'open') === 'open',
     authenticate: async (authorization) => ({
       identity: identities.identify(parseBearerToken(authorization)),
     }),

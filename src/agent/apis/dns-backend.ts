@@ -10,6 +10,7 @@ import type { DnsBackend, ResolvedName } from '../../protocols/dns/backend.js';
 import { parseName, type ServiceIndex } from '../../protocols/dns/name-parser.js';
 import { ServiceNameTable } from '../../protocols/dns/service-name-table.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
+import type { ClusterInfo } from './cluster-info.js';
 
 const toIndex = memoizeWeak(
   (names: ReadonlySet<string>): ServiceIndex => new ServiceNameTable(names).filter(() => true),
@@ -17,10 +18,12 @@ const toIndex = memoizeWeak(
 
 export class AgentDnsBackend implements DnsBackend {
   readonly #catalog: AgentCatalog;
+  readonly #cluster: ClusterInfo;
   readonly #listenHost: string;
   #index = toIndex(new Set());
 
-  constructor(catalog: AgentCatalog, listenHost: string) {
+  constructor(catalog: AgentCatalog, cluster: ClusterInfo, listenHost: string) {
+    this.#cluster = cluster;
     this.#catalog = catalog;
     this.#listenHost = listenHost;
   }
@@ -42,6 +45,13 @@ export class AgentDnsBackend implements DnsBackend {
 
   readService(service: string, principal: Principal): Promise<ServiceState> {
     return this.#catalog.read(service, principal);
+  }
+
+  async listMembers(): Promise<readonly string[]> {
+    const members = await this.#cluster.getServers();
+    if (members === undefined)
+      throw new RollcallError('UNAVAILABLE', 'no member has responded yet');
+    return members.filter(({ isReachable }) => isReachable).map(({ address }) => address);
   }
 
   getNameServers(): readonly string[] {

@@ -10,6 +10,7 @@ import { SlowClientMonitor } from '../../protocols/slow-clients.js';
 import { drainConnection } from '../../rpc/connection-drain.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
+import { getClusterInfo } from './cluster-info.js';
 import { AgentDnsBackend } from './dns-backend.js';
 import { createListenerDeps } from './listener.js';
 
@@ -31,7 +32,7 @@ export async function startDns(
     registers: [context.metrics],
   });
   const handler = new DnsHandler({
-    backend: new AgentDnsBackend(catalog, extractHost(listen)),
+    backend: new AgentDnsBackend(catalog, getClusterInfo(context, catalog), extractHost(listen)),
     metrics: { dnsQuery: (result) => queries.inc({ result }) },
     logger,
     settings: context.network ? { from: context.network.allowedNetworks } : {},

@@ -1,6 +1,6 @@
 /** The entries of service files, and the validation that both file formats share. */
 import * as v from 'valibot';
-import { validateSpec } from '../../catalog/registration-spec.js';
+import { mayLackPort, validateSpec } from '../../catalog/registration-spec.js';
 import { validateTokenCharacters } from '../../codec/api-token.js';
 import { validateExtensionSpec } from '../../codec/instance-extension.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
@@ -55,7 +55,10 @@ export function requireValidService({ service }: ServiceEntry): void {
   const idError = validateName(spec.id);
   const tokenError = validateTokenCharacters(token);
   const validationError =
-    validateSpec({ ...spec, address: spec.address || 'localhost', registeredAt: 0 }) ??
+    validateSpec(
+      { ...spec, address: spec.address || 'localhost', registeredAt: 0 },
+      mayLackPort(protocolData),
+    ) ??
     (idError && `id: ${idError}`) ??
     (tokenError && `token: ${tokenError}`) ??
     validateExtensionSpec({ checks, host: 'localhost', ...(protocolData && { protocolData }) });

@@ -13,9 +13,17 @@ import {
   listServiceChecks,
   parseService,
   SERVICE_FIELDS,
+  toHostEntry,
+  toNodeCheck,
 } from '../../protocols/consul/registration-parser.js';
-import { fields, list, STRING, TEXT, unsupported } from '../../protocols/consul/request-body.js';
-import { createNodeCheckError } from '../../protocols/consul/unsupported.js';
+import {
+  fields,
+  isZero,
+  list,
+  STRING,
+  TEXT,
+  unsupported,
+} from '../../protocols/consul/request-body.js';
 import { toLocalMachine } from '../local-machine.js';
 import type { LocalCheck } from '../registry/service-definition.js';
 import {
@@ -33,6 +41,18 @@ const SCRIPT_TIMEOUT_MS_DEFAULT = 30_000;
 function strictFields<const Entries extends v.ObjectEntries>(entries: Entries) {
   const schema = fields(entries);
   return v.pipe(schema, onlyKeys<v.InferOutput<typeof schema>>(Object.keys(entries)));
+}
+
+/** A block that may also be a list of blocks, which is how tools convert HCL to JSON. */
+function oneOrList<Item>(item: v.GenericSchema<unknown, Item>) {
+  const one = v.pipe(
+    item,
+    v.transform((value): Item[] => [value]),
+  );
+  return v.optional(
+    v.lazy((input) => (Array.isArray(input) ? v.array(item) : one)),
+    [],
+  );
 }
 
 const FILE_CHECK_FIELDS = {
@@ -54,13 +74,13 @@ const SERVICE = strictFields({
   Namespace: v.pipe(TEXT, v.empty("is not supported in a file: set the agent's --namespace")),
   Name: TEXT,
   Token: TEXT,
-  Check: v.optional(SERVICE_CHECK),
+  Check: oneOrList(SERVICE_CHECK),
   Checks: list(SERVICE_CHECK),
 });
 const FILE = strictFields({
-  service: v.optional(SERVICE),
+  service: oneOrList(SERVICE),
   services: list(SERVICE),
-  check: v.optional(SEPARATE_CHECK),
+  check: oneOrList(SEPARATE_CHECK),
   checks: list(SEPARATE_CHECK),
 });
 
@@ -68,21 +88,25 @@ type FileCheck = v.InferOutput<typeof SERVICE_CHECK>;
 
 export function parseConsulFile(text: string, host: string): ServiceEntry[] {
   const file = parseValue(FILE, parseJson(text));
-  const services = [...(file.service ? [file.service] : []), ...file.services];
-  const separateChecks = [...(file.check ? [file.check] : []), ...file.checks];
+  const services = [...file.service, ...file.services];
+  const separateChecks = [...file.check, ...file.checks];
   const ids = services.map(({ ID, Name }) => ID || Name);
   for (const { CheckID, ServiceID } of separateChecks) {
-    if (ServiceID === '') throw createNodeCheckError(CheckID);
-    if (!ids.includes(ServiceID))
+    if (CheckID === '') throw invalidArgument('a check outside a service needs an id or a name');
+    if (ServiceID !== '' && !ids.includes(ServiceID))
       throw invalidArgument(
         `check "${CheckID}": service_id "${ServiceID}" is not defined in this file: move the check to the file of its service`,
       );
   }
-  return services.map((service, i) =>
+  const entries = services.map((service, i) =>
     withPosition(`service "${ids[i]}"`, () => {
       const { serviceId: id, spec, protocolData } = parseService(service, toLocalMachine(host));
       const checks = [
-        ...listServiceChecks(service),
+        ...listServiceChecks({
+          ...service,
+          Check: undefined,
+          Checks: [...service.Check.filter((check) => !isZero(check)), ...service.Checks],
+        }),
         ...separateChecks.filter(({ ServiceID }) => ServiceID === id),
       ].map((check) => withPosition(`check "${check.CheckID}"`, () => parseFileCheck(check)));
       const entry = {
@@ -93,6 +117,18 @@ export function parseConsulFile(text: string, host: string): ServiceEntry[] {
       return entry;
     }),
   );
+  const nodeEntries = separateChecks
+    .filter(({ ServiceID }) => ServiceID === '')
+    .map((check) => withPosition(`check "${check.CheckID}"`, () => parseNodeCheck(check, host)));
+  return [...nodeEntries, ...entries];
+}
+
+function parseNodeCheck(check: FileCheck, host: string): ServiceEntry {
+  const { serviceId: id, spec, protocolData } = toHostEntry(check.CheckID, toLocalMachine(host));
+  const checks = [toNodeCheck(parseFileCheck(check))];
+  const entry = { id, service: { spec, checks, protocolData, token: undefined } };
+  requireValidService(entry);
+  return entry;
 }
 
 function parseJson(text: string): unknown {

@@ -1,6 +1,6 @@
 /** The agent's record of one instance, and the pure functions that change it. */
 import type { InstanceRef } from '../../api/managed-instances.js';
-import { validateSpec } from '../../catalog/registration-spec.js';
+import { mayLackPort, validateSpec } from '../../catalog/registration-spec.js';
 import { planRegister } from '../../client/discovery/catalog-operations.js';
 import { buildInstance } from '../../codec/instance.js';
 import { validateExtensionSpec } from '../../codec/instance-extension.js';
@@ -22,7 +22,7 @@ import {
   pickResult,
 } from '../../model/health-check.js';
 import { asRevision, NO_INDEX } from '../../model/id-types.js';
-import type { Instance, InstanceSpec } from '../../model/instance.js';
+import { hasPort, type Instance, type InstanceSpec } from '../../model/instance.js';
 import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
 import { validateName } from '../../model/path.js';
 import { toIdentity } from './identities.js';
@@ -108,7 +108,11 @@ export function isSameEndpoint(
   a: Pick<InstanceSpec, 'address' | 'port'>,
   b: Pick<InstanceSpec, 'address' | 'port'>,
 ): boolean {
-  return a.port === b.port && (a.address === b.address || a.address === '' || b.address === '');
+  return (
+    hasPort(a) &&
+    a.port === b.port &&
+    (a.address === b.address || a.address === '' || b.address === '')
+  );
 }
 
 /** Returns the same record if the check is gone, or the result does not change it. */
@@ -190,7 +194,10 @@ export function validateRecord(record: InstanceRecord, host: string): string | u
     if (targetError !== undefined) return `check "${id}": ${targetError}`;
   }
   return (
-    validateSpec({ ...spec, address: spec.address || PLACEHOLDER_ADDRESS }) ??
+    validateSpec(
+      { ...spec, address: spec.address || PLACEHOLDER_ADDRESS },
+      mayLackPort(extension.protocolData),
+    ) ??
     validateExtensionSpec({ ...toExtensionSpec(extension), host }) ??
     validateEncoding(spec)
   );

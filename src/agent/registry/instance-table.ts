@@ -375,6 +375,6 @@ function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boo
   return isSameContainer && registration?.isSynced === true;
 }
 
-function isServed({ state, suspect }: Instance): boolean {
-  return suspect === true && isRoutable({ state });
+function isServed({ state, port, suspect }: Instance): boolean {
+  return suspect === true && isRoutable({ state, port });
 }

@@ -16,6 +16,7 @@ import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { instancePath, SERVICES_ROOT } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { Fifo } from '../../lib/collections/queue.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import type { Instance } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
@@ -316,12 +317,14 @@ export class ServiceNamesEntry implements MaterializedView<ReadonlySet<string>> 
 
   replace({ services, childrenRevision }: DecodedSnapshot): void {
     this.#names = new Set(services.map(({ path }) => lastPathSegment(path)));
+    this.#names.delete(HOSTS_SERVICE);
     this.changed = Math.max(childrenRevision, 1);
   }
 
   apply(changes: readonly NodeChange[], revision: number): boolean {
     for (const { type, path } of changes) {
       const name = lastPathSegment(path);
+      if (name === HOSTS_SERVICE) continue;
       if (parentPath(path) !== this.path || this.#names.has(name) === (type !== 'deleted'))
         continue;
       if (this.#isShared) this.#names = new Set(this.#names);

@@ -4,7 +4,7 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { route } from '../../catalog/routing.js';
+import { isCapacity, route } from '../../catalog/routing.js';
 import { getNamedSide, type Side } from '../../catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client } from '../../client/index.js';
@@ -18,7 +18,6 @@ import {
   describeSuspectRisk,
   type ServiceInstances,
 } from '../../format/traffic-split.js';
-import { isHealthy } from '../../model/instance.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { getInstancesUnderPolicy } from '../explain-suspect-instances.js';
@@ -142,7 +141,7 @@ function toSplitJson({ service, instances, settings }: ServiceInstances): object
   if (policy === undefined) return { service, split: null };
   const { split } = policy;
   const routed = new Set(route(instances, policy).endpoints);
-  const healthy = instances.filter(isHealthy);
+  const healthy = instances.filter(isCapacity);
   const idle = healthy.filter((it) => !routed.has(it)).map(({ id }) => id);
   if (split === undefined) return { service, split: null, idle };
   const listIds = (side?: Side) =>

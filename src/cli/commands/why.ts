@@ -26,6 +26,7 @@ import {
   leftOnTokenExpiry,
 } from '../../format/deregistration-reasons.js';
 import { describeAgentProblems } from '../../format/hosts.js';
+import { describeHealthFailures } from '../../format/instance-health.js';
 import {
   count,
   describeAge,
@@ -36,6 +37,7 @@ import {
 } from '../../format/units.js';
 import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
+import { hasPort, isHealthy } from '../../model/instance.js';
 import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import type { VersionPolicy } from '../../model/split.js';
@@ -284,7 +286,11 @@ function describeStarting({ connectError, registrar }: StartingDetails): string 
  * direct writes to the tree are not validated.
  */
 function describeUnreachable({ instance }: CurrentInstance): string[] {
-  const error = instance.port > 0 ? validateInstanceUrl(instance) : 'port 0 is not a valid port';
+  if (isHealthy(instance) && !hasPort(instance))
+    return ['It has no port, so it receives no calls.'];
+  const isPortValid =
+    hasPort(instance) || describeHealthFailures(instance).length > 0 || instance.overridden;
+  const error = isPortValid ? validateInstanceUrl(instance) : 'port 0 is not a valid port';
   if (error === undefined) return [];
   return [`It is DOWN because callers cannot reach the address in its node: ${error}.`];
 }

@@ -10,6 +10,7 @@ import type { AdminRpc } from './admin-rpc.js';
 
 type HostMethod =
   | 'hosts'
+  | 'hostRecords'
   | 'refusedHosts'
   | 'host'
   | 'drainHost'
@@ -21,6 +22,7 @@ export function createHostMethods(rpc: AdminRpc): Pick<api.Admin, HostMethod> {
   const { Catalog } = services;
   return {
     hosts: (options = {}) => readHosts(rpc, {}, options),
+    hostRecords: (options = {}) => readHosts(rpc, { recordsOnly: true }, options),
     async refusedHosts(service, options = {}) {
       check('service', typeof service === 'string' && service !== '', 'a non-empty string');
       return readHosts(rpc, { refusedService: service }, options);

@@ -135,6 +135,8 @@ export interface Admin {
   undrain(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** Lists all hosts with the instances that the client may read, sorted by name. */
   hosts(options?: CallOptions): Promise<readonly Host[]>;
+  /** Lists the hosts that have an agent or a drain, without their instances. */
+  hostRecords(options?: CallOptions): Promise<readonly Host[]>;
   /** Lists the hosts whose agent reports that the cluster refuses a registration of the service. */
   refusedHosts(service: string, options?: CallOptions): Promise<readonly Host[]>;
   /**

@@ -3,11 +3,11 @@
  * network round trip. `service-cache.ts` maintains the instance list and its freshness; this file
  * adds load balancing and listeners.
  */
-import { isRoutable } from '../../catalog/routing.js';
+import { isCapacity, isRoutable } from '../../catalog/routing.js';
 import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Random } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
-import { type Instance, isHealthy } from '../../model/instance.js';
+import type { Instance } from '../../model/instance.js';
 import { withDeadline } from '../core/deadline.js';
 import { getCallSite, type WarningEmitter } from '../core/log.js';
 import { createAbortableIterator, wrapListener } from '../core/observable.js';
@@ -255,7 +255,7 @@ export class ServiceDiscovery implements api.Discovery {
 }
 
 function describeNotReady(instances: readonly Instance[], min: number): string {
-  const upSummary = `${instances.filter(isHealthy).length} of ${min} instances are UP`;
+  const upSummary = `${instances.filter(isCapacity).length} of ${min} instances are UP`;
   const suspects = instances.filter(({ suspect }) => suspect).length;
   if (suspects === 0) return upSummary;
   return `${upSummary}, not counting ${suspects} listed as suspect (timed out, or restored from a backup); to call suspects, use ready({ min: 0 })`;
@@ -275,7 +275,7 @@ function describeNoInstance({ instances: knownInstances, state }: api.InstanceSe
 
 function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
   const isLoaded = state !== 'PENDING' && state !== 'CLOSED';
-  return isLoaded && instances.filter(isHealthy).length >= min;
+  return isLoaded && instances.filter(isCapacity).length >= min;
 }
 
 /**

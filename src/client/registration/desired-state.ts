@@ -5,7 +5,7 @@
  * Invariant: a desired state can be sent. One that cannot would make the next re-registration fail.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { applySpecDefaults, validateSpec } from '../../catalog/registration-spec.js';
+import { applySpecDefaults, mayLackPort, validateSpec } from '../../catalog/registration-spec.js';
 import { type CheckInput, parseCheck, parseChecks } from '../../catalog/reported-checks.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import { isWildcard } from '../../lib/net/address.js';
@@ -44,7 +44,7 @@ export const PLACEHOLDER_ADDRESS = '127.0.0.1';
 
 /** Validates the fields of an instance, and applies the defaults to the omitted ones. */
 export function parseFields(
-  target: api.InstanceTarget,
+  target: api.InstanceTarget & Pick<api.DesiredInstance, 'protocolData'>,
   defaults: FieldDefaults,
 ): api.InstanceFields {
   const { port, address, protocol = defaults.protocol, zone = defaults.zone } = target;
@@ -54,7 +54,7 @@ export function parseFields(
   const endpoint = { address: isConcrete ? address : '', port, protocol, zone, host };
   const spec = applySpecDefaults({ ...target, ...endpoint, service: '', id: '' });
   const fields = { ...pickRegistrationFields(spec), port };
-  checkFields(fields, fields.address || PLACEHOLDER_ADDRESS);
+  checkFields(fields, fields.address || PLACEHOLDER_ADDRESS, target.protocolData);
   return copyFields(fields);
 }
 
@@ -96,7 +96,7 @@ export function withPatch(state: DesiredState, patch: api.InstancePatch): Desire
   checkState(patch.state);
   const definedEntries = Object.entries(patch).filter(([, value]) => value !== undefined);
   const fields = { ...state.fields, ...Object.fromEntries(definedEntries) };
-  checkFields(fields, patch.address ?? (fields.address || PLACEHOLDER_ADDRESS));
+  checkFields(fields, patch.address ?? (fields.address || PLACEHOLDER_ADDRESS), state.protocolData);
   return { ...state, fields: copyFields(fields) };
 }
 
@@ -106,14 +106,18 @@ function copyFields(fields: api.InstanceFields): api.InstanceFields {
 }
 
 /** Throws unless the fields can be sent with this address. */
-function checkFields(fields: api.InstanceFields, address: string): void {
+function checkFields(
+  fields: api.InstanceFields,
+  address: string,
+  protocolData: ProtocolData | undefined,
+): void {
   const spec: InstanceSpec = { ...fields, address, service: '', id: '', registeredAt: 0 };
   // Values that are not strings are left to the general request validation.
   const { protocol, basePath } = spec;
   const areAllStrings = [address, protocol, basePath].every((field) => typeof field === 'string');
   if (areAllStrings) checkRequest(validateInstanceUrl(spec));
   planRegister(spec, {});
-  checkRequest(validateSpec({ ...spec, service: 'any' }));
+  checkRequest(validateSpec({ ...spec, service: 'any' }, mayLackPort(protocolData)));
 }
 
 /** Returns the state with a validated check result. A change of the output alone is ignored. */

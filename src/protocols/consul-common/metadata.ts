@@ -14,6 +14,11 @@ export { toCatalogId } from '../../model/instance-extension.js';
 /** The name of the only datacenter. Clients display it as a label. */
 export const DATACENTER = 'dc1';
 
+/** The service under which Consul lists its servers, and Rollcall its members. */
+export const SERVER_SERVICE = 'consul';
+/** Consul's server RPC port. Clients only display it and never connect to it. */
+export const SERVER_PORT = 8300;
+
 /** Like `v.record`, but keeps keys such as "constructor". */
 const recordOf = <Value>(schema: v.GenericSchema<Value>) =>
   v.custom<Readonly<Record<string, Value>>>(
@@ -106,6 +111,11 @@ export function toInstanceTags(
 ): Record<string, string> {
   const pairs = tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
   return { ...Object.fromEntries(pairs), ...meta };
+}
+
+/** Spring Cloud marks an instance that serves HTTPS with `secure=true`, in `Meta` or as a tag. */
+export function isSecure(tags: Readonly<Record<string, string>>): boolean {
+  return tags.secure?.toLowerCase() === 'true';
 }
 
 /** Returns the name part of a Consul tag, such as "version" for "version=2". */

@@ -18,7 +18,6 @@ import {
   TENANCY_FIELDS,
 } from './registration-parser.js';
 import { fields, parseBody, TEXT } from './request-body.js';
-import { createNodeCheckError } from './unsupported.js';
 
 type Handler = (request: CompatRequest, agent: Agent, context: ProbeContext) => Promise<void>;
 
@@ -39,7 +38,7 @@ const registerCheck: Handler = async (request, agent, context) => {
   agent.requireNamespace(body);
   if (body.Name === '') throw invalidArgument('Missing check name');
   const check = parseCheck({ ...body, CheckID: body.ID || body.CheckID || body.Name }, context);
-  if (body.ServiceID === '') throw createNodeCheckError(check.id);
+  if (body.ServiceID === '') return agent.putNodeCheck(check);
   const instance = await agent.findService(body.ServiceID);
   if (instance === undefined)
     throw new RollcallError('NO_INSTANCE', `ServiceID "${body.ServiceID}" does not exist`);

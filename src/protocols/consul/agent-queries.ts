@@ -4,12 +4,11 @@
  */
 import { createHash } from 'node:crypto';
 import type { Time } from '../../lib/environment.js';
-import { extractHost, parseHostPort } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { type CheckStatus, worstStatus } from '../../model/health-check.js';
+import { hasCriticalHostCheck, isHostEntry } from '../../model/host-checks.js';
 import { getHostName } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
-import type { MemberStatus } from '../../model/peer-messages.js';
 import { DATACENTER } from '../consul-common/metadata.js';
 import type {
   CompatDeps,
@@ -19,12 +18,14 @@ import type {
 } from '../http-common/compat-api.js';
 import { encodeInSlices } from '../http-common/response-body-cache.js';
 import { type AgentEndpoint, type AgentSettings, getLocalAgent, toMemberRoute } from './agent.js';
-import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
-import { toAgentChecks, toNodeMaintenanceCheck } from './check-entries.js';
-import { type Filter, parseFilter, rejectFilter } from './filter/filter.js';
+import { type ClusterAccess, JSON_TYPE, jsonResponse, listPool } from './catalog-endpoints.js';
+import { toAgentChecks, toNamedChecks, toNodeMaintenanceCheck } from './check-entries.js';
+import { type Filter, parseBoolean, parseFilter, rejectFilter } from './filter/filter.js';
 import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
 import { toConsulService } from './json-entries.js';
 import { selectLazily } from './list-responses.js';
+import { createMemberCluster, toPoolServer } from './member-cluster.js';
+import { type PoolMember, toServerAddress } from './pool.js';
 
 /** The version of Consul that the API is compared with. */
 const CONSUL_VERSION = '1.7.3';
@@ -41,7 +42,7 @@ function toAgentService(instance: Instance) {
 
 const listServices: Handler = async ({ query }, agent, { time }) => {
   const filter = parseFilter(query, SERVICE_SELECTORS);
-  const services = (await agent.list()).map(toAgentService);
+  const services = (await agent.list()).filter((item) => !isHostEntry(item)).map(toAgentService);
   const body = await encodeInSlices(
     serializeMap(services, filter, ({ ID }) => ID),
     time,
@@ -99,14 +100,16 @@ const getService: Handler = async ({ pathParams, query }, agent) => {
 
 function aggregateStatus(instances: readonly Instance[]): CheckStatus | 'maintenance' {
   if (instances.some(({ maintenance = [] }) => maintenance.length > 0)) return 'maintenance';
+  // The client may lack the permission to list the entries that hold the checks of its node.
+  if (instances.some(hasCriticalHostCheck)) return 'critical';
   return worstStatus(instances.flatMap(({ checks = [] }) => checks));
 }
 
-function toHealthEntry(instance: Instance) {
+function toHealthEntry(instance: Instance, hostEntries: readonly Instance[]) {
   return {
-    AggregatedStatus: aggregateStatus([instance]),
+    AggregatedStatus: aggregateStatus([instance, ...hostEntries]),
     Service: toAgentService(instance),
-    Checks: toAgentChecks(instance),
+    Checks: [...toAgentChecks(instance), ...hostEntries.flatMap(toNamedChecks)],
   };
 }
 
@@ -132,9 +135,10 @@ function healthResponse(
 const getHealthById: Handler = async (request, agent) => {
   const { id } = request.pathParams;
   const instance = await agent.findService(id!);
-  return healthResponse(request, instance ? [instance] : [], {
+  const hostEntries = (await agent.list()).filter(isHostEntry);
+  return healthResponse(request, instance ? [instance, ...hostEntries] : [], {
     json: instance
-      ? toHealthEntry(instance)
+      ? toHealthEntry(instance, hostEntries)
       : { AggregatedStatus: 'critical', Service: null, Checks: null },
     notFoundText: `ServiceId ${id} not found`,
   });
@@ -142,26 +146,20 @@ const getHealthById: Handler = async (request, agent) => {
 
 const getHealthByName: Handler = async (request, agent) => {
   const { name } = request.pathParams;
-  const instances = (await agent.list()).filter(({ service }) => service === name);
-  return healthResponse(request, instances, {
-    json: instances.map(toHealthEntry),
+  const all = await agent.list();
+  const hostEntries = all.filter(isHostEntry);
+  const instances = all.filter(({ service }) => service === name);
+  return healthResponse(request, instances.length > 0 ? [...instances, ...hostEntries] : [], {
+    json: instances.map((instance) => toHealthEntry(instance, hostEntries)),
     notFoundText: `ServiceName ${name} Not Found`,
   });
 };
 
-/** A member of the cluster or an agent, as a member of Consul's gossip pool. */
-export interface PoolMember {
-  readonly name: string;
-  readonly address: string;
-  readonly port: number;
-  readonly isServer: boolean;
-  readonly isReachable: boolean;
-}
-
 /** The process that responds, and the members that it knows. */
 export interface SelfStatus {
   readonly self: PoolMember;
-  readonly members: readonly PoolMember[];
+  listMembers(): Promise<readonly PoolMember[]>;
+  getLeader(): Promise<string | undefined>;
   readonly version: string;
   readonly isLeader: boolean;
 }
@@ -183,14 +181,25 @@ function toMember({ name, address, port, isServer, isReachable }: PoolMember) {
   };
 }
 
-type SelfHandler = (request: CompatRequest, status: SelfStatus, time: Time) => CompatResponse;
+type SelfHandler = (
+  request: CompatRequest,
+  status: SelfStatus,
+  time: Time,
+) => Promise<CompatResponse>;
 
-const listMembers: SelfHandler = ({ query }, { members }) => {
+const listMembers: SelfHandler = async ({ query }, status) => {
   rejectFilter(query);
-  return jsonResponse(members.map(toMember));
+  const members = await status.listMembers();
+  if (!parseBoolean(query.get('wan') ?? '')) return jsonResponse(members.map(toMember));
+  const servers = members.filter(({ isServer }) => isServer);
+  return jsonResponse(
+    servers.map((server) => toMember({ ...server, name: `${server.name}.${DATACENTER}` })),
+  );
 };
 
-const getSelf: SelfHandler = (_request, { self, members, version, isLeader }) => {
+const getSelf: SelfHandler = async (_request, status) => {
+  const { self, version, isLeader } = status;
+  const [members, leader] = await Promise.all([status.listMembers(), status.getLeader()]);
   const revision = `rollcall-${version}`;
   return jsonResponse({
     Config: {
@@ -200,11 +209,17 @@ const getSelf: SelfHandler = (_request, { self, members, version, isLeader }) =>
       Server: self.isServer,
       Version: CONSUL_VERSION,
     },
-    DebugConfig: {},
+    // Nomad logs a warning every 15 s unless it finds these.
+    DebugConfig: { ConnectEnabled: false, GRPCPort: -1 },
     Member: toMember(self),
     Stats: {
       build: { prerelease: '', revision, version: CONSUL_VERSION },
-      consul: { known_datacenters: '1', leader: String(isLeader), server: String(self.isServer) },
+      consul: {
+        known_datacenters: '1',
+        leader: String(isLeader),
+        leader_addr: toServerAddress(leader),
+        server: String(self.isServer),
+      },
       serf_lan: { members: String(members.length) },
     },
     Meta: {},
@@ -212,7 +227,7 @@ const getSelf: SelfHandler = (_request, { self, members, version, isLeader }) =>
 };
 
 /** go-micro uses this route to find an agent that responds. It reveals nothing about the host. */
-const getHost: SelfHandler = (_request, { self }, time) =>
+const getHost: SelfHandler = async (_request, { self }, time) =>
   jsonResponse({
     Host: { hostname: self.name },
     CollectionTime: time.wallMs() * 1e6,
@@ -226,21 +241,16 @@ export const SELF_HANDLERS: Readonly<Record<string, SelfHandler>> = {
   '/v1/agent/host': getHost,
 };
 
-function toPoolMember(status: MemberStatus, isReachable: boolean): PoolMember {
+function getMemberStatus(
+  cluster: ClusterAccess<CompatDeps>,
+  request: CompatRequest,
+  deps: CompatDeps,
+): SelfStatus {
+  const { self, leader } = deps.service.status();
   return {
-    name: status.name,
-    address: extractHost(status.clientAddress),
-    port: parseHostPort(status.peerAddress)?.port ?? 0,
-    isServer: true,
-    isReachable,
-  };
-}
-
-function getMemberStatus({ service }: CompatDeps): SelfStatus {
-  const { self, leader } = service.status();
-  return {
-    self: toPoolMember(self, true),
-    members: service.members().map(({ status, reachable }) => toPoolMember(status, reachable)),
+    self: toPoolServer(self, true),
+    listMembers: () => listPool(cluster, request, deps),
+    getLeader: () => cluster.getLeader(deps),
     version: self.version,
     isLeader: leader === self.name,
   };
@@ -259,6 +269,7 @@ export const AGENT_READ_ENDPOINTS: readonly AgentEndpoint[] = Object.entries(HAN
 );
 
 export function agentReadRoutes(settings: AgentSettings): readonly CompatRoute[] {
+  const cluster = createMemberCluster(settings);
   const selfRoutes = Object.entries(SELF_HANDLERS).map(
     ([path, handler]): CompatRoute => ({
       verb: 'GET',
@@ -266,7 +277,7 @@ export function agentReadRoutes(settings: AgentSettings): readonly CompatRoute[]
       handle: (request, deps) => {
         // This rejects an invalid datacenter, namespace or X-Forwarded-For, as the other routes do.
         getLocalAgent(request, deps, settings);
-        return handler(request, getMemberStatus(deps), deps.time);
+        return handler(request, getMemberStatus(cluster, request, deps), deps.time);
       },
     }),
   );

@@ -11,10 +11,11 @@ import type { IpRange } from '../../lib/net/address.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-changes.js';
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
+import { isHostEntry } from '../../model/host-checks.js';
 import type { Instance } from '../../model/instance.js';
 import { isRemoved } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
-import { toCatalogId } from '../consul-common/metadata.js';
+import { type ConsulServiceData, toCatalogId } from '../consul-common/metadata.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -39,7 +40,7 @@ import {
   toCandidate,
 } from './machines.js';
 import { toPrincipal } from './query-options.js';
-import type { ParsedService } from './registration-parser.js';
+import { type ParsedService, toHostEntry, toNodeCheck } from './registration-parser.js';
 
 export interface AgentSettings {
   /** The addresses that members may probe. */
@@ -335,7 +336,18 @@ export class Agent {
     await removeOthers();
   }
 
+  /** Adds or replaces a check of the whole machine, or of the catalog's `node`. */
+  async putNodeCheck(check: CheckSpec, node?: ConsulServiceData['node']): Promise<void> {
+    const subject = `check "${check.id}" without a ServiceID`;
+    rejectUntrustedProxy(subject, this.machine);
+    const machine = { ...this.machine, address: node?.address ?? this.machine.address };
+    const entry = toHostEntry(check.id, machine, node);
+    if (node !== undefined) await this.requireOwnServiceId(entry.serviceId);
+    await this.register(entry, [toNodeCheck(check)], true);
+  }
+
   async removeCheck(instance: Instance, checkId: string): Promise<void> {
+    if (isHostEntry(instance)) return this.deregister(instance);
     await this.#instances
       .removeCheck(this.#toTarget(instance), checkId, this.#caller)
       .catch(ignoreMissing);

@@ -5,9 +5,10 @@
  */
 import type { Principal } from '../../api/member-fanout.js';
 import type { CatalogReader, CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
+import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Time } from '../../lib/environment.js';
-import { extractHost, formatHostPort } from '../../lib/net/address.js';
-import { DATACENTER } from '../consul-common/metadata.js';
+import { RollcallError } from '../../model/errors.js';
+import { DATACENTER, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import { toLeaderHeaders } from './consistency.js';
 import { rejectFilter } from './filter/filter.js';
@@ -28,15 +29,13 @@ import {
   serviceChecksBody,
   servicesBody,
 } from './list-responses.js';
+import { type PoolMember, toServerAddress, withPool } from './pool.js';
 import {
   parseInstanceSelection,
   parseSelection,
   parseWaitOptions,
   toPrincipal,
 } from './query-options.js';
-
-/** Consul's server RPC port. Clients only display it and never connect to it. */
-const SERVER_PORT = 8300;
 
 export interface CatalogDeps {
   readonly time: Time;
@@ -49,9 +48,13 @@ export interface CatalogDeps {
 export interface ClusterAccess<Deps> {
   /** Wraps a handler so that it applies `?consistent` and sets the leader headers. */
   withConsistency(handle: Handler<Deps>): Handler<Deps>;
-  /** Returns the leader's address, or undefined while there is no leader. */
+  /** Returns the leader's host, or undefined while there is no leader. */
   getLeader(deps: Deps): Promise<string | undefined>;
-  getPeers(deps: Deps): Promise<readonly string[]>;
+  /** Without a leader, this and `listAgents` return the last known list. */
+  listServers(deps: Deps): Promise<readonly PoolMember[]>;
+  listAgents(request: CompatRequest, deps: Deps): Promise<readonly PoolMember[]>;
+  /** Returns the client's machine if `node` names the responding member, which acts as its agent. */
+  findMachine?(node: string, request: CompatRequest, deps: Deps): string | undefined;
 }
 
 export const JSON_TYPE = { 'content-type': 'application/json' };
@@ -83,19 +86,23 @@ async function readCatalog(
   );
 }
 
-type Handler<Deps = CatalogDeps> = CompatRoute<Deps>['handle'];
+type Handler<Deps> = CompatRoute<Deps>['handle'];
 
 /**
  * Creates the handler of a list endpoint. The query is parsed first, so that an invalid one fails
  * without waiting for a change.
  */
-function createListHandler<State extends ServiceState | CatalogState, Query>(
-  parse: (request: CompatRequest) => Query,
-  read: (request: CompatRequest, deps: CatalogDeps) => Promise<State>,
+function createListHandler<
+  Deps extends CatalogDeps,
+  State extends ServiceState | CatalogState,
+  Query,
+>(
+  parse: (request: CompatRequest, deps: Deps) => Query,
+  read: (request: CompatRequest, deps: Deps) => Promise<State>,
   encode: (state: State, query: Query, time: Time) => Promise<Buffer>,
-): Handler {
+): Handler<Deps> {
   return async (request, deps) => {
-    const query = parse(request);
+    const query = parse(request, deps);
     const state = await read(request, deps);
     const { lastChangeRevision, staleMs } = state;
     const headers = { 'x-consul-index': String(lastChangeRevision), ...JSON_TYPE };
@@ -105,64 +112,93 @@ function createListHandler<State extends ServiceState | CatalogState, Query>(
   };
 }
 
-function createInstancesHandler(endpoint: Endpoint, selectors: FieldType): Handler {
-  return createListHandler(
-    ({ query }) => ({ endpoint, ...parseInstanceSelection(query, selectors) }),
-    readService,
-    serviceBody,
-  );
+/** Returns the readers that add the cluster's members, or also its agents, to the catalog. */
+function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
+  const readServices = async (request: CompatRequest, deps: Deps) =>
+    withPool(await readCatalog(request, deps), await cluster.listServers(deps));
+  const readNodes = async (request: CompatRequest, deps: Deps) =>
+    withPool(await readCatalog(request, deps), await listPool(cluster, request, deps));
+  const readInstances = async (request: CompatRequest, deps: Deps) => {
+    if (request.pathParams.name!.toLowerCase() !== SERVER_SERVICE)
+      return readService(request, deps);
+    // Clients read each service that they can list, so this one needs no permission of its own.
+    const catalog = withPool(await readCatalog(request, deps), await requireServers(cluster, deps));
+    return {
+      ...catalog,
+      instances: catalog.services.get(SERVER_SERVICE)!,
+      settings: UNSET_SETTINGS,
+    };
+  };
+  return { readServices, readNodes, readInstances };
 }
 
-function parseNodeQuery({ query, pathParams }: CompatRequest, selectors: FieldType) {
-  rejectFilter(query, ['node-meta']);
-  return { ...parseSelection(query, selectors), node: pathParams.node! };
+/** An agent that has started during an outage knows no member, which does not mean there is none. */
+async function requireServers<Deps>(cluster: ClusterAccess<Deps>, deps: Deps) {
+  const servers = await cluster.listServers(deps);
+  if (servers.length > 0) return servers;
+  throw new RollcallError('UNAVAILABLE', 'No known Consul servers: retry when a member responds');
 }
 
-function createNodeHandler(format: 'map' | 'list'): Handler {
-  return createListHandler(
-    (request) => ({ ...parseNodeQuery(request, SERVICE_SELECTORS), format }),
-    readCatalog,
-    nodeBody,
-  );
+export async function listPool<Deps>(
+  cluster: ClusterAccess<Deps>,
+  request: CompatRequest,
+  deps: Deps,
+): Promise<PoolMember[]> {
+  return (await Promise.all([cluster.listServers(deps), cluster.listAgents(request, deps)])).flat();
 }
 
-const LIST_HANDLERS: Readonly<Record<string, Handler>> = {
-  '/v1/catalog/node/:node': createNodeHandler('map'),
-  '/v1/catalog/node-services/:node': createNodeHandler('list'),
-  '/v1/catalog/nodes': createListHandler(
-    ({ query }) => parseSelection(query, NODE_SELECTORS),
-    readCatalog,
-    nodesBody,
-  ),
-  '/v1/catalog/service/:name': createInstancesHandler('catalog', CATALOG_ENTRY_SELECTORS),
-  '/v1/catalog/services': createListHandler(
-    ({ query }) => parseSelection(query, CATALOG_ENTRY_SELECTORS),
-    readCatalog,
-    servicesBody,
-  ),
-  '/v1/health/checks/:name': createListHandler(
-    ({ query }) => parseSelection(query, CHECK_SELECTORS),
-    readService,
-    serviceChecksBody,
-  ),
-  '/v1/health/node/:node': createListHandler(
-    (request) => ({ ...parseNodeQuery(request, CHECK_SELECTORS), state: 'any' }),
-    readCatalog,
-    checksBody,
-  ),
-  '/v1/health/service/:name': createInstancesHandler('health', HEALTH_ENTRY_SELECTORS),
-  '/v1/health/state/:state': createListHandler(
-    ({ query, pathParams }) => ({
-      ...parseSelection(query, CHECK_SELECTORS),
-      state: pathParams.state!,
-    }),
-    readCatalog,
-    checksBody,
-  ),
-};
-
-function toServerAddress(peerAddress: string): string {
-  return formatHostPort(extractHost(peerAddress), SERVER_PORT);
+function createListHandlers<Deps extends CatalogDeps>(
+  cluster: ClusterAccess<Deps>,
+): Readonly<Record<string, Handler<Deps>>> {
+  const { readServices, readNodes, readInstances } = createReaders(cluster);
+  const select = (selectors: FieldType) => (request: CompatRequest) =>
+    parseSelection(request.query, selectors);
+  const selectNode =
+    <const Fields>(selectors: FieldType, fields: Fields) =>
+    (request: CompatRequest, deps: Deps) => {
+      rejectFilter(request.query, ['node-meta']);
+      const node = request.pathParams.node!;
+      const machine = cluster.findMachine?.(node, request, deps);
+      return { ...parseSelection(request.query, selectors), node, machine, ...fields };
+    };
+  const createNodeHandler = (format: 'map' | 'list') =>
+    createListHandler(selectNode(SERVICE_SELECTORS, { format }), readNodes, nodeBody);
+  const createInstancesHandler = (endpoint: Endpoint, selectors: FieldType) =>
+    createListHandler(
+      ({ query }) => ({ endpoint, ...parseInstanceSelection(query, selectors) }),
+      readInstances,
+      serviceBody,
+    );
+  return {
+    '/v1/catalog/node/:node': createNodeHandler('map'),
+    '/v1/catalog/node-services/:node': createNodeHandler('list'),
+    '/v1/catalog/nodes': createListHandler(select(NODE_SELECTORS), readNodes, nodesBody),
+    '/v1/catalog/service/:name': createInstancesHandler('catalog', CATALOG_ENTRY_SELECTORS),
+    '/v1/catalog/services': createListHandler(
+      select(CATALOG_ENTRY_SELECTORS),
+      readServices,
+      servicesBody,
+    ),
+    '/v1/health/checks/:name': createListHandler(
+      select(CHECK_SELECTORS),
+      readInstances,
+      serviceChecksBody,
+    ),
+    '/v1/health/node/:node': createListHandler(
+      selectNode(CHECK_SELECTORS, { state: 'any' }),
+      readNodes,
+      checksBody,
+    ),
+    '/v1/health/service/:name': createInstancesHandler('health', HEALTH_ENTRY_SELECTORS),
+    '/v1/health/state/:state': createListHandler(
+      ({ query, pathParams }) => ({
+        ...parseSelection(query, CHECK_SELECTORS),
+        state: pathParams.state!,
+      }),
+      readNodes,
+      checksBody,
+    ),
+  };
 }
 
 function createStatusRoute<Deps>(path: string, read: (deps: Deps) => unknown): CompatRoute<Deps> {
@@ -176,13 +212,11 @@ function createStatusRoute<Deps>(path: string, read: (deps: Deps) => unknown): C
 export function createCatalogRoutes<Deps extends CatalogDeps>(
   cluster: ClusterAccess<Deps>,
 ): readonly CompatRoute<Deps>[] {
-  const getLeader = async (deps: Deps) => {
-    const address = await cluster.getLeader(deps);
-    return address === undefined ? '' : toServerAddress(address);
-  };
-  const getPeers = async (deps: Deps) => (await cluster.getPeers(deps)).map(toServerAddress);
+  const getLeader = async (deps: Deps) => toServerAddress(await cluster.getLeader(deps));
+  const getPeers = async (deps: Deps) =>
+    (await requireServers(cluster, deps)).map(({ address }) => toServerAddress(address));
   return [
-    ...Object.entries(LIST_HANDLERS).map(([path, handle]) => ({
+    ...Object.entries(createListHandlers(cluster)).map(([path, handle]) => ({
       verb: 'GET' as const,
       path,
       handle: cluster.withConsistency(handle),

@@ -1,11 +1,16 @@
 /**
- * Consul's /v1/catalog/register and /v1/catalog/deregister, which register services on a named node
+ * Consul's /v1/catalog/register and /v1/catalog/deregister, which register nodes and their services
  * without an agent. Nobody runs their checks: a check has the status that was last written.
  */
 import * as v from 'valibot';
+import { expectQueryResult } from '../../api/operation.js';
+import { servicePath } from '../../codec/instance.js';
 import { truncateOutput } from '../../health/check-output.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
+import { HOSTS_SERVICE, isHostEntry } from '../../model/host-checks.js';
+import { qualifyPath, resolveNamespaceRoot } from '../../model/namespace.js';
+import { isRejection } from '../../model/registration-errors.js';
 import {
   type ConsulServiceData,
   DATACENTER,
@@ -15,7 +20,13 @@ import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/comp
 import { Agent } from './agent.js';
 import { jsonResponse } from './catalog-endpoints.js';
 import { COMMON_CHECK_FIELDS, toCheckSpec, toDistinctChecks } from './check-parser.js';
-import { parseService, SERVICE_FIELDS, TENANCY_FIELDS } from './registration-parser.js';
+import { toPrincipal } from './query-options.js';
+import {
+  parseService,
+  SERVICE_FIELDS,
+  TENANCY_FIELDS,
+  toHostEntry,
+} from './registration-parser.js';
 import {
   dictionary,
   FLAG,
@@ -29,7 +40,6 @@ import {
   TEXT,
   unsupported,
 } from './request-body.js';
-import { createNodeCheckError } from './unsupported.js';
 
 const DATACENTER_FIELD = v.optional(
   v.picklist(['', DATACENTER], `must be ${DATACENTER}, the only datacenter`),
@@ -113,24 +123,24 @@ function parseCheck(check: v.InferOutput<typeof CHECK>, nodeName: string): Check
   if (CheckID === '') throw invalidArgument('a check needs a CheckID or a Name');
   if (check.Node !== '' && check.Node !== nodeName)
     throw invalidArgument(`Node of check "${CheckID}" must be "${nodeName}", not "${check.Node}"`);
-  if (check.ServiceID === '') throw createNodeCheckError(CheckID);
   const spec = toCheckSpec({ ...check, CheckID }, 'custom', { ttlMs: 0, deregisterAfterMs: 0 });
   return { ...spec, output: truncateOutput(check.Output) };
 }
 
-/** Returns the checks of the request, and the ID of the one service that it concerns. */
+/** Returns the checks of the node, and the ID and the checks of the request's service, if any. */
 function parseChecks({ Node, Service, Check, Checks }: Registration) {
-  const entries = Check === undefined || isZero(Check) ? Checks : [...Checks, Check];
-  const checks = toDistinctChecks(entries.map((check) => parseCheck(check, Node)));
+  const all = Check === undefined || isZero(Check) ? Checks : [...Checks, Check];
+  const parse = (list: typeof all) =>
+    toDistinctChecks(list.map((check) => parseCheck(check, Node)));
+  const entries = all.filter(({ ServiceID }) => ServiceID !== '');
+  const nodeChecks = parse(all.filter(({ ServiceID }) => ServiceID === ''));
   const serviceId = Service ? Service.ID || Service.Service : entries[0]?.ServiceID;
-  if (serviceId === undefined)
-    throw invalidArgument('Service is required, because Rollcall stores no node without a service');
   const stray = entries.find(({ ServiceID }) => ServiceID !== serviceId);
   if (stray !== undefined)
     throw invalidArgument(
       `ServiceID must be "${serviceId}", not "${stray.ServiceID}": send one request for each service`,
     );
-  return { serviceId, checks };
+  return { serviceId, checks: parse(entries), nodeChecks };
 }
 
 async function register(request: CompatRequest, deps: CompatDeps) {
@@ -138,24 +148,48 @@ async function register(request: CompatRequest, deps: CompatDeps) {
   const { Service, Check, Checks } = body;
   const agent = getNodeAgent({ name: body.Node, address: body.Address }, request, deps);
   for (const part of [body, Service, Check, ...Checks]) if (part) agent.requireNamespace(part);
-  const { serviceId, checks } = parseChecks(body);
-  if (Service !== undefined) {
+  const { serviceId, checks, nodeChecks } = parseChecks(body);
+  const instance = Service || !serviceId ? undefined : await requireService(agent, serviceId, body);
+  if (instance === undefined || nodeChecks.length > 0) {
     const node = await resolveNode(body, agent);
     const machine = { ...agent.machine, address: node.address };
-    const service = parseService({ ...Service, Name: Service.Service }, machine, node);
+    const service = Service && parseService({ ...Service, Name: Service.Service }, machine, node);
     // Any client can name any node, so only the token shows who owns the service.
-    await agent.requireOwnServiceId(serviceId);
-    await agent.register(service, checks, false);
-    return jsonResponse(true);
+    if (service) await agent.requireOwnServiceId(service.serviceId);
+    // These come first, so that a service on a failing node never receives traffic.
+    for (const check of nodeChecks) await agent.putNodeCheck(check, node);
+    if (service) await agent.register(service, checks, false);
+    if (serviceId === undefined) await storeNode(agent, node);
+    else if (mayStoreNodes(request, deps)) await storeNode(agent, node).catch(ignoreRefusal);
   }
-  const instance = await agent.findService(serviceId);
-  if (instance === undefined)
-    throw new RollcallError(
-      'NO_INSTANCE',
-      `Missing service registration "${serviceId}" on node "${body.Node}"`,
-    );
-  for (const check of checks) await agent.putCheck(instance, check);
+  if (instance !== undefined) for (const check of checks) await agent.putCheck(instance, check);
   return jsonResponse(true);
+}
+
+async function requireService(agent: Agent, serviceId: string, { Node }: Registration) {
+  const instance = await agent.findService(serviceId);
+  if (instance !== undefined) return instance;
+  throw new RollcallError(
+    'NO_INSTANCE',
+    `Missing service registration "${serviceId}" on node "${Node}"`,
+  );
+}
+
+/** Stores the node by itself, so that it is listed also without services. */
+async function storeNode(agent: Agent, node: Node): Promise<void> {
+  const entry = toHostEntry('', { ...agent.machine, address: node.address }, node);
+  await agent.requireOwnServiceId(entry.serviceId);
+  await agent.register(entry, [], true);
+}
+
+function mayStoreNodes(request: CompatRequest, { service }: CompatDeps): boolean {
+  const path = qualifyPath(resolveNamespaceRoot(toPrincipal(request)), servicePath(HOSTS_SERVICE));
+  return service.access.allows(request.identities, 'register', path);
+}
+
+/** A registered service lists its node anyway, so it does not fail if the node cannot be stored. */
+function ignoreRefusal(error: unknown): void {
+  if (!isRollcallError(error) || !isRejection(error)) throw error;
 }
 
 async function deregister(request: CompatRequest, deps: CompatDeps) {
@@ -176,10 +210,24 @@ async function deregister(request: CompatRequest, deps: CompatDeps) {
     if (instance !== undefined) await agent.removeCheck(instance, CheckID);
     return jsonResponse(true);
   }
-  for (const instance of instances)
+  // The node's checks go last, so that its services do not pass in between. Entries of another token
+  // stay, because a client that may only read them must still be able to remove its services.
+  const services = instances.filter((instance) => !isHostEntry(instance));
+  const entries = (services.length > 0 ? await agent.listOwn() : instances).filter(isHostEntry);
+  for (const instance of [...services, ...entries])
     if (ServiceID === '' || getConsulServiceData(instance)?.id === ServiceID)
       await agent.deregister(instance);
+  if (ServiceID === '' && entries.length > 0) await endSessions(Node, request, deps);
   return jsonResponse(true);
+}
+
+/** Ends the sessions of a node with the client's own permissions, as `session/destroy` would. */
+function endSessions(host: string, request: CompatRequest, deps: CompatDeps): Promise<void> {
+  return deps.withClient(toPrincipal(request), async (client) => {
+    const response = await client.read({ type: 'lockSessions', filter: { host } });
+    for (const { uuid } of expectQueryResult(response, 'lockSessions').sessions)
+      await client.write({ kind: 'closeLockSession', uuid }, 0);
+  });
 }
 
 export const CATALOG_WRITE_ROUTES: readonly CompatRoute[] = [

@@ -9,10 +9,16 @@ import {
   type Maintenance,
   worstStatus,
 } from '../../model/health-check.js';
+import {
+  type HostCheck,
+  hasCriticalHostCheck,
+  isHostEntry,
+  listHostChecks,
+} from '../../model/host-checks.js';
 import { getHostName } from '../../model/hosts.js';
-import type { Instance } from '../../model/instance.js';
+import { hasPort, type Instance, isHealthy } from '../../model/instance.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
-import { toConsulServiceId, toConsulTags } from './json-entries.js';
+import { type ListedInstance, toConsulServiceId, toConsulTags } from './json-entries.js';
 
 export interface ConsulCheck {
   readonly Node: string;
@@ -32,6 +38,8 @@ export interface ConsulCheck {
   readonly ModifyIndex: number;
 }
 
+const NO_SERVICE = { ServiceID: '', ServiceName: '', ServiceTags: [] };
+
 /**
  * Returns the checks for the agent endpoints: maintenance mode and the named checks, each with its
  * own status, regardless of routing.
@@ -48,7 +56,9 @@ export function toAgentChecks(instance: Instance): ConsulCheck[] {
  * protocol therefore has a single synthetic check, and whatever Consul has no check for, such as a
  * drain, makes every check critical.
  */
-export function toConsulChecks(instance: Instance): ConsulCheck[] {
+export function toConsulChecks(instance: ListedInstance): ConsulCheck[] {
+  if (instance.isPoolMember) return [];
+  if (isHostEntry(instance)) return toAgentChecks(instance);
   const maintenanceChecks = toMaintenanceChecks(instance);
   const namedChecks = getConsulServiceData(instance) === undefined ? [] : toNamedChecks(instance);
   if (namedChecks.length === 0) return [...maintenanceChecks, toSyntheticCheck(instance)];
@@ -67,12 +77,45 @@ export function toConsulChecks(instance: Instance): ConsulCheck[] {
   });
 }
 
-/** Returns whether all of `toConsulChecks` are passing, without building them. */
-export function isPassing(instance: Instance): boolean {
-  return receivesTraffic(instance) && !hasWarning(instance);
+/** Returns `serfHealth`, unless the node comes from /v1/catalog/register and so has no agent. */
+export function toSerfChecks(instance: ListedInstance): ConsulCheck[] {
+  if (getConsulServiceData(instance)?.node !== undefined) return [];
+  // A mirror's copy has the check of its source.
+  if (instance.checks?.some(({ id }) => id === 'serfHealth')) return [];
+  const isFailed = instance.isPoolMember && !isHealthy(instance);
+  return [
+    {
+      ...createCheck(instance),
+      ...NO_SERVICE,
+      CheckID: 'serfHealth',
+      Name: 'Serf Health Status',
+      Status: isFailed ? 'critical' : 'passing',
+      Output: isFailed ? 'Agent not live or unreachable' : 'Agent alive and reachable',
+      Type: '',
+    },
+  ];
 }
 
-function hasWarning({ checks = [] }: Instance): boolean {
+/** Returns the checks of an instance's node. The instance has only their IDs and statuses. */
+export function toNodeChecks(instance: ListedInstance): ConsulCheck[] {
+  const checks = listHostChecks(instance).map(({ id, status }) => {
+    // A service that fails open is served in spite of a critical check.
+    const Status = status === 'critical' && receivesTraffic(instance) ? 'passing' : status;
+    return { ...createCheck(instance), ...NO_SERVICE, CheckID: id, Name: id, Status, Type: '' };
+  });
+  return [...toSerfChecks(instance), ...checks];
+}
+
+/** Returns whether all checks of an instance and its node are passing, without building them. */
+export function isPassing(instance: Instance): boolean {
+  return (
+    receivesTraffic(instance) &&
+    !hasWarning(instance) &&
+    !hasWarning({ checks: listHostChecks(instance) })
+  );
+}
+
+function hasWarning({ checks = [] }: { readonly checks?: readonly HostCheck[] }): boolean {
   return checks.some(({ status }) => status === 'warning');
 }
 
@@ -96,11 +139,12 @@ function createCheck(instance: Instance): ConsulCheck {
   };
 }
 
-function toNamedChecks(instance: Instance): ConsulCheck[] {
+export function toNamedChecks(instance: Instance): ConsulCheck[] {
   return (instance.checks ?? []).map(({ id, kind, status, output }: HealthCheck) => {
     const data = getConsulCheckData(instance, id);
     return {
       ...createCheck(instance),
+      ...(isHostEntry(instance) && { ...NO_SERVICE, Name: id }),
       ...(data !== undefined && { Name: data.name, Notes: data.notes }),
       CheckID: id,
       Status: status,
@@ -124,9 +168,7 @@ export function toNodeMaintenanceCheck(nodeName: string, reason: string): Consul
     CheckID: '_node_maintenance',
     Name: 'Node Maintenance Mode',
     ...describeMaintenance('node', reason),
-    ServiceID: '',
-    ServiceName: '',
-    ServiceTags: [],
+    ...NO_SERVICE,
     CreateIndex: 0,
     ModifyIndex: 0,
   };
@@ -166,8 +208,12 @@ function explainRouting(instance: Instance): string {
   const { state, override, suspect, restored, annotations } = instance;
   if (state === 'DOWN' && annotations?.addressReused)
     return 'DOWN: another service has its address and port; register it again if it still runs';
+  if (state === 'DOWN' && hasCriticalHostCheck(instance))
+    return 'DOWN: a check of its node is critical';
   if (state !== 'UP') return override?.reason ? `${state}: ${override.reason}` : state;
   if (restored) return 'suspect: restored from a backup, and has not registered since';
+  if (!receivesTraffic(instance) && !hasPort(instance))
+    return 'no traffic: no port while other instances have one';
   if (!receivesTraffic(instance)) return 'no traffic: weight 0 while other instances have a weight';
   if (annotations?.failOpen) return 'suspect: fails its checks, and its service fails open';
   return suspect ? 'suspect: timed out, and is served as a last resort' : '';

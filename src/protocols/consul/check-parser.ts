@@ -19,6 +19,7 @@ import {
   CONSUL_CHECK_INTERVAL_MS_MIN,
   CONSUL_CHECK_THRESHOLD_MAX,
   CONSUL_CHECK_TIMEOUT_MS_MAX,
+  CONSUL_CHECK_TTL_MS_MIN,
 } from './limits.js';
 import {
   DURATION,
@@ -147,7 +148,7 @@ export function parseCheck(check: CheckFields, context: ProbeContext): CheckSpec
   const deregisterAfterMs = toDeregisterAfterMs(check);
   if (!hasTarget)
     return toCheckSpec(check, 'ttl', {
-      ttlMs: requirePeriod('TTL', check.TTL),
+      ttlMs: requirePeriod('TTL', check.TTL, CONSUL_CHECK_TTL_MS_MIN),
       deregisterAfterMs: deregisterAfterMs || TTL_DEREGISTER_AFTER_MS_DEFAULT,
     });
   const probe = { ...parseSchedule(check), target: parseTarget(check, context) };
@@ -174,15 +175,15 @@ export function parseSchedule(check: CheckFields): Omit<Probe, 'target'> {
       `Timeout must be at most ${CONSUL_CHECK_TIMEOUT_MS_MAX / 1_000}s, not ${check.Timeout / 1_000}s`,
     );
   return {
-    intervalMs: requirePeriod('Interval', check.Interval),
+    intervalMs: requirePeriod('Interval', check.Interval, CONSUL_CHECK_INTERVAL_MS_MIN),
     timeoutMs: check.Timeout || TIMEOUT_MS_DEFAULT,
     successesBeforePassing: check.SuccessBeforePassing || 1,
     failuresBeforeCritical: check.FailuresBeforeCritical || 1,
   };
 }
 
-function requirePeriod(name: string, ms: number): number {
-  const [min, max] = [CONSUL_CHECK_INTERVAL_MS_MIN, CONSUL_CHECK_DURATION_MS_MAX];
+function requirePeriod(name: string, ms: number, min: number): number {
+  const max = CONSUL_CHECK_DURATION_MS_MAX;
   if (ms >= min && ms <= max) return ms;
   throw invalidArgument(
     `${name} must be from ${min / 1_000}s to ${max / 3_600_000}h, not ${ms / 1_000}s`,

@@ -10,6 +10,7 @@ import { type ErrorCode, isRollcallError, RollcallError } from '../../model/erro
 import { HTTP_BODY_BYTES_MAX } from '../../model/limits.js';
 import { findTokenNamespace } from '../../model/namespace.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
+import { needsAuthentication } from '../http-common/compat-listener.js';
 import { createMemberBackend } from '../http-common/compat-server.js';
 import { LongPollLimiter, ResponseScheduler } from '../http-common/request-limits.js';
 import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
@@ -44,7 +45,7 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
     const route = FORWARDED_ROUTES.find(({ verb, path }) => `${verb} ${path}` === message.route);
     if (route === undefined)
       throw new RollcallError('UNIMPLEMENTED', 'the member does not know this route: upgrade it');
-    const token = message.authorization
+    const token = (await needsAuthentication(message.authorization, CONSUL_PROTOCOL, backend))
       ? await backend.authenticateClient(message.authorization, agent)
       : undefined;
     const identities = [`ip:${agent.address}`, ...(token ? [token.identity] : [])];

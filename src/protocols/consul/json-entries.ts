@@ -19,6 +19,8 @@ const UNKNOWN_ADDRESS = '0.0.0.0';
 export interface ListedInstance extends Instance {
   /** If set, the entry shows `weight` itself, not the weights of the Consul registration. */
   readonly showsEffectiveWeight?: true;
+  /** Set if the entry stands for a member or an agent (`pool.ts`). It is UP if that is reachable. */
+  readonly isPoolMember?: true;
 }
 
 /** Derives a stable, UUID-formatted Consul node ID from a node name. */
@@ -42,7 +44,7 @@ export function toConsulTags(instance: Instance): readonly string[] {
 function toConsulMeta(instance: Instance): Readonly<Record<string, string>> {
   const data = getConsulServiceData(instance);
   const tags = allTags(instance);
-  if (data === undefined) return tags;
+  if (data === undefined) return instance.protocol === 'https' ? { ...tags, secure: 'true' } : tags;
   const names = data.meta.filter((name) => Object.hasOwn(tags, name));
   return Object.fromEntries(names.map((name) => [name, tags[name]!]));
 }
@@ -57,9 +59,10 @@ export function toConsulServiceId(instance: Instance): string {
 
 /** Returns the IP address of the instance's host, its own, or that of the client that registered it. */
 function findNodeAddress(instance: Instance): string | undefined {
-  const { host, address, extension } = instance;
+  const { host, address, annotations, extension } = instance;
   return [
     getConsulServiceData(instance)?.node?.address,
+    annotations?.hostAddress,
     host,
     address,
     extension?.owner?.host,

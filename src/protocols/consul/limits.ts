@@ -1,7 +1,9 @@
 /** Limits of the Consul adapter, each with the reason for its value. */
 
-/** Minimum interval and TTL of a Consul check. It bounds the load of probes and status changes. */
+/** Minimum interval of a Consul check. It bounds the load of probes and status changes. */
 export const CONSUL_CHECK_INTERVAL_MS_MIN = 1_000;
+/** Minimum TTL of a Consul check. It is the resolution of the leader's timers. */
+export const CONSUL_CHECK_TTL_MS_MIN = 100;
 /** Maximum interval and TTL of a Consul check. It allows a job that reports once a day. */
 export const CONSUL_CHECK_DURATION_MS_MAX = 48 * 3_600_000;
 /** Maximum timeout of a Consul check. A probe holds a connection of a member for this long. */
@@ -39,3 +41,5 @@ export const CONSUL_FILTER_LENGTH_MAX = 4_096;
 export const CONSUL_FILTER_DEPTH_MAX = 32;
 /** Maximum size of a response to an agent. It must fit into one gRPC message of the SDK. */
 export const CONSUL_FORWARDED_BYTES_MAX = 15 * 1024 * 1024;
+/** Maximum number of member lists that are cached for one catalog. Each endpoint uses one of two. */
+export const CONSUL_CACHED_POOLS_MAX = 4;

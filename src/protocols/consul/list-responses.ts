@@ -5,16 +5,23 @@
  */
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
-import { effectiveInstances, route } from '../../catalog/routing.js';
+import { effectiveInstances, receivesTraffic, route } from '../../catalog/routing.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
+import { isHostEntry } from '../../model/host-checks.js';
 import { getHostName, toHostKey } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
 import type { VersionPolicy } from '../../model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
-import { type ConsulCheck, isPassing, toConsulChecks } from './check-entries.js';
+import {
+  type ConsulCheck,
+  isPassing,
+  toConsulChecks,
+  toNodeChecks,
+  toSerfChecks,
+} from './check-entries.js';
 import type { Filter } from './filter/filter.js';
 import {
   type ListedInstance,
@@ -30,7 +37,7 @@ import type { InstanceSelection, Selection } from './query-options.js';
  * Caps the instance weights computed for a traffic split at 256, because consul-template setups
  * pass them on to HAProxy, which accepts no more.
  */
-const WEIGHTS = { maxWeight: 256 };
+const WEIGHTS = { maxWeight: 256, listsWorkers: true };
 /** The fields of an entry that depend on routing. */
 const ROUTED_FIELDS = ['Checks', 'Service.Weights', 'ServiceWeights'];
 
@@ -38,7 +45,7 @@ function toHealthEntry(instance: ListedInstance) {
   return {
     Node: toConsulNode(instance),
     Service: toConsulService(instance),
-    Checks: toConsulChecks(instance),
+    Checks: [...toNodeChecks(instance), ...toConsulChecks(instance)],
   };
 }
 
@@ -54,7 +61,10 @@ function memoizeEntries(toEntry: (instance: ListedInstance) => object) {
 }
 
 const ENTRIES = { health: memoizeEntries(toHealthEntry), catalog: memoizeEntries(toCatalogEntry) };
-const getChecks = memoizeWeak(toConsulChecks);
+const getChecks = memoizeWeak((instance: ListedInstance) => [
+  ...toSerfChecks(instance),
+  ...toConsulChecks(instance),
+]);
 const getCheckText = memoizeWeak((check: ConsulCheck) => JSON.stringify(check));
 
 export type Endpoint = keyof typeof ENTRIES;
@@ -67,20 +77,25 @@ const commonBodies = new BodyCache();
 /** Bodies for a filter or a node are cached apart, so that they cannot evict the common ones. */
 const narrowedBodies = new BodyCache();
 
-interface BodyKey extends Selection {
+interface NodeSelection extends Selection {
+  readonly node?: string | undefined;
+  /** Set if the node is the responding member, which is the agent of this machine of the client. */
+  readonly machine?: string | undefined;
+}
+
+interface BodyKey extends NodeSelection {
   /** Identifies the endpoint and its other parameters. */
   readonly variant: readonly unknown[];
-  readonly node?: string | undefined;
 }
 
 function getBody(
   list: object,
-  { variant, filter, nodeMeta, node }: BodyKey,
+  { variant, filter, nodeMeta, node, machine }: BodyKey,
   time: Clock,
   pieces: Iterable<string>,
 ): Promise<Buffer> {
   const isCommon = filter.key === '' && nodeMeta.length === 0 && node === undefined;
-  const key = JSON.stringify([variant, node, nodeMeta]) + filter.key;
+  const key = JSON.stringify([variant, node, machine, nodeMeta]) + filter.key;
   return (isCommon ? commonBodies : narrowedBodies).get(list, key, () =>
     encodeInSlices(pieces, time),
   );
@@ -117,8 +132,9 @@ function hasNodeMeta(instance: Instance, { nodeMeta }: Selection): boolean {
   return nodeMeta.every(([key, value]) => toNodeMeta(instance)[key] === value);
 }
 
-function isOnNode(instance: Instance, node: string): boolean {
-  return toHostKey(getHostName(instance)) === toHostKey(node);
+function isOnNode(instance: Instance, { node, machine }: NodeSelection): boolean {
+  if (machine !== undefined && instance.extension?.owner?.host === machine) return true;
+  return node === undefined || toHostKey(getHostName(instance)) === toHostKey(node);
 }
 
 const lowerCaseTags = memoizeWeak((instance: Instance) =>
@@ -189,14 +205,14 @@ export function serviceChecksBody({ instances, settings }: Service, query: Selec
 /** Returns the body for /v1/health/state/STATE or, with a `node`, for /v1/health/node/NAME. */
 export function checksBody(
   catalog: Catalog,
-  query: Selection & { readonly state: string; readonly node?: string },
+  query: NodeSelection & { readonly state: string },
   time: Clock,
 ): Promise<Buffer> {
   const { state, node } = query;
   function* serialize() {
     const all = routeCatalog(catalog);
     const routed =
-      node === undefined ? all : yield* selectLazily(all, (instance) => isOnNode(instance, node));
+      node === undefined ? all : yield* selectLazily(all, (instance) => isOnNode(instance, query));
     yield* serializeChecks(routed, query, ({ Status }) => state === 'any' || Status === state);
   }
   return getBody(catalog.services, { ...query, variant: ['checks', state] }, time, serialize());
@@ -208,23 +224,32 @@ function* serializeChecks(
   isListed: (check: ConsulCheck) => boolean,
 ) {
   const checks: ConsulCheck[] = [];
-  // All instances of a node have its maintenance check, which is listed once.
-  const nodesInMaintenance = new Set<string>();
+  // The checks of a node are listed once, although several of its instances may have them.
+  const nodeChecks = new Map<string, ConsulCheck>();
+  const toKey = ({ Node, CheckID }: ConsulCheck) => `${toHostKey(Node)}\n${CheckID}`;
   for (const instance of instances) {
     for (const check of hasNodeMeta(instance, query) ? getChecks(instance) : []) {
-      if (check.ServiceID === '' && nodesInMaintenance.has(check.Node)) continue;
-      if (check.ServiceID === '') nodesInMaintenance.add(check.Node);
-      if (isListed(check) && query.filter.matches(check)) checks.push(check);
+      if (check.ServiceID !== '') checks.push(check);
+      // Clients skip a node whose `serfHealth` is critical, so it passes if an instance there is served.
+      else if (
+        !nodeChecks.has(toKey(check)) ||
+        (!isHostEntry(instance) && receivesTraffic(instance))
+      )
+        nodeChecks.set(toKey(check), check);
     }
-    yield* getEmptyPieces(query.filter);
+    yield '';
   }
-  yield* jsonArray(checks, getCheckText);
+  const { filter } = query;
+  const isSelected = (check: ConsulCheck) => isListed(check) && filter.matches(check);
+  const selected = yield* selectLazily([...nodeChecks.values(), ...checks], isSelected, filter);
+  yield* jsonArray(selected, getCheckText);
 }
 
 /** Returns the body for /v1/catalog/services: the names and tags of the selected instances. */
 export function servicesBody({ services }: Catalog, query: Selection, time: Clock) {
   const { filter } = query;
   const isSelected = (instance: Instance) =>
+    !isHostEntry(instance) &&
     hasNodeMeta(instance, query) &&
     (filter.key === '' || filter.matches(ENTRIES.catalog.getEntry(instance)));
   function* serialize() {
@@ -275,19 +300,19 @@ export function nodesBody({ services }: Catalog, query: Selection, time: Clock):
  */
 export function nodeBody(
   catalog: Catalog,
-  query: Selection & { readonly node: string; readonly format: 'map' | 'list' },
+  query: NodeSelection & { readonly format: 'map' | 'list' },
   time: Clock,
 ): Promise<Buffer> {
-  const { node, filter, format } = query;
+  const { filter, format } = query;
   function* serialize() {
-    const instances = yield* selectLazily(routeCatalog(catalog), (item) => isOnNode(item, node));
+    const instances = yield* selectLazily(routeCatalog(catalog), (item) => isOnNode(item, query));
     if (instances[0] === undefined) {
       yield format === 'map' ? 'null\n' : '{"Node":null,"Services":null}\n';
       return;
     }
     const matching = yield* selectLazily(
       instances,
-      (instance) => filter.matches(toConsulService(instance)),
+      (instance) => !isHostEntry(instance) && filter.matches(toConsulService(instance)),
       filter,
     );
     const ids = new Set<string>();

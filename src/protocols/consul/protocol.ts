@@ -20,6 +20,9 @@ const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, number>> = {
   ID_IN_USE: 409,
 };
 
+/** Matches the start of an API token or a JWT. These name an owner, so they are always verified. */
+const OWN_CREDENTIAL = /^bearer +(?:rct_|[\w-]+\.[\w-]+\.)/i;
+
 export const CONSUL_PROTOCOL: Omit<CompatApi, 'routes' | 'startBackgroundTasks'> = {
   name: 'consul',
   getAuthorization: ({ headers, query }) => {
@@ -27,6 +30,7 @@ export const CONSUL_PROTOCOL: Omit<CompatApi, 'routes' | 'startBackgroundTasks'>
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
     return token === '' ? headers.authorization : `Bearer ${token}`;
   },
+  isForeignCredential: (authorization) => !OWN_CREDENTIAL.test(authorization),
   getPrincipal: toPrincipal,
   toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
 };

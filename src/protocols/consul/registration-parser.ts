@@ -1,14 +1,17 @@
 /** Converts the service registrations of Consul's agent and catalog APIs to managed instances. */
+import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import type { ManagedRegistration } from '../../api/managed-instances.js';
 import { applySpecDefaults, validateSpec } from '../../catalog/registration-spec.js';
 import { isWildcard, PORT_MAX } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import {
   type ConsulServiceData,
   encodeConsulServiceData,
   fromConsulWeight,
+  isSecure,
   toInstanceTags,
 } from '../consul-common/metadata.js';
 import {
@@ -75,32 +78,62 @@ export interface ParsedService extends Pick<ManagedRegistration, 'spec' | 'proto
   readonly serviceId: string;
 }
 
-export function parseService(
-  service: Omit<AgentService, 'Check' | 'Checks'>,
-  machine: Machine,
-  node?: ConsulServiceData['node'],
-): ParsedService {
+type ServiceFields = Omit<AgentService, 'Check' | 'Checks'>;
+type Node = ConsulServiceData['node'];
+
+export function parseService(service: ServiceFields, machine: Machine, node?: Node): ParsedService {
+  if (
+    service.Name === HOSTS_SERVICE ||
+    (service.ID || service.Name).startsWith(`${HOSTS_SERVICE}:`)
+  )
+    throw invalidArgument(
+      `the service "${HOSTS_SERVICE}" and IDs that start with "${HOSTS_SERVICE}:" are reserved for nodes: choose another`,
+    );
+  return toParsedService(service, machine, node);
+}
+
+/**
+ * Returns the entry of `_hosts` that holds one check of a node or, for an empty `checkId`, the node
+ * itself. The ID has a hash, because a check ID can be longer than an instance ID.
+ */
+export function toHostEntry(checkId: string, machine: Machine, node?: Node): ParsedService {
+  const name =
+    checkId === '' ? 'node' : createHash('sha256').update(checkId).digest('hex').slice(0, 16);
+  const service = v.parse(AGENT_SERVICE, { Name: HOSTS_SERVICE, ID: `${HOSTS_SERVICE}:${name}` });
+  return toParsedService(service, machine, node);
+}
+
+/** A node's check is never deregistered for being critical, since its services would pass again. */
+export function toNodeCheck<Check extends CheckSpec>(check: Check): Check {
+  return { ...check, definition: { ...check.definition, deregisterAfterMs: 0 } };
+}
+
+function toParsedService(service: ServiceFields, machine: Machine, node: Node): ParsedService {
   const { Name, Port, Tags, Meta, Weights, TaggedAddresses } = service;
   if (Name === '') throw invalidArgument('Missing service name');
-  if (Port === 0) throw invalidArgument('Port is required: clients need it to reach the service');
   if (isWildcard(service.Address))
     throw invalidArgument(`Invalid service address: clients cannot connect to ${service.Address}`);
   if (Weights?.Passing === 0)
     throw invalidArgument('Invalid Weights: Passing must be greater than 0');
   const serviceId = service.ID || Name;
   const address = service.Address || machine.address;
+  const tags = toInstanceTags(Tags, Meta);
   const spec = applySpecDefaults({
     service: Name,
     id: toInstanceId({ serviceId, address }, machine),
     address,
     port: Port,
+    protocol: isSecure(tags) ? 'https' : undefined,
     zone: Meta.zone,
     host: node?.name ?? findHost(address, machine),
     weight: Weights && fromConsulWeight(Weights.Passing),
-    tags: toInstanceTags(Tags, Meta),
+    tags,
   });
   const isDetectedLater = machine.isLocal && address === '';
-  const validationError = validateSpec(isDetectedLater ? { ...spec, address: 'localhost' } : spec);
+  const validationError = validateSpec(
+    isDetectedLater ? { ...spec, address: 'localhost' } : spec,
+    true,
+  );
   if (validationError !== undefined) throw invalidArgument(validationError);
   const protocolData = encodeConsulServiceData({
     id: serviceId,

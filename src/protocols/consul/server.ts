@@ -6,26 +6,17 @@
 import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
 import { CheckAllowlist } from '../../health/allowlist.js';
 import { parseIpRange } from '../../lib/net/address.js';
-import type { CompatApi, CompatDeps } from '../http-common/compat-api.js';
+import type { CompatApi } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
 import type { AgentSettings } from './agent.js';
 import { agentWriteRoutes } from './agent-endpoints.js';
 import { agentReadRoutes } from './agent-queries.js';
-import { type ClusterAccess, createCatalogRoutes } from './catalog-endpoints.js';
+import { createCatalogRoutes } from './catalog-endpoints.js';
 import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
-import { withConsistency } from './consistency.js';
 import { KV_ROUTES } from './kv/routes.js';
+import { createMemberCluster } from './member-cluster.js';
 import { CONSUL_PROTOCOL } from './protocol.js';
 import { createSessionRoutes } from './sessions.js';
-
-const MEMBER_CLUSTER: ClusterAccess<CompatDeps> = {
-  withConsistency,
-  getLeader: async ({ service }) => {
-    const { leader } = service.status();
-    return service.members().find(({ status }) => status.name === leader)?.status.peerAddress;
-  },
-  getPeers: async ({ service }) => service.members().map(({ status }) => status.peerAddress),
-};
 
 export const createConsulApi = (settings: AgentSettings): CompatApi => ({
   ...CONSUL_PROTOCOL,
@@ -33,7 +24,7 @@ export const createConsulApi = (settings: AgentSettings): CompatApi => ({
     ...agentWriteRoutes(settings),
     ...agentReadRoutes(settings),
     ...CATALOG_WRITE_ROUTES,
-    ...createCatalogRoutes(MEMBER_CLUSTER),
+    ...createCatalogRoutes(createMemberCluster(settings)),
     ...KV_ROUTES,
     ...createSessionRoutes(settings),
   ],

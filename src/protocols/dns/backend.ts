@@ -32,6 +32,8 @@ export interface DnsBackend {
     principal: Principal,
     instances: readonly Instance[],
   ): CachedService | undefined;
+  /** Returns the hosts of the reachable members. Rejects with a RollcallError if they are unknown. */
+  listMembers(): Promise<readonly string[]>;
   /** Returns the hosts of the zone's name servers. */
   getNameServers(): readonly string[];
 }

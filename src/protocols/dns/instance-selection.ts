@@ -7,6 +7,8 @@ import { PRIMARY_ROLE } from '../../model/primary.js';
 import type { VersionPolicy } from '../../model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 
+export type Endpoint = Pick<Instance, 'address' | 'port' | 'weight'>;
+
 export interface Target {
   /** An IP address, or a host name that the client resolves itself. */
   readonly host: IpAddress | string;
@@ -72,7 +74,7 @@ function hasTag(instance: Instance, selector: string): boolean {
 }
 
 /** Scales the effective weights of endpoints to those of SRV records. */
-export function toSrvTargets(instances: readonly Instance[]): readonly Target[] {
+export function toSrvTargets(instances: readonly Endpoint[]): readonly Target[] {
   const highestWeight = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
   const scale = WEIGHT_STEP * (highestWeight > WEIGHT_MAX ? WEIGHT_MAX / highestWeight : 1);
   return instances.flatMap(({ address, port, weight }) => {

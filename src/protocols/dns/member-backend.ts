@@ -91,6 +91,11 @@ export class MemberDnsBackend implements DnsBackend {
     return this.#serviceCache.add(service, { ...principal, namespace: this.#namespace }, instances);
   }
 
+  async listMembers(): Promise<readonly string[]> {
+    const members = this.#context.service.members().filter(({ reachable }) => reachable);
+    return members.map(({ status }) => extractHost(status.clientAddress));
+  }
+
   getNameServers(): readonly string[] {
     return this.#context.service.members().map(({ status }) => extractHost(status.clientAddress));
   }

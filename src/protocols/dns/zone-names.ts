@@ -22,7 +22,7 @@ export interface LocatedName {
   readonly relativeName: string | undefined;
 }
 
-const CONSUL_ZONE = 'consul';
+export const CONSUL_ZONE = 'consul';
 const SERVICE_LABEL = 'service';
 /** The names that need no `service` label: SRV names (RFC 2782), address names, and the apex. */
 const UNLABELED_NAME = /^(?:_.*\._[^.]+|_tcp|_udp|(?:[^.]+\.)?addr|)$/;

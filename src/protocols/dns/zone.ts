@@ -7,9 +7,11 @@ import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { IpAddress } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
+import { SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { DnsBackend } from './backend.js';
 import type { DnsClient } from './client-limiter.js';
 import {
+  type Endpoint,
   parseHostAddresses,
   selectEndpoints,
   toSrvTargets,
@@ -33,7 +35,7 @@ import {
   type ResourceRecord,
   writeReply,
 } from './wire/record-encoder.js';
-import { type LocatedName, locateName, type ZoneNames } from './zone-names.js';
+import { CONSUL_ZONE, type LocatedName, locateName, type ZoneNames } from './zone-names.js';
 
 export interface ZoneOptions extends ZoneNames {
   readonly backend: DnsBackend;
@@ -52,6 +54,8 @@ interface QueryContext extends Pick<LocatedName, 'zone' | 'addressDomain'> {
  * each get their own cached reply.
  */
 const TRUNCATION_SIZES = [8_192, 4_096, 1_232, 512];
+/** The names of the members in Consul's zone. Like the zone's name servers, they are public. */
+const SERVER_NAMES = [SERVER_SERVICE, `_${SERVER_SERVICE}._tcp`];
 const GRPC_SERVICE_CONFIG = '{"loadBalancingConfig":[{"round_robin":{}}]}';
 
 export class Zone {
@@ -97,6 +101,11 @@ export class Zone {
     const { zone, addressDomain, relativeName } = locatedName;
     const context = { question, zone, addressDomain, bytesMax };
     if (relativeName === undefined) return this.#write(context, this.#nxdomain(zone));
+    if (zone === CONSUL_ZONE && SERVER_NAMES.includes(relativeName)) {
+      const hosts = await backend.listMembers();
+      const members = hosts.map((address) => ({ address, port: SERVER_PORT, weight: 1 }));
+      return this.#write(context, this.#instanceContent(members, context));
+    }
     const parsedName = await backend.resolveName(relativeName, principal);
     if (parsedName === 'denied') return RCODE.refused;
     if (parsedName === 'absent') return this.#write(context, this.#nxdomain(zone));
@@ -129,6 +138,7 @@ export class Zone {
       if (cachedReply !== undefined) return cachedReply;
       const format = {
         versions: parseVersionPolicy(settings),
+        listsWorkers: context.zone === CONSUL_ZONE,
         ...(type !== TYPE.SRV && UNWEIGHTED),
       };
       const content = this.#instanceContent(selectEndpoints(instances, selector, format), context);
@@ -152,7 +162,7 @@ export class Zone {
   }
 
   #instanceContent(
-    instances: readonly Instance[],
+    instances: readonly Endpoint[],
     { question: { type }, zone, addressDomain }: QueryContext,
   ): ReplyContent {
     if (instances.length === 0) return this.#nxdomain(zone);

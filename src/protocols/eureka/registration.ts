@@ -2,15 +2,20 @@
  * Converts the body of a Eureka registration to a catalog registration. A field that cannot be
  * honored is rejected by name. Pure.
  */
+
+import type { TtlSpec } from '../../api/ttl-registration.js';
+import { validateSpec } from '../../catalog/registration-spec.js';
 import { validateAddress } from '../../codec/instance-address.js';
 import { isLoopback, PORT_MAX, parseIp } from '../../lib/net/address.js';
 import { invalidArgument } from '../../model/errors.js';
+import { FIELD_DEFAULTS } from '../../model/instance.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
 import {
   DATA_CENTERS,
   DEFAULT_LEASE_SECONDS,
   type EurekaMetadata,
   type EurekaPort,
+  getEurekaMetadata,
   INT_MAX,
   OPAQUE_FIELDS,
   withEurekaMetadata,
@@ -124,6 +129,23 @@ function parseMetadata(body: EurekaBody) {
   const isTag = (key: string) => !((key === 'zone' && zone) || (key === 'weight' && weight));
   const tags = Object.fromEntries(Object.entries(metadata).filter(([key]) => isTag(key)));
   return { zone, weight, tags };
+}
+
+/** Returns the registration with these keys of its metadata added or replaced. */
+export function mergeMetadata(spec: TtlSpec, changes: Readonly<Record<string, string>>): TtlSpec {
+  const stored = getEurekaMetadata(spec).weight;
+  const metadata = {
+    ...spec.tags,
+    ...(spec.zone !== '' && { zone: spec.zone }),
+    ...(stored !== undefined && { weight: stored }),
+    ...changes,
+  };
+  const { weight, ...labels } = parseMetadata({ metadata });
+  const newWeight = weight === stored ? spec.weight : Number(weight ?? FIELD_DEFAULTS.weight);
+  const merged = withEurekaMetadata({ ...spec, ...labels, weight: newWeight }, { weight });
+  const validationError = validateSpec(merged);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  return merged;
 }
 
 function parseLease(body: EurekaBody) {

@@ -10,6 +10,7 @@ import { effectiveInstances } from '../../catalog/routing.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import type { Instance } from '../../model/instance.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import {
@@ -89,6 +90,7 @@ export function listInstances(
   { services, versionPolicies }: Catalog,
   name: string,
 ): readonly Instance[] {
+  if (name === HOSTS_SERVICE) return [];
   return effectiveInstances(services.get(name) ?? [], versionPolicies.get(name), WEIGHTS);
 }
 

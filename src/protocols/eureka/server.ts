@@ -22,7 +22,7 @@ import { startCompatServer } from '../http-common/compat-server.js';
 import type { VipField } from './instance-conversion.js';
 import { extendLease, getLeaseDelegation, startLeaseRenewer } from './long-leases.js';
 import { getEurekaMetadata } from './metadata.js';
-import { parseRegistration } from './registration.js';
+import { mergeMetadata, parseRegistration } from './registration.js';
 import { parseInstanceBody, readInteger } from './request-body.js';
 import {
   encodeApplication,
@@ -138,6 +138,7 @@ const APP_ROUTES = [
   { verb: 'DELETE', path: '/apps/:app/:id', handle: deregister },
   { verb: 'PUT', path: '/apps/:app/:id/status', handle: setStatus },
   { verb: 'DELETE', path: '/apps/:app/:id/status', handle: deleteStatus },
+  { verb: 'PUT', path: '/apps/:app/:id/metadata', handle: updateMetadata },
   { verb: 'GET', path: '/instances/:id', handle: findInstance },
   { verb: 'GET', path: '/vips/:address', handle: createVipHandler('vipAddress') },
   { verb: 'GET', path: '/svips/:address', handle: createVipHandler('secureVipAddress') },
@@ -285,6 +286,15 @@ function deleteStatus(request: CompatRequest, deps: CompatDeps): Promise<CompatR
   const dirtyAt = readDirtyAt(request);
   return catchNotFound(async () => {
     await renewLease(request, deps, (current) => removeOverride(current, status, dirtyAt));
+    return { status: 200 };
+  });
+}
+
+/** Sets the metadata keys that the query names, until the instance registers again. */
+function updateMetadata(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const changes = Object.fromEntries(request.query);
+  return catchNotFound(async () => {
+    await renewLease(request, deps, (current) => mergeMetadata(current, changes));
     return { status: 200 };
   });
 }

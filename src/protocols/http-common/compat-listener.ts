@@ -36,6 +36,7 @@ export interface CompatBackend<Deps> extends ListenerDeps {
   /** The dependencies that the routes receive. */
   readonly deps: Deps;
   readonly hostCheck: Pick<HostCheck, 'validate'>;
+  isAccessControlOff(): Promise<boolean>;
   /** Rejects if the credential is invalid. */
   authenticate(authorization: string, socket: Socket): Promise<Authentication>;
   /** Rejects with DENIED unless the client may use the routes that are not public. */
@@ -76,6 +77,16 @@ export async function startCompatListener<Deps>(
       await listener.close(withinMs);
     },
   };
+}
+
+/** Returns false if there is no credential, or only a leftover one while access control is off. */
+export async function needsAuthentication(
+  authorization: string,
+  api: Pick<CompatApi, 'isForeignCredential'>,
+  backend: Pick<CompatBackend<unknown>, 'isAccessControlOff'>,
+): Promise<boolean> {
+  if (authorization === '') return false;
+  return !(api.isForeignCredential?.(authorization) && (await backend.isAccessControlOff()));
 }
 
 const compress = promisify(gzip);
@@ -201,8 +212,8 @@ class CompatDispatcher<Deps> {
     // without checking its token.
     if (admissionError !== undefined) throw admissionError;
     const address = unmapIpv4(socket.remoteAddress ?? '');
-    const authorization = this.#api.getAuthorization({ headers, query });
-    const token = authorization
+    const authorization = this.#api.getAuthorization({ headers, query }) ?? '';
+    const token = (await needsAuthentication(authorization, this.#api, this.#context))
       ? await this.#context.authenticate(authorization, socket)
       : undefined;
     const identities = [

@@ -71,8 +71,15 @@ export class ServiceRouting {
     this.#groupByPath.delete(path);
     this.#dirtyPaths.add(path);
     if (instance === undefined || !isCandidate(instance)) return;
-    const { id, state, weight, tags, suspect, restored } = instance;
-    const routable = { id, state, weight, tags, ...(suspect && restored && { suspect, restored }) };
+    const { id, port, state, weight, tags, suspect, restored } = instance;
+    const routable = {
+      id,
+      port,
+      state,
+      weight,
+      tags,
+      ...(suspect && restored && { suspect, restored }),
+    };
     const group = this.#groupFor(routable);
     group.instances.set(path, routable);
     this.#groupByPath.set(path, group);

@@ -5,7 +5,7 @@
 
 import { getClientIdentities } from '../../admission/fair-share.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
-import type { ExpiringToken, IssuerRule, TokenRule, Verb } from '../../model/access.js';
+import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../../model/access.js';
 import { qualifyPath } from '../../model/namespace.js';
 import { READ } from '../../model/node.js';
 import { parentPath, ROOT } from '../../model/path.js';
@@ -37,6 +37,10 @@ export class ReadAuthorizer implements AccessChecker {
     this.#state = state;
     this.#onDenial = onDenial;
     this.whenRulesCurrent = whenRulesCurrent;
+  }
+
+  get mode(): AccessMode {
+    return this.#state.tree.rbac.mode;
   }
 
   checkAccess(identities: readonly string[], verb: Verb, path: string): string | undefined {

@@ -7,6 +7,7 @@ import { decodeSettings } from '../../codec/service-settings.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { ClusterEpoch } from '../../model/cluster-epoch.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
@@ -314,7 +315,7 @@ async function* listServices(
   for (let after: string | undefined = ''; after !== undefined; ) {
     const page: NodePage | undefined = tree().children(SERVICES_ROOT, { ...PAGE_OPTIONS, after });
     for (const service of page?.nodes ?? []) {
-      yield service;
+      if (lastPathSegment(service.path) !== HOSTS_SERVICE) yield service;
       nodesSinceYield += 1 + service.stat.childCount;
       if (nodesSinceYield < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
       nodesSinceYield = 0;

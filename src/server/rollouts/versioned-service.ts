@@ -5,6 +5,7 @@
  */
 import { isRollbackTarget, isRolloutFinished, parseRollout } from '../../catalog/rollout.js';
 import type { VersionCounts } from '../../catalog/rollout-step.js';
+import { isCapacity } from '../../catalog/routing.js';
 import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
 import { getNamedSide, hasVersion, type Side } from '../../catalog/traffic-split.js';
 import {
@@ -22,7 +23,7 @@ import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import { isLoss } from '../../model/cluster-events.js';
 import type { Cause } from '../../model/event.js';
 import type { Revision, SessionId } from '../../model/id-types.js';
-import { type Instance, isHealthy } from '../../model/instance.js';
+import { hasPort, type Instance } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Rollout } from '../../model/rollout.js';
@@ -286,7 +287,8 @@ function getKey({ tag, value, cause }: Retirement): string {
 }
 
 function getCondition(instance: Instance): ObservedInstance['condition'] {
-  if (isHealthy(instance)) return 'healthy';
+  if (isCapacity(instance)) return 'healthy';
+  if (!hasPort(instance)) return 'excused';
   if (instance.state === 'DRAINING' || instance.maintenance?.length) return 'excused';
   return instance.state === 'STARTING' || instance.restored ? 'starting' : 'failing';
 }

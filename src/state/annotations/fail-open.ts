@@ -2,14 +2,16 @@
  * Fails a service open if its setting `failOpen` is on: while too few of its instances are healthy,
  * those that only fail their checks are served. The usual cause is a dependency that all share.
  */
+
+import { isRoutable } from '../../catalog/routing.js';
 import { FAIL_OPEN_FIELD, ON } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, isServicesRoot } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { groupBy } from '../../lib/collections/group-by.js';
-import { withAnnotation } from '../../model/annotations.js';
+import { toAnnotations } from '../../model/annotations.js';
 import { EMPTY_EXTENSION } from '../../model/extension-changes.js';
 import { hasNoResponse } from '../../model/health-check.js';
-import { isHealthy } from '../../model/instance.js';
+import { hasCriticalHostCheck } from '../../model/host-checks.js';
 import { parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
 import { toTreeNode } from '../node-listing.js';
@@ -98,13 +100,18 @@ function getCondition(path: string, state: TreeState): Condition | undefined {
   const node = toTreeNode(record, state);
   const extension = node.extension ?? EMPTY_EXTENSION;
   const { health, writes } = extension;
-  const annotations = withAnnotation(health.annotations, 'failOpen', undefined);
+  const annotations = toAnnotations({
+    ...health.annotations,
+    failOpen: undefined,
+    hostChecks: undefined,
+  });
   const withoutChecks = { ...extension, health: { ...health, checks: [], annotations } };
   const instance = decodeInstance({ ...node, extension: withoutChecks });
-  if (instance === undefined || !isHealthy({ state: instance.state })) return undefined;
+  if (instance === undefined || !isRoutable(instance)) return undefined;
   const hasTimedOut = instance.suspect === true && instance.restored !== true;
   const critical = health.checks.filter(({ status }) => status === 'critical');
-  if (critical.length === 0) return hasTimedOut ? undefined : 'healthy';
+  if (critical.length === 0 && !hasCriticalHostCheck(health))
+    return hasTimedOut ? undefined : 'healthy';
   const hasResponded = critical.every(
     (check) => !hasNoResponse(check) && writes?.get(check.id)?.hasResult !== false,
   );

@@ -1,13 +1,13 @@
 /**
- * Maintains the annotations `host` and `drainedHost` (`state/hosts/host-resolution.ts`), for the
- * instances that a log entry has written and for those whose host it has changed.
+ * Maintains the annotations `host`, `hostAddress` and `drainedHost` (`hosts/host-resolution.ts`),
+ * for the instances that a log entry has written and for those whose host it has changed.
  */
 import { decodeLocation, isInstancePath } from '../../codec/instance.js';
 import type { TreeEvent } from '../../model/event.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { comparePaths } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
-import { resolveHost } from '../hosts/host-resolution.js';
+import { findHostAddress, resolveHost } from '../hosts/host-resolution.js';
 import type { NodeRecord } from '../node-table.js';
 
 export function updateHostAnnotations(context: ApplyContext): void {
@@ -28,7 +28,8 @@ export function updateHostAnnotations(context: ApplyContext): void {
 function mayChangeHost({ type, path, extension }: TreeEvent, { state }: ApplyContext): boolean {
   if (type !== 'created' && type !== 'changed') return false;
   const annotations = extension?.health.annotations;
-  if ((annotations?.host ?? annotations?.drainedHost) !== undefined) return true;
+  if ((annotations?.host ?? annotations?.hostAddress ?? annotations?.drainedHost) !== undefined)
+    return true;
   const { hosts } = state;
   return hosts.size > 0 && hosts.hasRows(extractNamespaceRoot(path)) && isInstancePath(path);
 }
@@ -36,11 +37,13 @@ function mayChangeHost({ type, path, extension }: TreeEvent, { state }: ApplyCon
 function annotateHost(node: NodeRecord, hasEvent: boolean, context: ApplyContext): void {
   const { state, revision } = context;
   const { path } = node;
-  const annotations = resolveHost(state, path, decodeLocation(node.data));
+  const location = decodeLocation(node.data);
+  const annotations = resolveHost(state, path, location);
   const previous = state.extensions.get(path)?.health.annotations;
   const isNewDrain = state.getOverride(path, annotations)?.revision === revision;
   if (!hasEvent && (isNewDrain || previous?.drainedHost !== annotations.drainedHost))
     context.emit('overridden', node, 'operator');
   context.annotate(node, 'host', annotations.host);
+  context.annotate(node, 'hostAddress', location && findHostAddress(state, path, location));
   context.annotate(node, 'drainedHost', annotations.drainedHost);
 }

@@ -5,6 +5,7 @@
  * Invariant: the primary is not among the excluded servers, and none of those is listed twice.
  */
 import { NO_INDEX, type Revision } from '../../model/id-types.js';
+import { hasPort } from '../../model/instance.js';
 import type {
   Claimant,
   ExcludedClaimant,
@@ -24,7 +25,8 @@ export const EMPTY_RECORD: PrimaryRecord = {
 type Comparison = (a: Claimant, b: Claimant) => boolean;
 
 const hasSameId: Comparison = (a, b) => a.id === b.id;
-export const hasSameEndpoint: Comparison = (a, b) => a.address === b.address && a.port === b.port;
+export const hasSameEndpoint: Comparison = (a, b) =>
+  a.address === b.address && a.port === b.port && (hasPort(a) || hasSameId(a, b));
 /** A generated id contains the port, so a server that restarts on a free port changes both. */
 const mayHaveChangedPort: Comparison = (a, b) =>
   a.address === b.address && [a, b].every(({ id, port }) => id.includes(`-${port}`));

@@ -7,11 +7,13 @@ import type { ApplyContext } from '../apply-context.js';
 import { annotateReusedAddresses } from './address-reuse.js';
 import { annotateFailOpen } from './fail-open.js';
 import { updateHostAnnotations } from './host-annotations.js';
+import { annotateHostChecks } from './host-checks.js';
 import { updatePrimaries } from './primary.js';
 
 /** The rules in order. Each sees the annotations and the events of those before it. */
 const RULES: readonly ((context: ApplyContext) => void)[] = [
   annotateReusedAddresses,
+  annotateHostChecks,
   annotateFailOpen,
   updatePrimaries,
 ];

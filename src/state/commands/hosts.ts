@@ -7,6 +7,7 @@ import type { HostRow, StoredAgent } from '../../codec/host-row.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import { isSameReport } from '../../model/agent-problems.js';
 import type { DoneOutcome, Outcome, RejectedOutcome } from '../../model/command-outcome.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import type {
   AnnounceHost,
   DrainHost,
@@ -55,7 +56,9 @@ export function authorizeHostOperation(
   if (operated.length > 0) {
     const row = findHostRow(state, { root, name: host });
     const nodes = kind === 'undrainHost' ? [] : [...listReachedInstances(state, row)];
-    const services = nodes.map(({ parent }) => lastPathSegment(parent!.path));
+    const services = nodes
+      .map(({ parent }) => lastPathSegment(parent!.path))
+      .filter((service) => service !== HOSTS_SERVICE);
     const needed = [...services, ...(row.drain?.services ?? [])];
     if (needed.every((service) => coversService(operated, service))) return undefined;
   }

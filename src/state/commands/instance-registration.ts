@@ -4,6 +4,7 @@
  * its own earlier registration, and requests that carry the old incarnation are then rejected.
  */
 
+import { mayLackPort } from '../../catalog/registration-spec.js';
 import { decodeHostPort, decodeLocation, instancePath, servicePath } from '../../codec/instance.js';
 import { isSameExtensionSpec } from '../../codec/instance-extension.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
@@ -110,6 +111,7 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
   const rejection =
     context.checkSuspectWrite(node) ??
     checkManagedData(path, body.data, context) ??
+    checkPortKept(node, body, context) ??
     context.checkQuota(path, body.data.length - node.dataLength);
   if (rejection !== undefined) return rejection;
   const extension = buildUpdatedExtension(body, path, context);
@@ -123,6 +125,17 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
     context.setData(node, body.data);
   }
   return { type: 'set', stat: node.stat };
+}
+
+/** An update replaces all fields, so one that omits the port would end the instance's traffic. */
+function checkPortKept(
+  node: NodeRecord,
+  { data }: UpdateInstance,
+  { state }: ApplyContext,
+): RejectedOutcome | undefined {
+  const isConsul = mayLackPort(state.extensions.get(node.path)?.protocolData);
+  if (isConsul || decodeHostPort(data)?.port !== 0) return undefined;
+  return rejected('INVALID_ARGUMENT', `the update of ${node.path} has port 0: set its port`);
 }
 
 /** Returns the extension after an update, or undefined if the update does not change it. */

@@ -38,6 +38,16 @@ export function resolveHost(
   return { host: host?.name, drainedHost: drained?.row?.name };
 }
 
+/** Returns the address of the agent of the host that an instance names, unless it has that itself. */
+export function findHostAddress(
+  { hosts }: TreeState,
+  path: string,
+  { host, address }: InstanceLocation,
+): string | undefined {
+  const row = hosts.get(extractNamespaceRoot(path), host);
+  return findAgents(row, address).length > 0 ? undefined : row?.agents.at(-1)?.address;
+}
+
 /** Returns whether the host's agent may register or operate the service. */
 function controlsService({ rbac }: TreeState, { identities }: HostRow, service: string): boolean {
   return (

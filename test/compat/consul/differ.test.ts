@@ -97,7 +97,7 @@ async function startConsulServer(context: TestContext): Promise<Server> {
 
 async function startRollcallServer(via: string): Promise<Server> {
   const settings = { 'trusted-proxies': '127.0.0.1' };
-  const rollcall = await ConsulHarness.start({ time: systemTime, settings });
+  const rollcall = await ConsulHarness.start({ name: '127.0.0.1', time: systemTime, settings });
   onTestFinished(() => rollcall.stop());
   const { service } = rollcall.harness.member;
   const agent = via === 'agent' ? await startAgentApis([rollcall.harness.address]) : undefined;

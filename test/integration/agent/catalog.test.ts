@@ -103,7 +103,7 @@ describe('with a cluster that is up', () => {
     const { endpoints, register } = await startCluster();
     const { response } = await (await startAgent(endpoints)).block('/v1/catalog/services');
     await register('db', 5432);
-    expect((await response).json).toEqual({ db: [], web: [] });
+    expect((await response).json).toEqual({ consul: [], db: [], web: [] });
   });
 
   test('a service without instances is an empty list, and names ignore case', async () => {
@@ -289,8 +289,8 @@ describe('with access control', () => {
     await agent.expectRead(WEB, { ports: [80] }, token);
     expect((await agent.read('/v1/health/service/db', token)).status).toBe(403);
     for (let i = 0; i < 3; i++) expect((await agent.read(WEB, `${token}x`)).status).toBe(403);
-    await agent.expectRead('/v1/catalog/services', { text: '{"db":[],"web":[]}\n' });
-    expect((await agent.read('/v1/catalog/services', token)).json).toEqual({ web: [] });
+    await agent.expectRead('/v1/catalog/services', { text: '{"consul":[],"db":[],"web":[]}\n' });
+    expect((await agent.read('/v1/catalog/services', token)).json).toEqual({ consul: [], web: [] });
   });
 
   test('revoking a token ends its blocking queries and its later reads', async () => {

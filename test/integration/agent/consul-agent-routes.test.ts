@@ -139,3 +139,37 @@ test("a heartbeat with a token for a file's service that has none is refused wit
   const response = await put('check/pass/beat', {}, { 'x-consul-token': 'rct_api.secret' });
   expect(response).toMatch(/^403 .*api\.yaml.*`token`/);
 });
+
+test('the host is a node with its own address, even without services', async () => {
+  const { get, put } = await startAgent();
+  await poll(() => get('../health/node/host1')).toMatchObject([
+    { CheckID: 'serfHealth', Status: 'passing' },
+  ]);
+  expect(await get('members')).toMatchObject([{ Name: 'host1' }, { Tags: { role: 'consul' } }]);
+  expect(await get('../catalog/service/consul')).toMatchObject([{ ServicePort: 8300 }]);
+  const service = { Name: 'db', Address: 'db.example.com', Port: 1 };
+  expect(await put('service/register', service, { 'x-consul-token': 'left-over' })).toBe('200');
+  expect(await get('../catalog/service/db')).toMatchObject([
+    { Node: 'host1', Address: '10.0.0.1' },
+  ]);
+});
+
+test('node checks of a file and of the API apply to a service without a port', async () => {
+  const service = { name: 'job', check: [{ ttl: '1h', status: 'passing' }] };
+  const { get, put, list } = await startAgent({
+    'job.json': JSON.stringify({ service, check: [{ id: 'disk', ttl: '1h' }] }),
+  });
+  const expectState = (state: string) =>
+    poll(() => list('job')).toEqual([`job@host1 10.0.0.1 ${state}`]);
+  await expectState('DOWN');
+  expect(Object.keys(await get('services'))).toEqual(['job']);
+  for (const [path, state] of [
+    ['pass/disk', 'UP'],
+    ['register', 'DOWN'],
+    ['deregister/memory', 'UP'],
+    ['fail/service:job', 'DOWN'],
+  ] as const) {
+    expect(await put(`check/${path}`, { Name: 'memory', TTL: '1h' })).toBe('200');
+    await expectState(state);
+  }
+});

@@ -223,7 +223,11 @@ test('a host is one Consul node, and the end of its drain wakes a blocking query
   await consul('agent/service/register', { Name: 'pay', Address: '10.0.0.1', Port: 1 });
   const Service = { Service: 'mail', Port: 2 };
   await consul('catalog/register', { Node: 'One', Address: '10.0.0.1', Service });
-  expect(await read('catalog/nodes')).toMatchObject([{ Node: '10.0.0.2' }, { Node: 'one' }]);
+  expect(await read('catalog/nodes?filter=Address!="127.0.0.1"')).toMatchObject([
+    { Node: '10.0.0.2' },
+    { Node: 'idle' },
+    { Node: 'one' },
+  ]);
   expect(await read('catalog/node-services/one')).toMatchObject({ Services: { length: 5 } });
   await client.admin.drainHost('one', { force: true });
   const index = (await consul('health/service/pay')).headers.get('x-consul-index');

@@ -32,6 +32,7 @@ const HOST_PATHS = ['services', 'checks', 'self', 'members', 'health/service/nam
   (path) => `/v1/agent/${path}`,
 );
 const QUESTIONS: readonly (readonly [string, RecordType])[] = [
+  ['consul.service.consul', 'SRV'],
   ['web.service.consul', 'A'],
   ['web.service.consul', 'SRV'],
   ['a=1.web.service.consul', 'SRV'],

@@ -187,3 +187,15 @@ test('SkipNodeUpdate does not give a service the node address that another token
   expect(await register('admin', 'payments', '10.0.0.1')).toMatchObject({ status: 200 });
   expect((await admin.instances('payments')).instances).toMatchObject([{ address: '10.0.0.1' }]);
 });
+
+test("a service's token may read the service `consul`, but not register a check of a node", async () => {
+  const node = { Node: 'n', Address: '10.0.0.1' };
+  const check = { Name: 'disk', TTL: '5m' };
+  expect((await send('PUT /v1/agent/check/register', 'web', check)).status).toBe(403);
+  for (const body of [node, { ...node, Check: { Name: 'disk' } }])
+    expect((await send('PUT /v1/catalog/register', 'web', body)).status).toBe(403);
+  const body = { ...node, Service: { Service: 'web', Port: 1 } };
+  expect((await send('PUT /v1/catalog/register', 'web', body)).status).toBe(200);
+  expect(await getStatus('GET /v1/health/service/consul', 'reader')).toBe(200);
+  expect(await getStatus('GET /v1/status/leader?token=left-over')).toBe(403);
+});

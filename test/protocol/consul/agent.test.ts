@@ -40,7 +40,10 @@ test('a Consul registration reads back as it was sent, and appears in the catalo
   await register({ ...fields, Name: 'web', Check: { TTL, Status: 'passing', Notes: null } });
   const service = { ...fields, Service: 'web' };
   expect(await get('health/service/web')).toMatchObject([
-    { Service: service, Checks: [{ CheckID: 'service:web/1', Status: 'passing' }] },
+    {
+      Service: service,
+      Checks: [{ CheckID: 'serfHealth' }, { CheckID: 'service:web/1', Status: 'passing' }],
+    },
   ]);
   const agentService = { ...service, Datacenter: 'dc1' };
   expect((await get('agent/services'))['web/1']).toEqual(agentService);
@@ -156,7 +159,7 @@ test('a Warning weight of 0 reads back as written, and a check has an empty Defi
   const Weights = { Passing: 2, Warning: 0 };
   await register({ Name: 'weightless', Port: 1, Weights, Check: { TTL } });
   const [{ Service, Checks }] = await get('health/service/weightless');
-  expect([Service.Weights, Checks[0].Definition]).toEqual([Weights, {}]);
+  expect([Service.Weights, Checks[1].Definition]).toEqual([Weights, {}]);
 });
 
 test('check/register of an existing check keeps its status, as go-zero needs, and check/deregister removes it', async () => {

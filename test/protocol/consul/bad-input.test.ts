@@ -97,7 +97,7 @@ async function expectRefused(fields: object, mentions: readonly string[]): Promi
 }
 
 test.each([
-  [{ Port: 0 }, ['Port']],
+  [{ Port: -1 }, ['Port']],
   [{ Port: 65_536 }, ['Port']],
   [{ Port: 1.5 }, ['Port']],
   [{ Name: 'a/b' }, ['/']],
@@ -126,7 +126,7 @@ test.each([
   [{ TTL: 'soon' }, ['TTL', 'soon']],
   [{ TTL: '5' }, ['TTL', '5']],
   [{ TTL: -1 }, ['TTL', '-1']],
-  [{ TTL: '100ms' }, ['TTL', '0.1s']],
+  [{ TTL: '10ms' }, ['TTL', '0.01s']],
   [{ TTL: '1000h' }, ['TTL', '48h']],
   [{ TTL: '5s', Status: 'up' }, ['Status', 'up']],
   [{ TTL: '5s', OutputMaxSize: 10_000 }, ['OutputMaxSize', '4096']],
@@ -162,11 +162,6 @@ test.each(['CheckID', 'Notes', 'Body'])(
     expect((await consul.put(REGISTER, { Name: 'huge', Port: 1, Check })).status).toBe(413);
   },
 );
-
-test('a check without a service is refused', async () => {
-  const { status, body } = await consul.put('agent/check/register', { Name: 'disk', TTL: '10m' });
-  expect([status, body]).toEqual([400, mentioning('disk', 'ServiceID')]);
-});
 
 test.each([
   ['is not JSON', '{"Name":'],

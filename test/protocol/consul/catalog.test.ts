@@ -16,9 +16,9 @@ beforeAll(async () => {
 });
 afterAll(() => consul.stop());
 
-test('the Consul API returns an empty service list with a valid index when nothing is registered', async () => {
+test('the Consul API returns only its own service with a valid index when nothing is registered', async () => {
   const { status, index, body } = await consul.request('/v1/catalog/services?stale=&wait=120000ms');
-  expect([status, body]).toEqual([200, {}]);
+  expect([status, body]).toEqual([200, { consul: [] }]);
   expect(index).toBeGreaterThanOrEqual(1);
 });
 
@@ -44,7 +44,10 @@ test('the Consul health and catalog endpoints return all instance fields that Co
         Meta: { version: '2', zone: 'z1' },
         Weights: { Passing: 1 },
       },
-      Checks: [{ Status: 'passing', ServiceID: 'a', ServiceName: 'web' }],
+      Checks: [
+        { CheckID: 'serfHealth' },
+        { Status: 'passing', ServiceID: 'a', ServiceName: 'web' },
+      ],
     },
   ]);
   expect((await consul.request('/v1/catalog/service/web')).body).toMatchObject([
@@ -143,5 +146,5 @@ test('the Consul API serves agent info, the leader, peers, datacenters and nodes
   expect((await consul.request('/v1/status/peers')).body).toEqual(['127.0.0.1:8300']);
   expect((await consul.request('/v1/catalog/datacenters')).body).toEqual(['dc1']);
   const nodes = await consul.request('/v1/catalog/nodes');
-  expect(nodes.body.map(({ Node }: { Node: string }) => Node)).toEqual(['10.0.0.1']);
+  expect(nodes.body.map(({ Node }: { Node: string }) => Node)).toEqual(['10.0.0.1', 'a']);
 });

@@ -43,7 +43,11 @@ test('checks, weights and tagged addresses read back as they were registered', a
     },
   ];
   expect((await get('health/service/pg?tag=primary')).body).toMatchObject([
-    { Node: { Address: '127.0.0.1' }, Service: fields, Checks },
+    {
+      Node: { Address: '127.0.0.1' },
+      Service: fields,
+      Checks: [{ CheckID: 'serfHealth' }, ...Checks],
+    },
   ]);
   expect((await get('health/checks/pg')).body).toMatchObject(Checks);
   expect((await get('health/state/warning')).body).toMatchObject(Checks);

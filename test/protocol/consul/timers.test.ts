@@ -59,12 +59,16 @@ test.each(
     const getHealth = async () => (await consul.request('/v1/health/service/web')).body;
     await register({ Check: { TTL: '10s', Status: 'passing', DeregisterCriticalServiceAfter } });
     await time.advance(afterMs);
-    expect(await getHealth()).toMatchObject([{ Checks: [{ Status: 'critical' }] }]);
+    expect(await getHealth()).toMatchObject([
+      { Checks: [{ CheckID: 'serfHealth' }, { Status: 'critical' }] },
+    ]);
     await time.advance(15_000);
     expect(await getHealth()).toEqual([]);
     const pass = async () => (await consul.put('agent/check/pass/service:web')).status;
     expect(await pass()).toBe(200);
-    expect(await getHealth()).toMatchObject([{ Checks: [{ Status: 'passing' }] }]);
+    expect(await getHealth()).toMatchObject([
+      { Checks: [{ CheckID: 'serfHealth' }, { Status: 'passing' }] },
+    ]);
     await time.advance(afterMs + 15_000 + SUSPECT_TIMEOUT_MS_DEFAULT);
     expect([await pass(), await getHealth()]).toEqual([500, []]);
   },

@@ -76,8 +76,8 @@ describe('an instance with weight 0 in a service that also has a weighted instan
 
   test('Consul reports an instance with weight 0 as critical and gives the reason', async () => {
     expect(await getJson(CONSUL, '/v1/health/service/weights')).toMatchObject([
-      { Checks: [{ Status: 'passing', Output: '' }] },
-      { Checks: [critical] },
+      { Checks: [{ CheckID: 'serfHealth' }, { Status: 'passing', Output: '' }] },
+      { Checks: [{ CheckID: 'serfHealth' }, critical] },
     ]);
     expect(await getJson(CONSUL, '/v1/health/state/critical')).toMatchObject([critical]);
   });
@@ -131,7 +131,12 @@ describe('a version with 0 % of a traffic split', () => {
 describe('a listed suspect', () => {
   test('a timed-out instance that is still listed is served by every protocol and flagged as suspect', async () => {
     expect(await getJson(CONSUL, '/v1/health/service/suspects?passing')).toMatchObject([
-      { Checks: [{ Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') }] },
+      {
+        Checks: [
+          { CheckID: 'serfHealth' },
+          { Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') },
+        ],
+      },
     ]);
     expect((await getJson(EUREKA, '/eureka/apps/SUSPECTS')).application.instance).toMatchObject([
       { status: 'UP', metadata: { 'rollcall.suspect': 'true' } },

@@ -63,6 +63,17 @@ test('DNS responses reflect each registration and deregistration from the next q
   expect(await query('web.elsewhere', 'A')).toMatchObject({ rcode: 'REFUSED' });
 });
 
+test("Consul's zone has the members, and the services without a port", async () => {
+  expect(await query('consul.service.consul', 'SRV')).toMatchObject({
+    answers: [{ data: { port: 8300 } }],
+  });
+  const protocolData = { protocol: 'consul', json: '{"id":"a"}' } as const;
+  const worker = await client.register('job', 0, { id: 'a', address: '10.0.4.1', protocolData });
+  expect(recordData(await query('job.service.consul', 'A'))).toEqual(['10.0.4.1']);
+  expect(await query('job.example.internal', 'A')).toMatchObject({ rcode: 'NXDOMAIN' });
+  await worker.close();
+});
+
 test("Consul's names resolve with and without the datacenter and the label service", async () => {
   const registration = await client.register('api', { port: 81, address: '10.0.3.1' });
   for (const name of ['api.service', 'api.service.dc1', '0a000301.addr', '0a000301.addr.dc1'])

@@ -95,3 +95,15 @@ test('concurrent requests for one instance all succeed on three members, and kee
   await members[0]!.send('PUT /apps/WEB/a');
   expect(await getStatuses(members[0]!)).toEqual(['OUT_OF_SERVICE', 'OUT_OF_SERVICE']);
 });
+
+test('a metadata update keeps the other keys and the override', async () => {
+  const { eureka, client } = await startEurekaMember();
+  const update = (query: string) => eureka.getStatusCode(`PUT /apps/WEB/a/metadata?${query}`);
+  expect(await update('b=2')).toBe(404);
+  await eureka.register({ metadata: { a: '1', b: '1', zone: 'z' } });
+  await eureka.send(TAKE_OUT);
+  expect([await update('b=2&weight=5'), await update('@x=1')]).toEqual([200, 400]);
+  expect((await client.instances('web')).instances).toMatchObject([
+    { tags: { a: '1', b: '2' }, zone: 'z', weight: 5, state: 'DRAINING' },
+  ]);
+});

@@ -137,16 +137,16 @@ const consulIdFor = (situation: Situation, id: string) => `${serviceNameFor(situ
 
 async function putToConsul({ consul }: Listeners, path: string, body?: object): Promise<void> {
   const request = { method: 'PUT', body: body === undefined ? null : JSON.stringify(body) };
-  const response = await fetch(`http://${consul}/v1/agent/${path}`, request);
+  const response = await fetch(`http://${consul}/v1/${path}`, request);
   expect(response.status, await response.text()).toBe(200);
 }
 
 function registerManaged(listeners: Listeners, situation: Situation, id: string): Promise<void> {
-  return putToConsul(listeners, 'service/register', {
+  return putToConsul(listeners, 'agent/service/register', {
     Name: serviceNameFor(situation),
     ID: consulIdFor(situation, id),
     Address: instanceAddress(situation, id),
-    Port: options.getPort(),
+    Port: situation.portless?.includes(id) ? 0 : options.getPort(),
     Check: { TTL: '10m', Status: 'passing' },
   });
 }
@@ -206,7 +206,18 @@ async function applySituations(
       await register(listeners, situation, id, update);
     for (const [id, steps] of Object.entries(situation.managed ?? {}))
       for (const step of steps)
-        await putToConsul(listeners, MANAGED_STEP_PATHS[step](consulIdFor(situation, id)));
+        await putToConsul(
+          listeners,
+          `agent/${MANAGED_STEP_PATHS[step](consulIdFor(situation, id))}`,
+        );
+    for (const [id, Status] of Object.entries(situation.hostChecks ?? {})) {
+      const Node = instanceAddress(situation, id);
+      await putToConsul(listeners, 'catalog/register', {
+        Node,
+        Address: Node,
+        Check: { Name: 'disk', Status },
+      });
+    }
     for (const id of situation.drained ?? [])
       await client.admin.drain(service, id, { force: true });
     for (const id of situation.hostDrained ?? [])

@@ -42,6 +42,10 @@ export interface Situation {
    * their owners then send.
    */
   readonly managed?: Readonly<Record<string, readonly ManagedStep[]>>;
+  /** The `managed` instances that have no port. */
+  readonly portless?: Ids;
+  /** Instances whose hosts get a check with this status. */
+  readonly hostChecks?: Readonly<Record<string, string>>;
   /** Instances that an operator drains. */
   readonly drained?: Ids;
   /** Instances whose hosts an operator then drains, and those whose hosts are undrained again. */
@@ -105,6 +109,10 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'all with a warning', instances: AB, updates: { a: withChecks('warning'), b: withChecks('warning') }, shares: HALVES, withoutWarnings: {} },
   { name: 'one failing check of two', instances: ABC, updates: { c: withChecks('passing', 'critical') }, shares: HALVES },
   { name: 'all with a failing check', instances: AB, updates: { a: withChecks('critical'), b: withChecks('critical') }, shares: {} },
+  { name: 'one without a port', instances: ABC, managed: { c: [] }, portless: ['c'], shares: HALVES },
+  { name: 'all with a port timed out', instances: ABCD, managed: { d: [] }, portless: ['d'], timedOut: ABC, shares: THIRDS, suspects: ABC },
+  { name: 'host checks', instances: ABC, hostChecks: { a: 'passing', b: 'warning', c: 'critical' }, shares: HALVES, withoutWarnings: { a: 100 } },
+  { name: 'failing open, all with a failing host check', instances: AB, failOpen: true, hostChecks: { a: 'critical', b: 'critical' }, shares: HALVES, suspects: AB, withoutSuspects: AB },
   { name: 'in maintenance', instances: ABC, managed: { c: ['beginMaintenance'] }, shares: HALVES },
   { name: 'maintenance ended', instances: ABC, managed: { c: ['beginMaintenance', 'endMaintenance'] }, shares: THIRDS },
   { name: 'maintenance ended while a check fails', instances: ABC, managed: { c: ['beginMaintenance', 'failCheck', 'endMaintenance'] }, shares: HALVES },

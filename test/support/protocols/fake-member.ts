@@ -12,6 +12,7 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** An authorizer stub that allows every request. */
 const ALLOW_ALL_AUTHORIZER = {
+  mode: 'open' as const,
   checkAccess: () => undefined,
   isVisibleByAcl: () => true,
   allows: () => true,

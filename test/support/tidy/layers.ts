@@ -150,7 +150,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     imports:
       'model codec catalog gen rpc lib/fs api server/* protocols client/registration agent/*',
     types: 'client agent',
-    packages: 'hono prom-client node:',
+    packages: 'hono prom-client valibot node:',
   },
   agent: {
     imports: 'model codec rpc lib/time client',

@@ -112,7 +112,7 @@ describe("Consul's format", () => {
     [{ datacenter: 'dc1' }, 'datacenter'],
     [{ service: { name: 'a', port: 1, check: { args: ['x'] } } }, 'check "service:a": Interval'],
     [{ service: { name: 'a', port: 1, check: { args: ['x'], ttl: '1s' } } }, 'args cannot'],
-    [{ check: { name: 'disk', ttl: '1s' } }, 'needs a ServiceID'],
+    [{ check: { ttl: '1s' } }, 'needs an id or a name'],
     [{ check: { name: 'disk', ttl: '1s', service_id: 'b' } }, 'service_id "b"'],
   ])('%j is rejected with its field', (value, expected) => {
     expect(() => parseJson(value)).toThrow(expected);

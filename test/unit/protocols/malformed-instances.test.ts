@@ -120,7 +120,7 @@ test('Consul responses keep their field types when a service has a malformed ins
     const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
     const query = { ...selection, endpoint: 'health', state: 'any' } as const;
     const entries = await parse(serviceBody(set, query, systemTime));
-    expect(entries[0].Checks[0].Status).toBe('passing');
+    expect(entries[0].Checks[1].Status).toBe('passing');
     for (const { Service } of entries) {
       const { ID, Tags, Meta, Weights } = Service;
       expect([ID, ...Tags, ...Object.values(Meta)]).toSatisfy(areStrings);
@@ -129,7 +129,8 @@ test('Consul responses keep their field types when a service has a malformed ins
     await serviceBody(set, { ...query, tags: ['x'] }, systemTime);
     const catalog = makeCatalog(instances);
     expect((await parse(servicesBody(catalog, query, systemTime))).web).toSatisfy(areStrings);
-    expect(await parse(checksBody(catalog, query, systemTime))).toHaveLength(3);
+    const checks: { CheckID: string }[] = await parse(checksBody(catalog, query, systemTime));
+    expect(checks.filter(({ CheckID }) => CheckID !== 'serfHealth')).toHaveLength(3);
   }));
 
 test('the checks of an instance with an empty Consul service ID are not listed as node checks', async () => {
@@ -137,7 +138,10 @@ test('the checks of an instance with an empty Consul service ID are not listed a
   const malformed = { ...VALID_INSTANCE, extension: { ...EMPTY_EXTENSION, protocolData } };
   const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
   const body = checksBody(makeCatalog([malformed]), { ...selection, state: 'any' }, systemTime);
-  expect(await parse(body)).toMatchObject([{ ServiceID: VALID_INSTANCE.id }]);
+  expect(await parse(body)).toMatchObject([
+    { CheckID: 'serfHealth' },
+    { ServiceID: VALID_INSTANCE.id },
+  ]);
 });
 
 test('Eureka responses keep their field types when a service has a malformed instance', () =>

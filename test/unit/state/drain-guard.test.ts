@@ -81,6 +81,7 @@ it('routing selects every instance for which the guard stops reading the others'
   const anyInstance = fc
     .record({
       state: fc.constantFrom('UP', 'DOWN' as const),
+      port: fc.constantFrom(0, 80),
       weight: fc.constantFrom(0, 1),
       tags: fc.constantFrom({}, NEW.tags),
       loss: fc.constantFrom(

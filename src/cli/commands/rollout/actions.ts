@@ -14,12 +14,11 @@ import {
   withRollout,
 } from '../../../catalog/rollout.js';
 import { initialBaseline } from '../../../catalog/rollout-baseline.js';
-import { route } from '../../../catalog/routing.js';
+import { isCapacity, route } from '../../../catalog/routing.js';
 import { formatVersionTag, getNamedSide, parseSplit } from '../../../catalog/traffic-split.js';
 import { findRetirement, parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type { Client } from '../../../client/index.js';
 import { sleep } from '../../../lib/time/timeout.js';
-import { isHealthy } from '../../../model/instance.js';
 import type { Baseline, Rollout, RolloutLimits } from '../../../model/rollout.js';
 import type { Split } from '../../../model/split.js';
 import { getCommandDeps, wallMs } from '../../command-deps.js';
@@ -73,7 +72,7 @@ export async function startRollout(client: Client, service: string, plan: Rollou
   const { after } = await changeSettings(client, snapshot, { change, reason });
   const rollout = parseRollout(after)!;
   const healthy = snapshot.instances.filter(
-    (it) => isHealthy(it) && getNamedSide(it, rollout.split) === 'new',
+    (it) => isCapacity(it) && getNamedSide(it, rollout.split) === 'new',
   );
   return { rollout, isNew, calls, healthyCount: route(healthy).endpoints.length };
 }
@@ -145,7 +144,7 @@ function createInitialSplit(snapshot: ServiceSnapshot, { version, steps }: Rollo
 function listOldInstances({ instances, settings }: ServiceSnapshot, split: Split) {
   const policy = parseVersionPolicy(settings);
   const healthy = instances.filter(
-    (it) => isHealthy(it) && getNamedSide(it, split) === 'old' && !findRetirement(it, policy),
+    (it) => isCapacity(it) && getNamedSide(it, split) === 'old' && !findRetirement(it, policy),
   );
   return route(healthy).endpoints;
 }
@@ -189,7 +188,7 @@ export async function undoRollout(client: Client, service: string, { reason, for
         'run the command again to roll back that one',
       );
     hasTarget = snapshot.instances.some(
-      (instance) => isHealthy(instance) && isRollbackTarget(instance, settings, rollout),
+      (instance) => isCapacity(instance) && isRollbackTarget(instance, settings, rollout),
     );
     if (rollout.state === 'rolled_back') {
       checkNotRedeployed(snapshot, settings, split);

@@ -1,12 +1,12 @@
 /** Watches a rollout until it ends, and records the results of its `--verify` command. */
 import { isRolloutFinished, parseRollout, withRollout } from '../../../catalog/rollout.js';
+import { isCapacity } from '../../../catalog/routing.js';
 import { isNewVersion } from '../../../catalog/traffic-split.js';
 import type { Client, ServiceSettingsView } from '../../../client/index.js';
 import { describeRollout } from '../../../format/instance-counts.js';
 import type { Time } from '../../../lib/environment.js';
 import { sleep } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
-import { isHealthy } from '../../../model/instance.js';
 import type { Rollout } from '../../../model/rollout.js';
 import { readSettings } from '../../service-settings.js';
 import { StepVerifier, type Verify } from './step-verification.js';
@@ -61,7 +61,7 @@ async function verifyStep(
   if (rollout.verification === undefined)
     await verifier.start(rollout, async () => {
       const { instances } = await client.instances(service);
-      return instances.filter((it) => isHealthy(it) && isNewVersion(it, rollout.split));
+      return instances.filter((it) => isCapacity(it) && isNewVersion(it, rollout.split));
     });
   const verification = verifier.resultFor(rollout);
   // If several processes verify a step, a failure outranks a success.

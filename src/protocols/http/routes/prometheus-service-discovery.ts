@@ -8,7 +8,7 @@ import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js
 import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type { Time } from '../../../lib/environment.js';
 import { formatHostPort } from '../../../lib/net/address.js';
-import type { Instance } from '../../../model/instance.js';
+import { hasPort, type Instance } from '../../../model/instance.js';
 import type { VersionPolicy } from '../../../model/split.js';
 import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
@@ -52,7 +52,7 @@ export async function listTargets(
   const lines: (string | Buffer)[] = [];
   const { services, staleMs } = await readServices(c, catalogCache, service as string | undefined);
   for (const target of services) {
-    if (target.instances.length === 0) continue;
+    if (!target.instances.some(hasPort)) continue;
     lines.push(lines.length === 0 ? '[\n' : ',\n', await encodeTargets(target, context.deps));
   }
   const headers = {
@@ -97,9 +97,10 @@ function encodeTargets(
   time: Pick<Time, 'defer'>,
 ): Promise<Buffer> {
   return bodies.get(instances, JSON.stringify(versions ?? null), () => {
-    const routedInstances = effectiveInstances(instances, versions, { includeIdle: true });
+    const targets = instances.filter(hasPort);
+    const routedInstances = effectiveInstances(targets, versions, { includeIdle: true });
     const serialize = ([i, routedInstance]: [number, Instance]) =>
-      serializeTarget(instances[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);
+      serializeTarget(targets[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);
     return encodeInSlices(joinLazily(routedInstances.entries(), serialize, ',\n'), time);
   });
 }

@@ -7,7 +7,7 @@ import {
   summarizeRollout,
 } from '../../../catalog/rollout.js';
 import { sumReports } from '../../../catalog/rollout-baseline.js';
-import { route } from '../../../catalog/routing.js';
+import { isCapacity, route } from '../../../catalog/routing.js';
 import { readSettingsView } from '../../../catalog/service-view.js';
 import { getNextOldValues } from '../../../catalog/split-weight.js';
 import {
@@ -30,7 +30,7 @@ import {
 } from '../../../format/traffic-split.js';
 import { describeRetirement, describeVersionNames } from '../../../format/version-policy.js';
 import type { SplitReport } from '../../../model/call-stats.js';
-import { type Instance, isHealthy, type RememberedSuspect } from '../../../model/instance.js';
+import type { Instance, RememberedSuspect } from '../../../model/instance.js';
 import type { ServiceSettings } from '../../../model/settings.js';
 import type { Split, VersionPolicy } from '../../../model/split.js';
 import type { SplitSideView, SplitView } from '../../../model/ui-split-view.js';
@@ -67,7 +67,7 @@ export async function buildSplitView(
     return {
       versions: describeVersionNames(side === 'new' ? [split] : listOldVersions(split)),
       instances: sideInstances.length,
-      up: sideInstances.filter(isHealthy).length,
+      up: sideInstances.filter(isCapacity).length,
       calls: reports && sumReports(reports)[side],
       suspectRisk: describeSuspectRisk(snapshot, split, { ...split, weight: fullWeight }),
     };
@@ -84,7 +84,7 @@ export async function buildSplitView(
       stored: rollout,
       text: describeRollout(rollout),
       hasRollbackTarget: instances.some(
-        (it) => isHealthy(it) && isRollbackTarget(it, settings, rollout),
+        (it) => isCapacity(it) && isRollbackTarget(it, settings, rollout),
       ),
     },
   };
@@ -97,7 +97,7 @@ function describeDiversion(snapshot: ServiceInstances, policy: VersionPolicy): s
   if (endpoints.some((instance) => findRetirement(instance, policy)))
     return 'Retired instances receive the traffic, because no active instance is UP';
   if (split === undefined) return undefined;
-  const sides = new Set(endpoints.filter(isHealthy).map((it) => getNamedSide(it, split)));
+  const sides = new Set(endpoints.filter(isCapacity).map((it) => getNamedSide(it, split)));
   const isDiverted =
     sides.has(undefined) ||
     (!sides.has('old') && split.weight < 100) ||

@@ -82,17 +82,10 @@ function isEntryOnlyIn(server: 'consul' | 'rollcall', { expected, found }: Misma
 }
 
 function isOfEmptyNode(mismatch: Mismatch): boolean {
-  const { field, expected, found } = mismatch;
-  const nodes = listServices(mismatch.history).map(({ node }) => node);
-  if (found !== undefined && found !== null) return false;
-  const isEmpty = !nodes.includes(findNode(mismatch));
-  const path = getPath(mismatch);
-  if (path === '/v1/catalog/nodes') return mismatch.segments.length === 2 && isEmpty;
-  if (path.startsWith('/v1/catalog/node/')) return field === 'body' && isEmpty;
-  if (field !== 'body._node_maintenance' || !isEntry(expected) || isAgentQuery(mismatch))
+  const { field, found, history } = mismatch;
+  if (field !== 'body._node_maintenance' || found !== undefined || isAgentQuery(mismatch))
     return false;
-  const hasAgentService = listServices(mismatch.history).some(({ node }) => node === AGENT_NODE);
-  return path.startsWith('/v1/health/node/') ? isEmpty : !hasAgentService;
+  return listServices(history).every(({ node }) => node !== AGENT_NODE);
 }
 
 function isSyntheticCheck(mismatch: Mismatch): boolean {
@@ -189,22 +182,14 @@ function isErrorFormat({ field, expected, found, request, consulResponse }: Mism
 
 export const OWN_SERVICE: Difference = {
   topic: 'The service `consul`',
-  consul: 'The servers are listed under this name.',
-  rollcall: 'Members are not listed. Use `status/peers` or `agent/members`.',
-  example: [get('/v1/catalog/services')],
-  covers: ({ field }) => /^body\.(Services\.)?consul\b/.test(field),
+  consul: 'It has the RPC port of each server, and its versions in `Meta`.',
+  rollcall: 'The port is always 8300, and `Meta` is empty.',
+  example: [get(`/v1/catalog/node/${AGENT_NODE}`)],
+  covers: ({ field }) => /^body\.Services\.consul\b/.test(field),
 };
 
 export const CATALOG_DIFFERENCES: readonly Difference[] = [
   OWN_SERVICE,
-  {
-    topic: '`serfHealth`',
-    consul: 'Each agent has this check, which fails when its machine is unreachable.',
-    rollcall:
-      'There is no such check. Without [`rollcall agent`](../guides/agent.md), a service needs a check of its own to be found dead.',
-    example: [register(TTL_CHECK), GET_HEALTH],
-    covers: ({ field, found }) => field.endsWith('.serfHealth') && found === undefined,
-  },
   {
     topic: 'A service without checks',
     consul: 'It has none.',
@@ -214,10 +199,10 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
     covers: isSyntheticCheck,
   },
   {
-    topic: 'A node without services',
-    consul: 'It is listed, with its checks.',
-    rollcall: 'It is not listed, except that `agent/checks` shows its maintenance mode.',
-    example: [get('/v1/catalog/nodes')],
+    topic: 'Maintenance mode of a node without services',
+    consul: 'The health endpoints list its check.',
+    rollcall: 'Only `agent/checks` does.',
+    example: [put('/v1/agent/maintenance?enable=true'), get('/v1/health/state/any')],
     covers: isOfEmptyNode,
   },
   {
@@ -289,16 +274,26 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
     covers: isExternalNodeDefault,
   },
   {
-    topic: 'A node or a check without a service',
-    consul: 'It can be registered.',
-    rollcall: 'It gets 400.',
-    example: [registerExternal({ Service: undefined })],
+    topic: 'A critical check of a node',
+    consul: "The checks of the node's services keep their status.",
+    rollcall:
+      "They are critical too. In `health/service`, the node's check has only its ID and status.",
+    example: [
+      registerExternal({
+        Checks: [{ Name: 'disk' }, { Name: 'c', ServiceID: 'a', Status: 'passing' }],
+      }),
+      get('/v1/health/checks/web?filter=Status==passing'),
+    ],
   },
   {
-    topic: 'A service without a port',
-    consul: 'It is listed.',
-    rollcall: 'It gets 400, because callers could not connect to it.',
-    example: [register({ Port: undefined })],
+    topic: 'An instance without a port, beside one with a port',
+    consul: 'It can pass.',
+    rollcall: 'It is critical, so that clients do not call it.',
+    example: [
+      register(),
+      register({ ID: 'web', Port: 0, Check: { TTL: '5m', Status: 'passing' } }),
+      get('/v1/health/state/critical'),
+    ],
   },
   {
     topic: '`matches` in a filter',

@@ -5,7 +5,8 @@
 import type { Random } from '../../../../src/lib/environment.js';
 import { get, put, type Request, type Response, type Workload } from './request.js';
 
-const NAMES = ['web', 'db', 'pay.v1'];
+const PORTLESS_NAME = 'job';
+const NAMES = ['web', 'db', 'pay.v1', PORTLESS_NAME];
 /** "web" is also the ID of a registration that has only a name. */
 const IDS = ['web', 'a', 'b:10.0.0.1:80', 'pg/pg1'];
 const OWN_CHECK_IDS = ['ttl', 'x/y'];
@@ -143,11 +144,11 @@ export class CatalogWorkload implements Workload {
     return this.#names.get(id)!;
   }
 
-  #serviceFields() {
+  #serviceFields(name: string) {
     const meta = Object.entries(META).map(([key, values]) => [key, this.#maybe(3, values)]);
     return {
       Address: this.#maybe(2, ['10.0.0.1', '10.0.0.2', 'web.example.com', 'fd00::1']),
-      Port: this.#pick([80, 8080]),
+      Port: name === PORTLESS_NAME ? 0 : this.#pick([80, 8080]),
       Tags: this.#oneIn(5) ? undefined : TAGS.filter(() => this.#oneIn(3)),
       Meta: this.#oneIn(3) ? undefined : Object.fromEntries(meta),
       Weights: this.#maybe(3, [
@@ -195,7 +196,7 @@ export class CatalogWorkload implements Workload {
     return put(path, {
       ID: Name === id && this.#oneIn(2) ? undefined : id,
       Name,
-      ...this.#serviceFields(),
+      ...this.#serviceFields(Name),
       Check: hasSingle ? (checks[0] ?? {}) : undefined,
       Checks: hasSingle ? checks.slice(1) : checks,
     });
@@ -233,11 +234,13 @@ export class CatalogWorkload implements Workload {
     const Check = this.#oneIn(3)
       ? { CheckID: `ext:${ID}`, Name: 'external', ServiceID: ID, Status: this.#pick(STATUSES) }
       : undefined;
+    const Service = this.#name(`${Node}/${ID}`);
+    const hasService = Check !== undefined || !this.#oneIn(4);
     return put('/v1/catalog/register', {
       Node,
       Address,
       NodeMeta: Node === 'ext-1' ? { rack: 'r1' } : undefined,
-      Service: { ID, Service: this.#name(`${Node}/${ID}`), ...this.#serviceFields() },
+      Service: hasService ? { ID, Service, ...this.#serviceFields(Service) } : undefined,
       Check,
     });
   }

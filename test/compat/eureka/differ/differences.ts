@@ -258,13 +258,13 @@ export const DIFFERENCES: readonly Difference[] = [
       field === 'body' && rollcall === '' && /\b404\b/.test(String(eureka)),
   },
   {
-    topic: 'Unsupported features',
-    eureka: 'It has a dashboard, replication between servers, `PUT …/metadata` and `/asg`.',
-    rollcall: 'They get 404. To change metadata, register again.',
+    topic: '`PUT …/metadata`',
+    eureka: 'Any key is accepted.',
+    rollcall: 'Reserved keys get 400. The request also renews the lease.',
     example: {
-      requests: [register(), send('PUT', '/apps/EXAMPLE/a/metadata?a=b')],
+      requests: [register(), send('PUT', '/apps/EXAMPLE/a/metadata?%40a=b')],
       field: 'statusCode',
-      values: [200, 404],
+      values: [200, 400],
     },
   },
 ];

@@ -18,6 +18,6 @@ test('the curl commands in the Consul guide register, list and deregister a serv
   const [registered, found, services, deregistered] = responses;
   expect([registered, deregistered]).toEqual(['', '']);
   expect(JSON.parse(found!)).toMatchObject([{ Service: { ID: 'web-1', Port: 8080 } }]);
-  expect(JSON.parse(services!)).toEqual({ web: ['v=1'] });
+  expect(JSON.parse(services!)).toEqual({ consul: [], web: ['v=1'] });
   expect((await shell.cluster.admin.instances('web')).instances).toEqual([]);
 });

@@ -1,6 +1,7 @@
 /** One run of a host's agent: the production registry, Consul routes and fixed ports, in memory. */
 import { dirname } from 'node:path';
 import { Registry as MetricsRegistry } from 'prom-client';
+import { getClusterInfo } from '../../../../src/agent/apis/cluster-info.js';
 import { createAgentRoutes } from '../../../../src/agent/apis/consul-agent-routes.js';
 import { parseYamlFile } from '../../../../src/agent/config/yaml-format.js';
 import type { AgentContext, FixedPort } from '../../../../src/agent/context.js';
@@ -60,7 +61,11 @@ export class SimAgent {
     this.#registry = registry;
     await this.reload();
     this.consul = {
-      routes: await createAgentRoutes(this.#context, registry.instances),
+      routes: await createAgentRoutes(
+        this.#context,
+        registry.instances,
+        getClusterInfo(this.#context, { getStaleAgeMs: () => undefined }),
+      ),
       deps: undefined,
       identify: async (token) => (token === undefined ? [] : [registry.identities.identify(token)]),
     };

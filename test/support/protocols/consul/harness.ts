@@ -34,16 +34,18 @@ export class ConsulHarness {
    */
   static async start({
     clientAddress = '127.0.0.1:2',
+    name,
     checks,
     time,
     settings,
   }: {
     readonly clientAddress?: string;
+    readonly name?: string;
     readonly checks?: string;
     readonly time?: Time;
     readonly settings?: ProtocolSettings;
   } = {}): Promise<ConsulHarness> {
-    const options = { clientAddress, time, checkNetworks: checks };
+    const options = { name, clientAddress, time, checkNetworks: checks };
     return new ConsulHarness(
       await Harness.start({
         ...options,

@@ -56,6 +56,7 @@ export class Harness {
 
   static async start(
     options: {
+      readonly name?: string | undefined;
       readonly keepalive?: Keepalive;
       readonly maxConnections?: number;
       readonly extraListeners?: readonly ProtocolServerFactory[];
@@ -67,12 +68,13 @@ export class Harness {
       readonly time?: Time | undefined;
     } = {},
   ): Promise<Harness> {
+    const { name = 'a' } = options;
     const time = options.time ?? new MemberClock();
     const directory = await mkdtemp(join(tmpdir(), 'rollcall-grpc-'));
     const member = await startMember({
-      name: 'a',
+      name,
       dataDir: directory,
-      initialMembers: [{ name: 'a', peerAddress: '127.0.0.1:1' }],
+      initialMembers: [{ name, peerAddress: '127.0.0.1:1' }],
       peerListen: '127.0.0.1:0',
       clientAddress: options.clientAddress ?? '127.0.0.1:2',
       httpAddress: '127.0.0.1:3',

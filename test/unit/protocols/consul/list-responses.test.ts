@@ -113,6 +113,7 @@ test('maintenance adds critical checks, and that of a node is listed once and no
     consulInstance({ id: 'b' }, { ...fields, maintenance: maintenance.slice(0, 1) }),
   ];
   expect((await listHealth(toService(instances)))[0]!.Checks).toMatchObject([
+    { CheckID: 'serfHealth' },
     { CheckID: '_node_maintenance', Notes: 'reboot', ServiceID: '', Type: 'maintenance' },
     { CheckID: '_service_maintenance:a', Notes: 'deploy', ServiceID: 'a' },
     { CheckID: 'c0', Status: 'passing', Output: 'o0' },
@@ -122,6 +123,7 @@ test('maintenance adds critical checks, and that of a node is listed once and no
   const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
   const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'any' }, systemTime);
   expect(summarize(JSON.parse(String(body)))).toEqual([
+    'serfHealth passing',
     '_node_maintenance critical',
     ...serviceChecks,
   ]);

@@ -16,7 +16,7 @@ test('with a traffic split active, adding an instance costs the same number of t
       },
     };
     reads = 0;
-    routing.set(`/${i}`, { id: `${i}`, state: 'UP', weight: i % 3, tags });
+    routing.set(`/${i}`, { id: `${i}`, port: 80, state: 'UP', weight: i % 3, tags });
     routing.update();
     return reads;
   };

@@ -1,0 +1,62 @@
+/** The cluster as Consul's routes see it on a member. It comes from local state, without a leader. */
+import type { LocalClient } from '../../api/local-client.js';
+import { expectQueryResult } from '../../api/operation.js';
+import { extractHost, parseHostPort } from '../../lib/net/address.js';
+import { type Host, toHostKey } from '../../model/hosts.js';
+import type { MemberStatus } from '../../model/peer-messages.js';
+import type { CompatDeps } from '../http-common/compat-api.js';
+import { type AgentSettings, getLocalAgent } from './agent.js';
+import type { ClusterAccess } from './catalog-endpoints.js';
+import { withConsistency } from './consistency.js';
+import { type PoolMember, toPoolAgents } from './pool.js';
+import { toPrincipal } from './query-options.js';
+
+const HOSTS_QUERY = { type: 'hosts', name: '', recordsOnly: true, limit: 1_000 } as const;
+
+export function createMemberCluster(settings: AgentSettings): ClusterAccess<CompatDeps> {
+  const listServers = async ({ service }: CompatDeps) =>
+    service.members().map(({ status, reachable }) => toPoolServer(status, reachable));
+  return {
+    withConsistency,
+    listServers,
+    getLeader: async (deps) => {
+      const { leader } = deps.service.status();
+      return (await listServers(deps)).find(({ name }) => name === leader)?.address;
+    },
+    listAgents: async (request, deps) =>
+      toPoolAgents(await deps.withClient(toPrincipal(request), readHosts)),
+    findMachine: (node, request, deps) =>
+      toHostKey(node) === toHostKey(deps.service.status().self.name)
+        ? getLocalAgent(request, deps, settings).machine.host
+        : undefined,
+  };
+}
+
+/** The client address of a member is unknown until it has been in contact. */
+export function toPoolServer(
+  { name, clientAddress, peerAddress }: MemberStatus,
+  isReachable: boolean,
+): PoolMember {
+  const port = parseHostPort(peerAddress)?.port ?? 0;
+  return {
+    name,
+    address: extractHost(clientAddress || peerAddress),
+    port,
+    isServer: true,
+    isReachable,
+  };
+}
+
+async function readHosts(client: LocalClient): Promise<Host[]> {
+  const hosts: Host[] = [];
+  let after: readonly [string, string] | undefined;
+  do {
+    const page = expectQueryResult(
+      await client.read({ ...HOSTS_QUERY, after }, 'session'),
+      'hosts',
+    );
+    hosts.push(...page.hosts);
+    after = page.next;
+  } while (after !== undefined);
+  return hosts;
+}

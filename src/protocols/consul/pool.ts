@@ -1,0 +1,81 @@
+/**
+ * The members and agents of the cluster, which are Consul's gossip pool. They are not in the catalog,
+ * so a response adds them: members as the service `consul`, and agents as nodes.
+ */
+import type { CatalogState } from '../../catalog/catalog-reader.js';
+import { applySpecDefaults } from '../../catalog/registration-spec.js';
+import { buildInstance } from '../../codec/instance.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import { EMPTY_EXTENSION } from '../../model/extension-changes.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
+import type { Host } from '../../model/hosts.js';
+import { asRevision } from '../../model/id-types.js';
+import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
+import type { ListedInstance } from './json-entries.js';
+import { CONSUL_CACHED_POOLS_MAX } from './limits.js';
+
+export interface PoolMember {
+  readonly name: string;
+  readonly address: string;
+  readonly port: number;
+  readonly isServer: boolean;
+  readonly isReachable: boolean;
+}
+
+type Services = CatalogState['services'];
+
+const FIRST = asRevision(1);
+const STAT = {
+  sequence: 0,
+  ordinal: 0,
+  createRevision: FIRST,
+  modifyRevision: FIRST,
+  incarnation: FIRST,
+};
+const EXTENSION = {
+  ...EMPTY_EXTENSION,
+  protocolData: encodeConsulServiceData({ id: SERVER_SERVICE, tags: [], meta: [] }),
+};
+
+/** Returns a member's entry in `status/leader` and `status/peers`, or an empty string for none. */
+export function toServerAddress(host: string | undefined): string {
+  return host === undefined ? '' : formatHostPort(host, SERVER_PORT);
+}
+
+export function toPoolAgents(hosts: readonly Host[]): PoolMember[] {
+  return hosts.flatMap(({ name, agents }) => {
+    const agent = agents.find(({ isUp }) => isUp) ?? agents.at(-1);
+    if (agent === undefined) return [];
+    return { name, address: agent.address, port: 0, isServer: false, isReachable: agent.isUp };
+  });
+}
+
+function toInstance({ name, address, isServer, isReachable }: PoolMember): ListedInstance {
+  const [service, port] = isServer ? [SERVER_SERVICE, SERVER_PORT] : [HOSTS_SERVICE, 0];
+  const state = isReachable ? 'UP' : 'DOWN';
+  const spec = applySpecDefaults({ service, id: name, host: name, address, port, state });
+  return { ...buildInstance(spec, { stat: STAT, extension: EXTENSION }), isPoolMember: true };
+}
+
+/** Response bodies are cached by the identity of the map, so equal pools must share one. */
+const getCache = memoizeWeak(
+  (_: Services) => new LruCache<string, Services>(CONSUL_CACHED_POOLS_MAX),
+);
+
+/** Returns the catalog with the pool added. Its services come first, and so define their nodes. */
+export function withPool(catalog: CatalogState, pool: readonly PoolMember[]): CatalogState {
+  const [cache, key] = [getCache(catalog.services), JSON.stringify(pool)];
+  const cached = cache.peek(key);
+  if (cached !== undefined) return { ...catalog, services: cached };
+  const instances = pool.map(toInstance);
+  const added = [SERVER_SERVICE, HOSTS_SERVICE].map((name) => {
+    const own = instances.filter(({ service }) => service === name);
+    return [name, [...own, ...(catalog.services.get(name) ?? [])]] as const;
+  });
+  // A repeated key keeps its first position and takes its last value.
+  const services = new Map([...added, ...catalog.services, ...added]);
+  cache.set(key, services);
+  return { ...catalog, services };
+}

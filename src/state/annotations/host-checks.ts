@@ -1,0 +1,109 @@
+/**
+ * Maintains the annotation `hostChecks` (`model/host-checks.ts`): every instance has the checks of
+ * the entries of `_hosts` that belong to its host. `deriveState` applies them for all protocols.
+ */
+import { decodeLocation, isInstancePath, servicePath } from '../../codec/instance.js';
+import { groupBy } from '../../lib/collections/group-by.js';
+import type { TreeEvent } from '../../model/event.js';
+import type { CheckStatus } from '../../model/health-check.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
+import { getHostName, toHostKey } from '../../model/hosts.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
+import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
+import { comparePaths, parentPath } from '../../model/path.js';
+import type { ApplyContext } from '../apply-context.js';
+import { iterateChildren, type NodeRecord } from '../node-table.js';
+import type { TreeState } from '../state-tables.js';
+
+const HOSTS_PATH = servicePath(HOSTS_SERVICE);
+const BY_SEVERITY: readonly CheckStatus[] = ['critical', 'warning', 'passing'];
+
+/**
+ * By namespace root, the host of each entry, because an event does not name the host that an entry
+ * has left. It is not replicated: without it all hosts are evaluated, which has the same result.
+ */
+const hostsByEntry = new WeakMap<NodeRecord, Map<string, string>>();
+
+export function annotateHostChecks(context: ApplyContext): void {
+  const { state } = context;
+  const events = context.events.filter((event) => isRelevant(event, state));
+  if (events.length === 0) return;
+  state.hostIndex.onEvents(context.events);
+  for (const [root, group] of groupBy(events, ({ path }) => extractNamespaceRoot(path))) {
+    const checksByHost = new Map<string | undefined, string | undefined>();
+    for (const path of listAffected(state, root, group)) {
+      const node = state.nodes.get(path);
+      if (node === undefined || isHostEntryPath(path)) continue;
+      const host = findHostKey(state, path);
+      if (host !== undefined && !checksByHost.has(host))
+        checksByHost.set(host, encodeChecks(state, root, host));
+      context.annotate(node, 'hostChecks', checksByHost.get(host));
+    }
+  }
+}
+
+/** Returns whether the path is that of an entry of `_hosts`. */
+function isHostEntryPath(path: string): boolean {
+  return path.includes(HOSTS_PATH) && parentPath(path) === getHostsPath(path);
+}
+
+function getHostsPath(path: string): string {
+  return qualifyPath(extractNamespaceRoot(path), HOSTS_PATH);
+}
+
+/** A suspect that is listed again has the annotations that it had when it timed out. */
+function isRelevant({ type, path, extension }: TreeEvent, { nodes }: TreeState): boolean {
+  if (isHostEntryPath(path)) return true;
+  if (type === 'deleted') return false;
+  if (extension?.health.annotations?.hostChecks !== undefined) return true;
+  return nodes.get(getHostsPath(path)) !== undefined && isInstancePath(path);
+}
+
+/** Returns the instances of the events, and those of the hosts that changed entries have or had. */
+function listAffected(state: TreeState, root: string, events: readonly TreeEvent[]): string[] {
+  const paths = events.map(({ path }) => path);
+  const rootNode = state.nodes.get(root);
+  const entries = paths.filter(isHostEntryPath);
+  if (entries.length === 0 || rootNode === undefined) return [...new Set(paths)].sort(comparePaths);
+  const hosts = new Set<string>();
+  const cached = hostsByEntry.get(rootNode);
+  const hostByEntry = cached ?? new Map<string, string>();
+  if (cached === undefined) {
+    hostsByEntry.set(rootNode, hostByEntry);
+    for (const key of state.hostIndex.keys(root)) hosts.add(key);
+    for (const { path } of iterateChildren(state.nodes.get(getHostsPath(root)))) entries.push(path);
+  }
+  for (const path of entries) {
+    const host = findHostKey(state, path);
+    for (const key of [hostByEntry.get(path), host]) if (key !== undefined) hosts.add(key);
+    if (host === undefined) hostByEntry.delete(path);
+    else hostByEntry.set(path, host);
+  }
+  const others = [...hosts].flatMap((host) => listCandidates(state, root, host));
+  return [...new Set([...paths, ...others])].sort(comparePaths);
+}
+
+/** Returns the paths of all instances of a host, and possibly of some others. */
+function listCandidates({ hosts, hostIndex }: TreeState, root: string, host: string): string[] {
+  const row = hosts.get(root, host);
+  const keys = row === undefined ? [host] : hosts.listRelatedKeys(row);
+  return keys.flatMap((key) => [...hostIndex.find(root, key)]);
+}
+
+function findHostKey({ nodes, extensions }: TreeState, path: string): string | undefined {
+  const node = nodes.get(path);
+  const location = node && decodeLocation(node.data);
+  const annotations = extensions.get(path)?.health.annotations ?? {};
+  return location && toHostKey(getHostName({ ...location, annotations }));
+}
+
+/** Every instance carries the list, so it has only the most severe checks of a host with many. */
+function encodeChecks(state: TreeState, root: string, host: string): string | undefined {
+  const checks = [...new Set(listCandidates(state, root, host).filter(isHostEntryPath))]
+    .filter((path) => findHostKey(state, path) === host)
+    .sort(comparePaths)
+    .flatMap((path) => state.extensions.get(path)?.health.checks ?? [])
+    .map(({ id, status }) => ({ id, status }))
+    .sort((a, b) => BY_SEVERITY.indexOf(a.status) - BY_SEVERITY.indexOf(b.status));
+  return checks.length === 0 ? undefined : JSON.stringify(checks.slice(0, CHECKS_PER_INSTANCE_MAX));
+}
