@@ -209,10 +209,7 @@ export class Tree extends TreeView {
 
   /** A recovery may have lost the entries that passed a lock on, so no holder keeps its lock. */
   #applyRecovery(context: EntryContext): void {
-    const applyContext = new ApplyContext(this.state, INTERNAL_ENVELOPE, context);
-    endAllLockSessions(applyContext);
-    const { revision, events, dataBytes } = applyContext;
-    if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
+    endAllLockSessions(new ApplyContext(this.state, INTERNAL_ENVELOPE, context));
     this.#setEpochStart(0);
   }
 

@@ -16,6 +16,8 @@ import type { Clock } from '../../lib/environment.js';
 import { type ClusterEpoch, initialEpoch } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import { asIndex, type Revision } from '../../model/id-types.js';
+import { KV_ROOT } from '../../model/key-locks.js';
+import { toClientPath } from '../../model/namespace.js';
 import type { CheckpointRow, ConfiguredMember } from '../../model/raft-log.js';
 import { replaceDigestPart } from '../../state/dirty-tracking.js';
 import type { Tree } from '../../state/state-machine.js';
@@ -143,7 +145,7 @@ interface AncestorRow {
 
 /**
  * Collects from a stream of checkpoint rows those that a restore may change: ephemeral nodes,
- * instances, their ancestors, and all non-node rows. They form a small tree of their own, so the
+ * instances, Consul's keys, their ancestors, and all non-node rows. They form a tree, so the
  * remaining rows need not be decoded.
  */
 export class RestoreAffectedRows {
@@ -189,7 +191,7 @@ export class RestoreAffectedRows {
     while (ancestors.length > 0 && !hasPrefix(key, ancestors.at(-1)!.row[0])) ancestors.pop();
     const isRoot = ancestors.length === 0;
     ancestors.push({ row, isCollected: false });
-    if (isRoot || readNodeKindAt(value, 0) === 'ephemeral' || isInstanceRow(key))
+    if (isRoot || readNodeKindAt(value, 0) === 'ephemeral' || isInstanceOrKey(key))
       this.#collectAncestors();
   }
 
@@ -208,8 +210,10 @@ export class RestoreAffectedRows {
 
 const UTF8_DECODER = new TextDecoder();
 
-function isInstanceRow(key: Uint8Array): boolean {
+/** All keys count, because the rows that say which are locked come after the nodes. */
+function isInstanceOrKey(key: Uint8Array): boolean {
   const path = UTF8_DECODER.decode(key.subarray(1));
+  if (toClientPath(path).startsWith(`${KV_ROOT}/`)) return true;
   return path.includes(SERVICES_ROOT) && isInstancePath(path);
 }
 

@@ -128,7 +128,7 @@ test('Patroni and `consul lock` have one leader each through kills, a partition 
   for (const member of MEMBERS) {
     await site.kill(member);
     site.start(member);
-    await expect.poll(() => site.cli('members'), POLL).toMatch(/follower.*follower/s);
+    await expect.poll(() => site.cli('members'), POLL).toMatch(/follows m.*follows m/s);
   }
   expect(listLeaders()).toEqual(leaders);
 

@@ -5,12 +5,14 @@
 
 import { expect, test } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/id-types.js';
+import { NULL_DATA } from '../../../src/model/node.js';
 import type { CheckpointRow } from '../../../src/model/raft-log.js';
 import { RestoreAffectedRows } from '../../../src/server/disaster-recovery/restore.js';
 import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { createSampleState } from '../../support/builders/backup.js';
 import { create, Driver } from '../../support/state/driver.js';
+import { acquire, openLockSession } from '../../support/state/key-locks.js';
 import { expireCheck, managed, readInstance, ttlCheck } from '../../support/state/managed.js';
 
 const SLICE_ROWS = 3;
@@ -56,6 +58,14 @@ const STATES: Readonly<Record<string, () => Driver>> = {
     return driver;
   },
   'with a managed instance that is a suspect': createManagedSuspect,
+  "with Consul's locks": () => {
+    const driver = createSampleState();
+    driver.execute(openLockSession('s', { behavior: 'delete' }));
+    for (const path of ['/kv', '/kv/a', '/kv/a/other', '/kv/b'])
+      driver.execute(create(path, { data: NULL_DATA }));
+    for (const path of ['/kv/a/lock', '/kv/b/lock']) driver.execute(acquire(path, 's'));
+    return driver;
+  },
   'with nothing that a restore ends': () => {
     const driver = createSampleState();
     for (const { id } of driver.tree.sessionInfos({ after: 0 as never, limit: 9 }).sessions)
