@@ -22,6 +22,8 @@ export interface ApiContext {
   /** Serves all namespaces: each principal names its own. */
   readonly ttlRegistrations: TtlRegistrations;
   readonly tokenAuthenticator: TokenAuthenticator;
+  /** The ports that the member's status reports. An adapter sets its own once it listens. */
+  readonly listenerPorts: { xds?: number };
   /** Closes the catalog cache and fails its pending reads. Call it after closing the listeners. */
   close(): void;
 }
@@ -51,6 +53,7 @@ export function createApiContext(options: ApiContextOptions): ApiContext {
       metrics,
       deps,
     }),
+    listenerPorts: {},
     close: () => catalogCache.close(),
   };
 }

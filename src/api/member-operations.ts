@@ -26,6 +26,7 @@ import { createMemberNameLookup } from './operation.js';
 export interface MemberContext {
   readonly service: MemberApi;
   readonly deps: { wallMs(): number };
+  readonly listenerPorts: ProtocolContext['api']['listenerPorts'];
   readonly tls?: ProtocolTlsConfig | undefined;
   readonly diagnostics?: ProtocolContext['diagnostics'];
 }
@@ -173,7 +174,7 @@ function withDiagnostics<Result>(
 
 function getStatus(
   _: wire.StatusRequest,
-  { service, tls, deps, diagnostics }: MemberContext,
+  { service, listenerPorts, tls, deps, diagnostics }: MemberContext,
   { principal }: RequestContext,
 ): Outgoing<wire.StatusResponse> {
   const isDefaultNamespace = resolveNamespaceRoot(principal) === ROOT;
@@ -205,6 +206,7 @@ function getStatus(
       .slice(0, EXPIRING_TOKENS_MAX)
       .map(({ identity, expiresAt }) => ({ name: identity.slice('token:'.length), expiresAt })),
     expiringTokenCount: tokens.length,
+    xdsPort: listenerPorts.xds ?? 0,
     corrupt: status.isCorrupt,
     clusterVersion: service.clusterVersion,
     autoUpgrade: status.isAutoUpgraded,

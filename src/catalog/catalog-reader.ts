@@ -74,6 +74,8 @@ export interface CatalogWaitOptions {
   readonly waitMs: number;
   /** Aborts the wait. */
   readonly signal?: AbortSignal | undefined;
+  /** If true, a client that may read none of the services gets an empty catalog, not DENIED. */
+  readonly allowsEmpty?: boolean;
 }
 
 export interface CatalogReader<Principal> {

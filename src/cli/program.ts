@@ -55,7 +55,7 @@ const COMMAND_GROUPS: Readonly<
     url: async () => (await import('./commands/call.js')).addUrl,
     call: async () => (await import('./commands/call.js')).addCall,
     render: async () => (await import('./commands/render/command.js')).addRender,
-    xds: async () => (await import('./commands/xds.js')).addXds,
+    xds: async () => (await import('./commands/xds/command.js')).addXds,
     lock: async () => (await import('./commands/lock.js')).addLock,
   },
   'Operate:': {

@@ -205,6 +205,8 @@ export interface StatusResponse {
   readonly expiringTokens: readonly ExpiringToken[];
   /** Total number of expiring tokens visible to the client, including those beyond the first 20. */
   readonly expiringTokenCount: number;
+  /** Port of this member's xDS listener, or 0 if it has none. */
+  readonly xdsPort: number;
 }
 
 export interface ExpiringToken {

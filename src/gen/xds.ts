@@ -156,7 +156,18 @@ export interface Cluster {
   readonly lbPolicy: number;
   readonly circuitBreakers: CircuitBreakers | undefined;
   readonly outlierDetection: OutlierDetection | undefined;
+  /** For Envoy: HttpProtocolOptions, under the full name of that type. */
+  readonly typedExtensionProtocolOptions: Readonly<Record<string, Any>>;
   readonly lrsServer: ConfigSource | undefined;
+}
+
+export interface HttpProtocolOptions {
+  readonly useDownstreamProtocolConfig: UseDownstreamHttpConfig | undefined;
+}
+
+export interface UseDownstreamHttpConfig {
+  readonly httpProtocolOptions: Empty | undefined;
+  readonly http2ProtocolOptions: Empty | undefined;
 }
 
 export interface EdsClusterConfig {
@@ -232,6 +243,8 @@ export interface ClusterStats {
   readonly upstreamLocalityStats: readonly UpstreamLocalityStats[];
   readonly totalDroppedRequests: number;
   readonly loadReportInterval: Duration | undefined;
+  /** The name of the assignment, if it differs from that of the cluster. */
+  readonly clusterServiceName: string;
 }
 
 /** The calls to one locality since the previous report. */

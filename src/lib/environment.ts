@@ -146,6 +146,8 @@ export const LOG_EVENTS = {
   'state.diverged':
     'Member states have diverged and no majority agrees, so no requests are served.',
   'state.fetch_failed': 'Fetching the state from the leader failed. It is retried.',
+  'xds.unweighted_client':
+    'An xDS client uses a library that may ignore weights and traffic splits.',
   'xds.update_rejected': 'An xDS client rejected an update, and keeps its previous configuration.',
 } as const;
 

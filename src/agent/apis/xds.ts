@@ -46,6 +46,7 @@ function createBackend({ client }: AgentContext, options: XdsOptions): XdsBacken
     },
     watchService: (service, { principal }, onChange) =>
       options.catalog.watch(service, principal, onChange),
+    waitForCatalog: ({ principal }, wait) => options.catalog.waitForAnyChange(principal, wait),
     openCallReporter: () => ({
       report(reports) {
         if (!reports.every((report) => client.forwardCalls(report)))

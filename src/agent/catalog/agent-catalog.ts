@@ -96,7 +96,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   }
 
   async waitForAnyChange(principal: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
-    return readOnce(this.#openCatalog(principal), wait);
+    return readOnce(this.#openCatalog(principal, wait.allowsEmpty), wait);
   }
 
   /**
@@ -217,11 +217,11 @@ export class AgentCatalog implements CatalogReader<Principal> {
     return new ViewReader<ServiceState>({ ...options, path: servicePath(service), onChange });
   }
 
-  #openCatalog(principal: Principal): CatalogViewReader {
+  #openCatalog(principal: Principal, allowsEmpty = false): CatalogViewReader {
     const options = this.#acquire(principal, () =>
       this.#catalog.acquire('', () => new CatalogSubscription(this.#context).start()),
     );
-    return new CatalogViewReader({ ...options, path: SERVICES_ROOT });
+    return new CatalogViewReader({ ...options, path: SERVICES_ROOT }, allowsEmpty);
   }
 
   #acquire<State extends object>(

@@ -141,6 +141,13 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
 
 /** Reads all services. A token that may not read all of them is authorized for each. */
 export class CatalogViewReader extends ViewReader<CatalogState> {
+  readonly #allowsEmpty: boolean;
+
+  constructor(options: ReaderOptions<CatalogState>, allowsEmpty: boolean) {
+    super(options);
+    this.#allowsEmpty = allowsEmpty;
+  }
+
   override async ready(): Promise<void> {
     await super.ready();
     if (!this.#isRestricted) return;
@@ -155,7 +162,8 @@ export class CatalogViewReader extends ViewReader<CatalogState> {
       [...state.services].filter(([name]) => this.isGranted(servicePath(name))),
     );
     // An empty list would suggest that the services are gone.
-    if (services.size === 0 && state.services.size > 0) throw this.getDenial(SERVICES_ROOT);
+    if (!this.#allowsEmpty && services.size === 0 && state.services.size > 0)
+      throw this.getDenial(SERVICES_ROOT);
     return { ...state, services };
   }
 

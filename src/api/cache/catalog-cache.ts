@@ -117,7 +117,7 @@ export class CatalogCache implements CatalogReader<Principal> {
     return this.#readCatalog(reader, async (materializer, authorize) => {
       await materializer.ready();
       await materializer.waitForChange(wait, authorize);
-    }).then((catalog) => this.#filterForReader(reader, catalog));
+    }).then((catalog) => this.#filterForReader(reader, catalog, wait.allowsEmpty));
   }
 
   /**
@@ -333,13 +333,14 @@ export class CatalogCache implements CatalogReader<Principal> {
    * Filters the catalog by the reader's permissions. Throws if the reader may read none of the
    * existing services, because an empty list would suggest that they are gone.
    */
-  #filterForReader(reader: Principal, catalog: CatalogState): CatalogState {
+  #filterForReader(reader: Principal, catalog: CatalogState, allowsEmpty = false): CatalogState {
     const { access } = this.#context.service;
     const root = resolveNamespaceRoot(reader);
     const services = this.#filterReadable(catalog.services, this.#normalizePrincipal(reader), root);
     const mayRead = (name: string) =>
       access.allows(reader.identities, 'read', qualifyPath(root, servicePath(name)));
     if (
+      !allowsEmpty &&
       services.size === 0 &&
       catalog.services.size > 0 &&
       ![...catalog.services.keys()].some(mayRead)

@@ -33,6 +33,7 @@ import {
   type SplitUpdate,
   setVersionWeight,
 } from '../service-settings.js';
+import { warnOfUnweightedCallers } from '../unweighted-callers.js';
 
 type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; readonly yes?: true };
 
@@ -85,6 +86,9 @@ async function runSplit(
       })
     : serviceState.instances;
   const updatedSnapshot = { ...serviceState, instances, settings };
+  // At 0% and 100%, callers get the instances of only one version.
+  const weight = parseVersionPolicy(settings)?.split?.weight ?? 0;
+  if (weight > 0 && weight < 100) await warnOfUnweightedCallers(client, service);
   if (isDataFormat(flags.output)) return printObject(toSplitJson(updatedSnapshot), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
   for (const line of describeSplit(updatedSnapshot)) printText(line);

@@ -24,7 +24,7 @@ export interface HttpApi {
 
 export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): HttpApi {
   const { service, metrics, tls, diagnostics } = protocolContext;
-  const { onFault, ticker, catalogCache, ttlRegistrations } = protocolContext.api;
+  const { onFault, ticker, catalogCache, ttlRegistrations, listenerPorts } = protocolContext.api;
   const env = createEnvironment(protocolContext.time);
   const context = { service, onFault, deps: env, ticker };
   const { connections } = service;
@@ -35,7 +35,7 @@ export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): Htt
     longPollLimiter,
     sendBufferBudget: connections.sendBufferBudget,
   };
-  const member = { service, deps: env, tls, diagnostics };
+  const member = { service, deps: env, tls, diagnostics, listenerPorts };
   const getStaleAgeMs = () => {
     const { hasQuorum, ageMs } = service.leaderContact();
     return hasQuorum ? undefined : ageMs;

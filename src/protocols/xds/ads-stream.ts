@@ -10,7 +10,7 @@ import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { isRoutable } from '../../catalog/routing.js';
 import type { DiscoveryRequest } from '../../gen/xds.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import type { CallerStatus } from '../../model/subscribers.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import { StreamWriter } from '../grpc-common/stream-writer.js';
@@ -24,15 +24,17 @@ import {
   RESOURCE_NAMES_MAX,
   XDS_RESPONSE_BYTES_MAX,
 } from './limits.js';
-import { parseResourceName } from './resources.js';
+import { formatResourceName, parseResourceName, WILDCARD } from './resources.js';
 import { ServiceWatches } from './service-watches.js';
 import {
   formatVersion,
   isSameOrLater,
   mayReplace,
+  mayReplaceCatalog,
   parseVersion,
   type Version,
 } from './versions.js';
+import { WildcardWatch } from './wildcard-watch.js';
 
 /** How often a withheld state is read again. */
 const CATCH_UP_POLL_MS = 250;
@@ -45,8 +47,15 @@ export interface AdsContext extends StreamContext {
   /** Runs the updates of all streams, in time slices and fairly between clients. */
   readonly scheduler: RequestScheduler;
   readonly watchBudget: SharedBudget;
+  onOpen(client: XdsClient): void;
   onSent(): void;
   onRejected(client: XdsClient, update: RejectedUpdate): void;
+}
+
+/** What the client has from an earlier stream, until this server is known to be as new. */
+interface PreviousVersion {
+  readonly version: Version;
+  readonly requestedAtMs: number;
 }
 
 /** A resource that the client subscribes to. */
@@ -54,12 +63,19 @@ interface Subscription {
   readonly type: ResourceType;
   readonly name: string;
   readonly service: string;
-  /** What the client has from an earlier stream, until this server is known to be as new. */
-  previous: { readonly version: Version; readonly requestedAtMs: number } | undefined;
+  previous: PreviousVersion | undefined;
   sent: Resource | undefined;
 }
 
 interface TypeState {
+  /** The names of the last request, which may include the wildcard. */
+  names: ReadonlySet<string>;
+  /** True until the client names a resource. Until then, no names mean all, and afterwards none. */
+  isImplicitWildcard: boolean;
+  /** True if a wildcard needs a response even if no resource has changed. */
+  isResponseDue: boolean;
+  /** Guards the list of a wildcard, as a subscription's guards its resource. */
+  previous: PreviousVersion | undefined;
   subscriptions: ReadonlyMap<string, Subscription>;
   /** The newest version sent. It never decreases, since a client keeps one version for each type. */
   version: Version | undefined;
@@ -80,6 +96,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
   readonly #watches: ServiceWatches;
   readonly #types = new Map<ResourceType, TypeState>();
   readonly #untrack: (() => void) | undefined;
+  #wildcard: WildcardWatch | undefined;
   #rejectedUpdate: CallerStatus['rejectedUpdate'];
   /** Since when the send buffer has been full or a state withheld. Undefined while it keeps up. */
   #behindSinceMs: number | undefined;
@@ -100,21 +117,59 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       client,
       quotaKey: this.#quotaKey,
       onChange: this.#schedule,
-      onError: (error) => this.#fail(error),
+      onError: (error, service) => this.#onWatchError(error, service),
     });
     this.#untrack = context.backend.trackCaller?.(client, () => this.#getStatus());
+    context.onOpen(client);
   }
 
   onRequest(request: DiscoveryRequest): void {
-    const { resourceNames: names } = request;
     const type = validateRequest(request);
-    const typeState = this.#types.get(type) ?? { subscriptions: new Map(), version: undefined };
-    const { subscriptions } = typeState;
     if (request.errorDetail !== undefined) this.#recordRejection(type, request);
-    if (hasSameNames(subscriptions, names)) return;
+    const isFirst = !this.#types.has(type);
+    const typeState = this.#types.get(type) ?? this.#addType(type, request);
+    typeState.isImplicitWildcard &&= request.resourceNames.length === 0;
+    const names = typeState.isImplicitWildcard ? [WILDCARD] : request.resourceNames;
+    if (hasSameNames(typeState.names, names)) return;
+    typeState.names = new Set(names);
     // Only the names of the first request can be from an earlier stream.
-    const version = this.#types.has(type) ? undefined : parseVersion(request.versionInfo);
-    const previous = version && { version, requestedAtMs: this.#context.time.nowMs() };
+    this.#subscribe(type, typeState, isFirst ? typeState.previous : undefined);
+    this.#updateWildcardWatch();
+    this.#schedule();
+  }
+
+  close(): void {
+    this.#cancelPoll?.();
+    this.#wildcard?.close();
+    this.#watches.close();
+    this.#untrack?.();
+  }
+
+  #addType(type: ResourceType, { versionInfo }: DiscoveryRequest): TypeState {
+    const version = parseVersion(versionInfo);
+    const typeState: TypeState = {
+      names: new Set(),
+      // gRPC has no wildcard, so its empty list always means none.
+      isImplicitWildcard: type !== 'ClusterLoadAssignment' && this.#client.node.kind !== 'grpc',
+      isResponseDue: false,
+      previous: version && { version, requestedAtMs: this.#context.time.nowMs() },
+      subscriptions: new Map(),
+      version: undefined,
+    };
+    this.#types.set(type, typeState);
+    return typeState;
+  }
+
+  /** Derives the subscriptions from the requested names and the services of the wildcard. */
+  #subscribe(type: ResourceType, typeState: TypeState, previous?: PreviousVersion): void {
+    const { subscriptions } = typeState;
+    const isWildcard = hasWildcard(type, typeState);
+    // The listeners are API listeners, which Envoy does not accept from a server.
+    const matchesNothing = type === 'Listener' && this.#client.node.kind === 'envoy';
+    const matches = matchesNothing ? [] : (this.#wildcard?.services ?? []);
+    const names = [...typeState.names].flatMap((name) =>
+      isWildcard && name === WILDCARD ? matches.map(formatResourceName) : name,
+    );
     const subscribe = (name: string): Subscription =>
       subscriptions.get(name) ?? {
         type,
@@ -124,15 +179,42 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
         sent: undefined,
       };
     typeState.subscriptions = new Map(names.map((name) => [name, subscribe(name)]));
-    this.#types.set(type, typeState);
+    typeState.isResponseDue = isWildcard;
     this.#haveNamesChanged = true;
-    this.#schedule();
   }
 
-  close(): void {
-    this.#cancelPoll?.();
-    this.#watches.close();
-    this.#untrack?.();
+  /** Watches the catalog for as long as any type has a wildcard. */
+  #updateWildcardWatch(): void {
+    const listWildcards = () => [...this.#types].filter((entry) => hasWildcard(...entry));
+    if (listWildcards().length === 0) {
+      this.#wildcard?.close();
+      this.#wildcard = undefined;
+      return;
+    }
+    this.#wildcard ??= new WildcardWatch({
+      backend: this.#context.backend,
+      time: this.#context.time,
+      client: this.#client,
+      onRead: (haveServicesChanged) => {
+        if (haveServicesChanged) for (const entry of listWildcards()) this.#subscribe(...entry);
+        this.#schedule();
+      },
+      onError: (error) => this.#fail(error),
+    });
+  }
+
+  /**
+   * A denial does not end a stream with a wildcard. Its client asks for the same assignment on every
+   * new stream, until a response has removed the cluster.
+   */
+  #onWatchError(error: unknown, service: string): void {
+    // Without a resource that the client has named, no response of that type could be complete.
+    const isNamed = (['Listener', 'Cluster'] as const)
+      .flatMap((type) => [...(this.#types.get(type)?.names ?? [])])
+      .some((name) => parseResourceName(name)?.service === service);
+    if (isRollcallError(error, 'DENIED') && !isNamed && this.#wildcard?.tryRecordDenial(service))
+      return;
+    this.#fail(error);
   }
 
   #getStatus(): CallerStatus {
@@ -181,63 +263,104 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     this.#haveNamesChanged = false;
     const serviceByName = new Map<string, string>();
     for (const { subscriptions } of this.#types.values())
-      for (const { name, service } of subscriptions.values()) serviceByName.set(name, service);
+      for (const { name, service } of subscriptions.values())
+        if (!this.#wildcard?.isDenied(service)) serviceByName.set(name, service);
     this.#watches.set(serviceByName);
   }
 
   #sendChanges(type: ResourceType, typeState: TypeState): void {
+    if (hasWildcard(type, typeState) && !this.#maySendWildcard(typeState)) return;
     const updates: Update[] = [];
     for (const subscription of typeState.subscriptions.values()) {
       const state = this.#watches.getState(subscription.name);
       if (state === undefined || !this.#maySend(subscription, state)) continue;
       // A stream that is not being read must not cause any encoding.
       if (!this.#writer.hasCapacity()) continue;
-      const resource = getResource(subscription, state, this.#client.node.zone);
+      const resource = getResource(subscription, state, this.#client.node);
       const update = { subscription, state, resource };
       // Each assignment has its own response, which streams share and which stays within the limit.
       if (type !== 'ClusterLoadAssignment') updates.push(update);
       else if (hasChanged(update)) this.#send(type, typeState, [update]);
     }
     // A client deletes the listeners and clusters that a response leaves out.
-    if (updates.length === typeState.subscriptions.size && updates.some(hasChanged))
-      this.#send(type, typeState, updates);
+    if (updates.length < typeState.subscriptions.size) return;
+    const changes = updates.filter(hasChanged);
+    if (changes.length === 0 && !typeState.isResponseDue) return;
+    this.#send(type, typeState, updates);
+    if (type === 'Cluster' && this.#client.node.kind === 'envoy') this.#resendAssignments(changes);
+  }
+
+  /** Envoy does not use a changed cluster until it has received its assignment again. */
+  #resendAssignments(clusters: readonly Update[]): void {
+    const assignments = this.#types.get('ClusterLoadAssignment')?.subscriptions;
+    for (const { subscription } of clusters) {
+      const assignment = assignments?.get(subscription.name);
+      if (assignment !== undefined) assignment.sent = undefined;
+    }
+    this.#schedule();
+  }
+
+  /** Returns whether the list of all services may be sent. If it is too old, it is read again. */
+  #maySendWildcard(typeState: TypeState): boolean {
+    const catalog = this.#wildcard?.catalog;
+    if (catalog === undefined || this.#call.isOver || !this.#writer.hasCapacity()) return false;
+    const { previous } = typeState;
+    if (
+      previous &&
+      !mayReplaceCatalog(catalog, previous.version, this.#getWaitedMs(catalog, previous))
+    ) {
+      this.#wildcard?.refresh();
+      this.#pollLater();
+      return false;
+    }
+    typeState.previous = undefined;
+    advanceVersion(typeState, catalog);
+    return true;
+  }
+
+  /** Returns the time since the client's request, or 0 if the state is not current. */
+  #getWaitedMs({ staleMs }: Pick<ServiceState, 'staleMs'>, previous: PreviousVersion): number {
+    const { time, backend } = this.#context;
+    const isCurrent = staleMs === undefined && backend.isIsolated?.() !== true;
+    return isCurrent ? time.nowMs() - previous.requestedAtMs : 0;
   }
 
   /** Returns whether a state may be sent. If not, it is read again later. */
   #maySend(subscription: Subscription, state: ServiceState): boolean {
     const { type, previous, sent } = subscription;
     if (sent !== undefined) return true;
-    const { time, backend } = this.#context;
-    const isIsolated = backend.isIsolated?.() === true;
+    const isIsolated = this.#context.backend.isIsolated?.() === true;
     const isAssignment = type === 'ClusterLoadAssignment';
     // An empty list fails calls at once. Without one, they wait until the client has moved.
     const isUnconfirmedEmpty = isAssignment && isIsolated && !state.instances.some(isRoutable);
-    const isCurrent = state.staleMs === undefined && !isIsolated;
     const isNewEnough =
       previous === undefined ||
       mayReplace(state, previous.version, {
         isAssignment,
-        waitedMs: isCurrent ? time.nowMs() - previous.requestedAtMs : 0,
+        waitedMs: this.#getWaitedMs(state, previous),
       });
     if (isNewEnough && !isUnconfirmedEmpty) {
       subscription.previous = undefined;
       return true;
     }
-    this.#cancelPoll ??= time.after(CATCH_UP_POLL_MS, () => {
+    this.#pollLater();
+    return false;
+  }
+
+  #pollLater(): void {
+    this.#cancelPoll ??= this.#context.time.after(CATCH_UP_POLL_MS, () => {
       this.#cancelPoll = undefined;
       this.#watches.invalidate();
       this.#schedule();
     });
-    return false;
   }
 
   #send(type: ResourceType, typeState: TypeState, updates: readonly Update[]): void {
     for (const { subscription, state, resource } of updates) {
-      const { clusterEpoch, revision } = state;
-      if (typeState.version?.clusterEpoch !== clusterEpoch || typeState.version.revision < revision)
-        typeState.version = { clusterEpoch, revision };
+      advanceVersion(typeState, state);
       subscription.sent = resource;
     }
+    typeState.isResponseDue = false;
     const resources = updates.map(({ resource }) => resource);
     const response = getResponse(type, resources, formatVersion(getVersionToSend(typeState)));
     if (response.length > XDS_RESPONSE_BYTES_MAX)
@@ -254,6 +377,15 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     // The call closes only when the client has read the status, which it may never do.
     this.close();
   }
+}
+
+function hasWildcard(type: ResourceType, { names }: TypeState): boolean {
+  return type !== 'ClusterLoadAssignment' && names.has(WILDCARD);
+}
+
+function advanceVersion(typeState: TypeState, { clusterEpoch, revision }: Version): void {
+  if (typeState.version?.clusterEpoch !== clusterEpoch || typeState.version.revision < revision)
+    typeState.version = { clusterEpoch, revision };
 }
 
 /**
@@ -290,12 +422,9 @@ function toService(name: string): string {
   );
 }
 
-function hasSameNames(
-  subscriptions: TypeState['subscriptions'],
-  names: readonly string[],
-): boolean {
+function hasSameNames(known: ReadonlySet<string>, names: readonly string[]): boolean {
   const count = names.length < 2 ? names.length : new Set(names).size;
-  return count === subscriptions.size && names.every((name) => subscriptions.has(name));
+  return count === known.size && names.every((name) => known.has(name));
 }
 
 function hasChanged({ subscription, resource }: Update): boolean {

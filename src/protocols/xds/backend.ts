@@ -2,9 +2,14 @@
 
 import type { ViewSubscription } from '../../api/cache/materializer.js';
 import type { Principal } from '../../api/member-fanout.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type {
+  CatalogState,
+  CatalogWaitOptions,
+  ServiceState,
+} from '../../catalog/catalog-reader.js';
 import type { ServiceReport } from '../../model/call-stats.js';
 import type { CallerStatus } from '../../model/subscribers.js';
+import type { XdsClientKind } from '../../model/xds.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
 
 /**
@@ -17,6 +22,7 @@ export interface XdsNode {
   readonly zone: string;
   /** The name and version of the client library, such as "gRPC Go 1.86.0". */
   readonly userAgent: string;
+  readonly kind: XdsClientKind;
 }
 
 /** The authenticated client of one stream. */
@@ -62,6 +68,8 @@ export interface XdsBackend {
    * any other failure ends the stream.
    */
   watchService(service: string, client: XdsClient, onChange: () => void): ServiceWatch;
+  /** A blocking query for the services that the client may read. */
+  waitForCatalog(client: XdsClient, wait: CatalogWaitOptions): Promise<CatalogState>;
   /** Returns a reporter that adds the client's calls to the cluster's call statistics. */
   openCallReporter(client: XdsClient): CallReporter;
   /**

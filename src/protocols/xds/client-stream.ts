@@ -2,9 +2,11 @@
  * What the ADS and LRS streams have in common. The first request identifies the client and may
  * carry its token, so a stream is authenticated then, and not when it opens.
  */
+
 import type { FaultHandler } from '../../api/fault-isolation.js';
 import type { Node } from '../../gen/xds.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
+import { classifyXdsClient } from '../../model/xds.js';
 import { AUTHORIZATION_HEADER } from '../grpc-common/auth-interceptor.js';
 import { getPeerAddress } from '../grpc-common/principal.js';
 import { MalformedRequest, rejectCall } from '../grpc-common/recovery-interceptor.js';
@@ -85,6 +87,7 @@ function decodeNode(node: Node | undefined): XdsNode {
     cluster: toDisplayText(node?.cluster ?? '', NODE_FIELD_LENGTH_MAX),
     zone: toDisplayText(node?.locality?.zone ?? '', NODE_FIELD_LENGTH_MAX),
     userAgent: toDisplayText(userAgent, NODE_FIELD_LENGTH_MAX),
+    kind: classifyXdsClient(userAgent),
   };
 }
 

@@ -1,11 +1,11 @@
 /**
  * Encoded resources and responses that streams share. A change of a service is encoded once for
- * each name and zone, and the same buffer is written to all of its streams.
+ * each name, zone and kind of client, and the same buffer is written to all of its streams.
  */
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
-import type { ResourceType } from './backend.js';
+import type { ResourceType, XdsNode } from './backend.js';
 import { ENCODINGS_PER_SERVICE_MAX } from './limits.js';
 import { encodeAssignment, encodeCluster, encodeListener, parseResourceName } from './resources.js';
 import { TYPE_URLS, xdsCodec } from './schema.js';
@@ -36,12 +36,12 @@ const getEncodings = memoizeWeak((instances: ServiceState['instances']) => {
 export function getResource(
   { type, name }: { readonly type: ResourceType; readonly name: string },
   state: ServiceState,
-  clientZone: string,
+  { zone: clientZone, kind }: Pick<XdsNode, 'zone' | 'kind'>,
 ): Resource {
   const { zones, portNames, resources } = getEncodings(state.instances)(state.settings);
   // Clients choose their zones freely, so those without an instance share one encoding.
   const zone = type === 'ClusterLoadAssignment' && zones.has(clientZone) ? clientZone : '';
-  const key = `${type}/${name}/${zone}`;
+  const key = `${type}/${kind}/${name}/${zone}`;
   let resource = resources.get(key);
   if (resource === undefined) {
     const encodeSettings = type === 'Listener' ? encodeListener : encodeCluster;
@@ -50,8 +50,8 @@ export function getResource(
     const instances = portName === undefined || portNames.has(portName) ? state.instances : [];
     const bytes =
       type === 'ClusterLoadAssignment'
-        ? encodeAssignment(name, { instances, settings: state.settings }, zone)
-        : encodeSettings(name, state.settings);
+        ? encodeAssignment(name, { instances, settings: state.settings }, { zone, kind })
+        : encodeSettings(name, state.settings, kind);
     resource = { name, bytes };
     resources.set(key, resource);
   }

@@ -21,7 +21,7 @@ export const UNAUTHENTICATED_REQUESTS_MAX = 16;
 export const NODE_FIELD_LENGTH_MAX = 256;
 /** Maximum length of a client's reason for rejecting an update, which is logged and listed. */
 export const REJECTION_REASON_LENGTH_MAX = 1_024;
-/** Maximum encoded resources per state of a service: three for each port, and one for each zone. */
+/** Maximum encoded resources per state of a service: a few for each port, zone and client kind. */
 export const ENCODINGS_PER_SERVICE_MAX = 256;
 /** A member is isolated after this long without a leader, which is longer than an election. */
 export const ISOLATED_AFTER_MS = 3_000;
@@ -45,3 +45,7 @@ export const LOAD_REPORT_MS = 5_000;
 export const LOAD_REPORT_BURST = 16;
 /** Maximum calls in one load report: a million per second, which no client reaches. */
 export const LOAD_REPORT_CALLS_MAX = 1_000 * LOAD_REPORT_MS;
+/** Minimum time between a wildcard's reads of the catalog, which changes with every instance. */
+export const WILDCARD_INTERVAL_MS = 1_000;
+/** Maximum time between those reads. A new permission does not end a blocking query. */
+export const WILDCARD_WAIT_MS = 30_000;

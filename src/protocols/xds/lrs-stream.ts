@@ -5,7 +5,7 @@
 import { quotaKey } from '../../admission/fair-share.js';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { type InstanceLoad, toServiceReports } from '../../catalog/load-reports.js';
-import type { LoadStatsRequest } from '../../gen/xds.js';
+import type { ClusterStats, LoadStatsRequest } from '../../gen/xds.js';
 import type { Time } from '../../lib/environment.js';
 import { RateLimiter } from '../../lib/rate-limiter.js';
 import type { ServiceReport } from '../../model/call-stats.js';
@@ -57,7 +57,11 @@ export class LrsStream implements StreamHandler<LoadStatsRequest> {
     const { time, onFault } = this.#context;
     if (this.#pendingCount >= LOAD_REPORT_BURST || !this.#limiter.tryAcquire(time.nowMs()))
       throw overloadedError(`too many load reports: send one every ${LOAD_REPORT_MS} ms`);
-    const loads = parseLoads(request);
+    const loads = parseLoads(
+      this.#client.node.kind === 'envoy'
+        ? request.clusterStats.filter(hasInstanceIds)
+        : request.clusterStats,
+    );
     this.#pendingCount++;
     this.#lastReport = this.#lastReport
       .then(() => this.#report(loads))
@@ -96,8 +100,13 @@ export class LrsStream implements StreamHandler<LoadStatsRequest> {
   }
 }
 
+/** Envoy also reports the clusters that are not Rollcall's, such as that of the xDS server. */
+function hasInstanceIds({ upstreamLocalityStats }: ClusterStats): boolean {
+  return upstreamLocalityStats.some(({ locality }) => locality?.subZone);
+}
+
 /** Returns the rows that have calls. Some clients also send rows of zeros. */
-function parseLoads({ clusterStats }: LoadStatsRequest): LoadsByService {
+function parseLoads(clusterStats: readonly ClusterStats[]): LoadsByService {
   if (clusterStats.length > RESOURCE_NAMES_MAX)
     throw new RollcallError(
       'QUOTA_EXCEEDED',
@@ -105,9 +114,10 @@ function parseLoads({ clusterStats }: LoadStatsRequest): LoadsByService {
     );
   const loadsByService = new Map<string, InstanceLoad[]>();
   let totalCalls = 0;
-  for (const { clusterName, upstreamLocalityStats } of clusterStats) {
-    const service = parseResourceName(clusterName)?.service;
-    if (service === undefined) throw invalidNameError(clusterName, 'the name of a cluster');
+  for (const { clusterName, clusterServiceName, upstreamLocalityStats } of clusterStats) {
+    const name = clusterServiceName || clusterName;
+    const service = parseResourceName(name)?.service;
+    if (service === undefined) throw invalidNameError(name, 'the name of a cluster');
     const loads = loadsByService.get(service) ?? [];
     for (const stats of upstreamLocalityStats) {
       const { locality, totalSuccessfulRequests, totalErrorRequests: failures } = stats;

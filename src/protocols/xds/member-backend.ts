@@ -3,6 +3,7 @@
 import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { ProtocolContext } from '../../api/protocol-adapter.js';
+import type { CatalogState, CatalogWaitOptions } from '../../catalog/catalog-reader.js';
 import { toReportBatches } from '../../catalog/load-reports.js';
 import type { CallerStatus } from '../../model/subscribers.js';
 import type { MemberApi } from '../../server/member-api.js';
@@ -40,6 +41,10 @@ export class MemberXdsBackend implements XdsBackend {
       { ...principal, namespace: this.#namespace },
       onChange,
     );
+  }
+
+  waitForCatalog({ principal }: XdsClient, wait: CatalogWaitOptions): Promise<CatalogState> {
+    return this.#catalogCache.waitForAnyChange({ ...principal, namespace: this.#namespace }, wait);
   }
 
   /** The member checks the `report` permission, as for any other caller. */

@@ -1,7 +1,7 @@
 /**
  * Encodes a service as xDS resources: one Listener, one Cluster and one ClusterLoadAssignment, each
  * named as the client requested. The first two depend only on the service's settings. Their form is
- * what the gRPC clients for Go, Java, Python and Node.js all accept. Has no side effects.
+ * what Envoy and the gRPC clients for Go, Java, Python and Node.js accept. Has no side effects.
  */
 
 import { routeByIpAddress } from '../../catalog/ip-endpoints.js';
@@ -17,6 +17,13 @@ import type { OutlierDetection, RetryPolicy } from '../../gen/xds.js';
 import type { Instance } from '../../model/instance.js';
 import { validateName } from '../../model/path.js';
 import type { ServiceSettings } from '../../model/settings.js';
+import {
+  HASH_KEY_HEADER,
+  HTTP_OPTIONS_KEY,
+  ROUTER_FILTER,
+  type XdsClientKind,
+} from '../../model/xds.js';
+import type { XdsNode } from './backend.js';
 import { TYPE_URLS, toDuration, xdsCodec } from './schema.js';
 
 type Settings = Pick<ServiceSettings, 'policy' | 'fields'>;
@@ -29,8 +36,8 @@ export interface ResourceName {
 
 /** Not a colon, with which a Node.js client fails every call. */
 const PORT_SEPARATOR = '~';
-/** The request header that the `ring-hash` policy hashes. */
-const HASH_KEY_HEADER = 'rollcall-key';
+/** The resource name that subscribes to all listeners or clusters. */
+export const WILDCARD = '*';
 
 const DISCOVERY_TYPE_EDS = 3;
 const API_VERSION_V3 = 2;
@@ -60,6 +67,12 @@ export function parseResourceName(name: string): ResourceName | undefined {
   return validateName(portName) === undefined ? { service, portName } : undefined;
 }
 
+/** Returns the resource name for the main port of a service. */
+export function formatResourceName(service: string): string {
+  const isAmbiguous = service === WILDCARD || service.includes(PORT_SEPARATOR);
+  return isAmbiguous ? `${service}${PORT_SEPARATOR}` : service;
+}
+
 export function encodeListener(name: string, settings: Settings): Buffer {
   const route = {
     cluster: name,
@@ -71,13 +84,13 @@ export function encodeListener(name: string, settings: Settings): Buffer {
   const value = xdsCodec('HttpConnectionManager').encode({
     statPrefix: 'rollcall',
     routeConfig: { name, virtualHosts: [{ name, domains: ['*'], routes }] },
-    httpFilters: [{ name: 'router', typedConfig: { typeUrl: TYPE_URLS.router } }],
+    httpFilters: [{ name: ROUTER_FILTER, typedConfig: { typeUrl: TYPE_URLS.router } }],
   });
   const apiListener = { typeUrl: TYPE_URLS.httpConnectionManager, value };
   return xdsCodec('Listener').encode({ name, apiListener: { apiListener } });
 }
 
-export function encodeCluster(name: string, settings: Settings): Buffer {
+export function encodeCluster(name: string, settings: Settings, kind: XdsClientKind): Buffer {
   return xdsCodec('Cluster').encode({
     name,
     type: DISCOVERY_TYPE_EDS,
@@ -88,17 +101,26 @@ export function encodeCluster(name: string, settings: Settings): Buffer {
     outlierDetection: toOutlierDetection(settings),
     // Always set, because Java does not start reporting if it is added later.
     lrsServer: { self: {} },
+    typedExtensionProtocolOptions: kind === 'envoy' ? encodeProtocolOptions() : {},
   });
+}
+
+/** Makes Envoy use the caller's HTTP version. Its default, HTTP/1.1, fails every gRPC call. */
+function encodeProtocolOptions() {
+  const value = xdsCodec('HttpProtocolOptions').encode({
+    useDownstreamProtocolConfig: { httpProtocolOptions: {}, http2ProtocolOptions: {} },
+  });
+  return { [HTTP_OPTIONS_KEY]: { typeUrl: TYPE_URLS.httpProtocolOptions, value } };
 }
 
 /**
  * Encodes the endpoints for a name that `parseResourceName` accepts. Each instance is a locality of
- * its own, because clients ignore endpoint weights and report load only by locality.
+ * its own, because gRPC ignores endpoint weights and clients report load only by locality.
  */
 export function encodeAssignment(
   name: string,
   state: { readonly instances: readonly Instance[]; readonly settings: Settings },
-  clientZone: string,
+  { zone: clientZone, kind }: Pick<XdsNode, 'zone' | 'kind'>,
 ): Buffer {
   const { endpoints, isSplit } = routeByIpAddress(
     state.instances,
@@ -119,8 +141,8 @@ export function encodeAssignment(
         {
           endpoint: { address: { socketAddress: { address, portValue: port } } },
           healthStatus: HEALTH_STATUS_HEALTHY,
-          // Under RING_HASH, clients multiply this by the locality's weight.
-          loadBalancingWeight: { value: 1 },
+          // Envoy reads only this weight. Under RING_HASH, gRPC multiplies it by the locality's.
+          loadBalancingWeight: { value: kind === 'grpc' ? 1 : weights[i] },
         },
       ],
     })),

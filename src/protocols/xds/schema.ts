@@ -14,6 +14,7 @@ export const TYPE_URLS = {
   cluster: `${ENVOY}.config.cluster.v3.Cluster`,
   assignment: `${ENVOY}.config.endpoint.v3.ClusterLoadAssignment`,
   httpConnectionManager: `${ENVOY}.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager`,
+  httpProtocolOptions: `${ENVOY}.extensions.upstreams.http.v3.HttpProtocolOptions`,
   router: `${ENVOY}.extensions.filters.http.router.v3.Router`,
 } as const;
 
@@ -24,6 +25,7 @@ interface Messages {
   LoadStatsResponse: xds.LoadStatsResponse;
   Listener: xds.Listener;
   HttpConnectionManager: xds.HttpConnectionManager;
+  HttpProtocolOptions: xds.HttpProtocolOptions;
   Cluster: xds.Cluster;
   ClusterLoadAssignment: xds.ClusterLoadAssignment;
 }

@@ -17,7 +17,8 @@ interface Options {
   readonly quotaKey: string;
   /** Called when a state may have changed. */
   readonly onChange: () => void;
-  readonly onError: (error: unknown) => void;
+  /** Called when the watch of a service has failed. It has no state from then on. */
+  readonly onError: (error: unknown, service: string) => void;
 }
 
 interface Entry {
@@ -43,7 +44,7 @@ export class ServiceWatches {
       if (!this.#entries.has(name)) this.#start(name, service);
   }
 
-  /** Returns undefined while the state is loading. Throws if the watch has failed. */
+  /** Returns undefined while the state is loading, and once the watch has failed. */
   getState(name: string): ServiceState | undefined {
     const entry = this.#entries.get(name);
     if (entry === undefined || !entry.isReady || !entry.hasChanged) return entry?.state;
@@ -53,8 +54,8 @@ export class ServiceWatches {
     } catch (error) {
       // A view that was closed can be loaded again, which must not end the stream.
       const wasClosed = error instanceof RollcallError && error.code === 'UNAVAILABLE';
-      if (!wasClosed || entry.state === undefined) throw error;
-      this.#restart(name, entry);
+      if (wasClosed && entry.state !== undefined) this.#restart(name, entry);
+      else this.#fail(name, entry, error);
     }
     return entry.state;
   }
@@ -73,7 +74,7 @@ export class ServiceWatches {
   }
 
   #start(name: string, service: string): void {
-    const { backend, budget, client, quotaKey, onChange, onError } = this.#options;
+    const { backend, budget, client, quotaKey, onChange } = this.#options;
     if (budget.usageByKey.get(quotaKey) >= budget.share)
       throw overloadedError('this client subscribes to too many services: subscribe to fewer');
     let entry: Entry | undefined;
@@ -91,8 +92,14 @@ export class ServiceWatches {
         entry.isReady = true;
         if (isActive()) onChange();
       },
-      (error: unknown) => isActive() && onError(error),
+      (error: unknown) => isActive() && this.#fail(name, entry, error),
     );
+  }
+
+  #fail(name: string, entry: Entry, error: unknown): void {
+    entry.state = undefined;
+    this.#stop(name);
+    this.#options.onError(error, entry.service);
   }
 
   #stop(name: string): void {
@@ -112,7 +119,7 @@ export class ServiceWatches {
         this.#stop(name);
         this.#start(name, entry.service);
       } catch (error) {
-        this.#options.onError(error);
+        this.#options.onError(error, entry.service);
       }
     });
   }

@@ -47,6 +47,20 @@ export function mayReplace(
 }
 
 /**
+ * Like `mayReplace`, for the list of all services. After a restore it waits for the whole minute,
+ * because the backup may lack services that the client is calling.
+ */
+export function mayReplaceCatalog(
+  catalog: Version,
+  clientVersion: Version,
+  waitedMs: number,
+): boolean {
+  if (waitedMs >= RESTORED_SESSION_MS) return true;
+  const isSameEpoch = catalog.clusterEpoch === clientVersion.clusterEpoch;
+  return isSameEpoch && isAtLeast(catalog, clientVersion, waitedMs >= CATCH_UP_MS);
+}
+
+/**
  * Returns whether a state is at least as new as what a client has. `isCaughtUp` means that the
  * state has every change that its cluster made before the client's request. That decides when the
  * revisions do not: an agent's revision does not advance while a service is unchanged, and those of

@@ -83,6 +83,7 @@ function createContext(
   { time, logger }: ListenerDeps,
   { backend, metrics }: XdsOptions,
 ): AdsContext {
+  const openLogThrottle = new RejectionLogThrottle();
   const logThrottle = new RejectionLogThrottle();
   return {
     backend,
@@ -91,6 +92,14 @@ function createContext(
     calls: new Set(),
     scheduler: new RequestScheduler(time),
     watchBudget: new SharedBudget(XDS_WATCHES_MAX),
+    onOpen: ({ address, node: { id, kind, userAgent } }) => {
+      if (kind !== 'other') return;
+      if (!openLogThrottle.shouldLog({ peer: `${address}:`, reason: kind }, time.nowMs())) return;
+      logger.info(
+        { event: 'xds.unweighted_client', peer: address, node: id, userAgent },
+        'an xDS client uses a library that may ignore weights and traffic splits',
+      );
+    },
     onSent: () => metrics.xdsUpdate('sent'),
     onRejected: ({ address, node }, { type, reason }) => {
       metrics.xdsUpdate('rejected');

@@ -31,6 +31,8 @@ import {
 
 const SERVER = fileURLToPath(new URL('../../support/programs/xds/server.mjs', import.meta.url));
 const SCENARIO_TIMEOUT_MS = 400_000;
+/** With this many calls, 3 % and 7 % are 4.6 standard deviations from 5 %. */
+const CANARY_SAMPLE_CALLS = 2_500;
 
 const dir = mkdtempSync(join(tmpdir(), 'rollcall-xds-'));
 const cleanups: (() => unknown)[] = [];
@@ -67,6 +69,7 @@ async function startFixture(options: TestClusterOptions) {
   const run = async (commandLine: string) => {
     const { code, out, err } = await processes.run(...commandLine.split(' '));
     expect(code, `${commandLine}: ${err}`).toBe(0);
+    expect(err, 'every client is recognized as gRPC').not.toContain('may ignore the split');
     return out;
   };
   const startServer = async (id: string, { version = '7', ...rest }: ServerOptions = {}) => {
@@ -118,6 +121,20 @@ class Scenario {
     );
   }
 
+  /** Splits off 5 % for the instance `canary`, and judges a single sample of each client. */
+  async expectCanaryShare(run: (commandLine: string) => Promise<string>): Promise<void> {
+    await run('split web version=8 --weight 5');
+    await Promise.all(
+      [...this.callers].map(async ([language, caller]) => {
+        await caller.sampleUntil((shares) => 'canary' in shares);
+        const { canary = 0 } = await caller.sample(CANARY_SAMPLE_CALLS);
+        recordMeasurement(`${language}, a split at 5 %`, describeShares({ canary }));
+        if (canary < 3 || canary > 7)
+          this.#mismatches.push({ language, text: `a split at 5 %: ${canary} %` });
+      }),
+    );
+  }
+
   listMismatches(language: Language): string[] {
     return this.#mismatches.filter((entry) => entry.language === language).map(({ text }) => text);
   }
@@ -153,6 +170,7 @@ describe('connected to members, while instances change and a member is killed', 
     await scenario.expectShares('weights of 1 : 1 : 3', { a: 20, b: 20, heavy: 60 });
     await run('split web version=8 --weight 0');
     await startServer('canary', { version: '8' });
+    await scenario.expectCanaryShare(run);
     await run('split web version=8 --weight 10');
     await scenario.expectShares('a split at 10 %', { a: 18, b: 18, heavy: 54, canary: 10 });
     await run('split web version=8 --weight 0');
@@ -223,13 +241,17 @@ describe('connected to an agent, while one instance fails every call', () => {
     await scenario.startCallers(rig, `127.0.0.1:${port}`, ['Node.js']);
     await scenario.expectShares('outlier detection', { a: 50, b: 50 });
     await run('drain web/c --reason test');
+    await run('split web version=8 --weight 0');
+    await startServer('canary', { version: '8' });
+    await scenario.expectCanaryShare(run);
+    await run('split web version=8 --weight 0');
     await run('services set web --policy ring-hash');
     await scenario.expectShares('ring-hash with one key', { a: 100 }, { b: 100 });
     await cleanUp();
   }, SCENARIO_TIMEOUT_MS);
 
   test.for(LANGUAGES)(
-    'the %s client applies the settings for retries, outlier detection and ring-hash',
+    'the %s client follows a split, and applies the settings for retries, outlier detection and ring-hash',
     (language, context) => {
       skipIfUnavailable(context, language);
       expect(scenario.listMismatches(language)).toEqual([]);

@@ -1,8 +1,10 @@
-/** Tests `rollcall xds bootstrap`, and what `rollcall why` reports about xDS clients. */
+/** Tests `rollcall xds bootstrap`, and what other commands report about xDS clients. */
+
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { UsageError } from '../../../src/cli/errors.js';
+import { Failure, UsageError } from '../../../src/cli/errors.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { AdsClient } from '../../support/protocols/xds/ads-client.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 async function run(...args: string[]) {
@@ -27,10 +29,20 @@ describe('rollcall xds bootstrap', () => {
   beforeEach(() => void vi.stubEnv('ROLLCALL_TOKEN', TOKEN));
   afterEach(() => void vi.unstubAllEnvs());
 
-  test("names the first endpoint's host, and warns that clients will not use the others", async () => {
-    const { out, notes } = await run('--endpoints', '[::1]:1,10.0.0.2:1', 'xds', 'bootstrap');
-    expect(JSON.parse(out).xds_servers).toMatchObject([{ server_uri: 'dns:///[::1]:18000' }]);
-    expect(notes).toContain('only ::1');
+  test('names the xDS port of a member, and warns that clients will not use the others', async () => {
+    vi.stubEnv('ROLLCALL_TOKEN', '');
+    await using cluster = await startTestCluster({ members: 1, xds: true });
+    const { endpoint } = cluster.members[0]!;
+    const { out, notes } = await run('--endpoints', `[::1]:1,${endpoint}`, 'xds', 'bootstrap');
+    const client = new AdsClient(JSON.parse(out).xds_servers[0].server_uri);
+    expect((await client.request('assignment', ['web']).nextAssignment()).name).toBe('web');
+    expect(notes).toContain('only 127.0.0.1');
+  });
+
+  test('fails if the member does not serve xDS', async () => {
+    vi.stubEnv('ROLLCALL_TOKEN', '');
+    await using cluster = await startTestCluster({ members: 1 });
+    await expect(bootstrap('--endpoints', cluster.endpoints.join())).rejects.toThrow(Failure);
   });
 
   test('with --agent names the loopback port without TLS', async () => {
@@ -102,4 +114,21 @@ describe('rollcall why', () => {
     const lines = out.split('\n').filter((line) => line.startsWith('xDS'));
     expect(lines).toEqual(patterns.map((pattern) => expect.stringMatching(pattern)));
   });
+});
+
+test('split and rollout name the xDS callers of all members that may ignore the split', async () => {
+  await using cluster = await startTestCluster({ xds: true });
+  const client = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS });
+  const getNotes = async (line: string) =>
+    (await run('--endpoints', cluster.endpoints.join(), ...line.split(' '))).notes;
+  for (const port of [7, 8])
+    await client.register('web', { address: '127.0.0.1', port, tags: { version: `${port}` } });
+  for (const [i, userAgentName] of ['gRPC Rust tonic-xds', '', 'envoy', 'gRPC Go'].entries())
+    await new AdsClient(cluster.members[i % 3]!.xds, { node: { id: `app${i}`, userAgentName } })
+      .request('assignment', ['web'])
+      .nextAssignment();
+  const named = ': app0 (gRPC Rust tonic-xds), app1 (unknown library).';
+  expect(await getNotes('split web version=8 --weight 5')).toContain(named);
+  expect(await getNotes('split web version=8 --weight 0')).toBe('');
+  expect(await getNotes('rollout start web version=8 --detach')).toContain(named);
 });

@@ -31,15 +31,15 @@ export class XdsCaller {
   }
 
   /** Returns the shares of the next calls. */
-  async sample(): Promise<Shares> {
+  async sample(count = SAMPLE_CALLS): Promise<Shares> {
     const from = this.results.length;
     const isComplete = () => {
       const { child, stderr } = this.program;
       if (child.exitCode !== null) throw new Error(`the client exited: ${stderr}`);
-      return this.results.length >= from + SAMPLE_CALLS;
+      return this.results.length >= from + count;
     };
-    await until(isComplete, `${SAMPLE_CALLS} calls`, SAMPLE_TIMEOUT_MS);
-    const ids = this.results.slice(from, from + SAMPLE_CALLS);
+    await until(isComplete, `${count} calls`, (SAMPLE_TIMEOUT_MS * count) / SAMPLE_CALLS);
+    const ids = this.results.slice(from, from + count);
     const toPercent = (id: string) =>
       (100 * ids.filter((other) => other === id).length) / ids.length;
     return Object.fromEntries([...new Set(ids)].sort().map((id) => [id, toPercent(id)]));

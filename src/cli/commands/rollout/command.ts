@@ -28,6 +28,7 @@ import { REASON_HELP } from '../../instance-actions.js';
 import { isDataFormat, parseDurationOption, parseName } from '../../option-parsers.js';
 import { note, printLine, printObject, printText } from '../../output.js';
 import { requireSettings } from '../../service-settings.js';
+import { warnOfUnweightedCallers } from '../../unweighted-callers.js';
 import { warnAboutDeniedReports } from '../calls.js';
 import { parseVersion } from '../split.js';
 import {
@@ -225,6 +226,7 @@ async function runStart(
   if (!isNew) note('this rollout is already in progress, and keeps its steps and limits');
   for (const warning of listStartWarnings(service, rollout, healthyCount, calls.services[0]))
     note(warning);
+  await warnOfUnweightedCallers(client, service);
   if (!flags.detach) return displayProgress(client, service, rollout, verify);
   printRollout(rollout);
   note(describeDetached(service, rollout));

@@ -4,6 +4,7 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
+import { RollcallError } from '../../../../src/model/errors.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { RESTORED_SESSION_MS } from '../../../../src/model/limits.js';
 import type { CallerStatus } from '../../../../src/model/subscribers.js';
@@ -11,6 +12,7 @@ import type { XdsBackend } from '../../../../src/protocols/xds/backend.js';
 import {
   CATCH_UP_MS,
   RESOURCE_NAMES_MAX,
+  WILDCARD_INTERVAL_MS,
   XDS_WATCHES_MAX,
 } from '../../../../src/protocols/xds/limits.js';
 import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
@@ -38,6 +40,8 @@ class ScriptedBackend implements XdsBackend {
   readonly listeners = new Set<() => void>();
   readonly callers = new Set<() => CallerStatus>();
   readonly #states = new Map<string, ServiceState>();
+  readonly denied = new Set<string>();
+  catalogReads = 0;
   hasLeader = true;
   readonly isIsolated = () => !this.hasLeader;
 
@@ -49,8 +53,24 @@ class ScriptedBackend implements XdsBackend {
     this.listeners.add(onChange);
     return {
       ready: async () => {},
-      getState: () => this.#states.get(service) ?? toState([], 1),
+      getState: () => {
+        if (this.denied.has(service)) throw new RollcallError('DENIED', service);
+        return this.#states.get(service) ?? toState([], 1);
+      },
       stop: () => void this.listeners.delete(onChange),
+    };
+  };
+
+  readonly waitForCatalog: XdsBackend['waitForCatalog'] = async () => {
+    this.catalogReads++;
+    const services = [...this.#states]
+      .map(([name, { instances }]) => [name, instances] as const)
+      .filter(([name, instances]) => instances.length > 0 && !this.denied.has(name));
+    const newest = [...this.#states.values()].sort((a, b) => b.revision - a.revision)[0];
+    return {
+      ...(newest ?? toState([], 1)),
+      services: new Map(services),
+      versionPolicies: new Map(),
     };
   };
 
@@ -307,5 +327,87 @@ test('an assignment that clients cannot receive fails the stream', async () => {
   const { backend, open } = await setUp();
   backend.set('web', toState(['x'.repeat(4_000_000)], 2));
   const { responses } = open().request('assignment', ['web']);
+  expect((await responses.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
+});
+
+const ENVOY = { node: { userAgentName: 'envoy' } };
+
+test('a wildcard gets new services, and loses one a minute after its last instance', async () => {
+  const { backend, time, open } = await setUp();
+  const client = open(ENVOY).request('cluster', []);
+  expect(await client.nextClusters()).toEqual([]);
+  client.request('cluster', []);
+  backend.set('web', toState(['a'], 2));
+  expect(await client.nextClusters()).toEqual(['web']);
+  backend.set('web', toState([], 3));
+  backend.set('a~b', toState(['a'], 4));
+  expect(await client.nextClusters()).toEqual(['web', 'a~b~']);
+  await time.advance(RESTORED_SESSION_MS);
+  expect(await client.nextClusters()).toEqual(['a~b~']);
+});
+
+test('a wildcard for listeners gets those of all services, but none for Envoy', async () => {
+  const { backend, open } = await setUp();
+  backend.set('web', toState(['a'], 2));
+  expect((await open().request('listener', []).responses.next()).resources).toHaveLength(1);
+  expect((await open(ENVOY).request('listener', []).responses.next()).resources).toEqual([]);
+});
+
+test('"*" combines with names, and an empty list after names ends the wildcard', async () => {
+  const { backend, time, open } = await setUp();
+  backend.set('web', toState(['a'], 2));
+  const client = open().request('cluster', ['*', 'db']);
+  expect(await client.nextClusters()).toEqual(['web', 'db']);
+  client.request('cluster', []);
+  await eventually(() => backend.listeners.size === 0);
+  const { catalogReads } = backend;
+  await time.advance(3 * WILDCARD_INTERVAL_MS);
+  await expectNoUpdate(open({ node: { userAgentName: 'gRPC Go' } }).request('listener', []));
+  expect(backend.catalogReads).toBe(catalogReads);
+});
+
+test.for([
+  ['that is behind', toState(['a'], 4), CATCH_UP_MS],
+  ['after a restore', toRestoredState(['a'], []), RESTORED_SESSION_MS],
+] as const)("a server %s waits before it replaces a wildcard's clusters", async ([, state, ms]) => {
+  const { backend, time, open } = await setUp();
+  backend.set('web', state);
+  const client = open(ENVOY).request('cluster', [], { versionInfo: 'c.1:5' });
+  await eventually(() => backend.listeners.size === 1);
+  await client.request('assignment', ['barrier']).nextAssignment();
+  await time.advance(ms);
+  expect(await client.nextClusters()).toEqual(['web']);
+});
+
+test('Envoy gets an unchanged assignment again after its cluster has changed', async () => {
+  const { backend, open } = await setUp();
+  backend.set('web', toState(['a'], 2));
+  const client = open(ENVOY);
+  await client.request('cluster', []).nextClusters();
+  await client.request('assignment', ['web']).nextAssignment();
+  backend.set('web', {
+    ...toState(['a'], 3),
+    settings: { ...UNSET_SETTINGS, policy: 'ring-hash' },
+  });
+  await client.nextClusters();
+  expect((await client.nextAssignment()).ids).toEqual(['a']);
+});
+
+test('a wildcard stream survives the request for an assignment that it may no longer read', async () => {
+  const { backend, open } = await setUp();
+  for (const service of ['web', 'db']) backend.set(service, toState(['a'], 2));
+  backend.denied.add('db');
+  const client = open(ENVOY).request('cluster', []).request('assignment', ['db']);
+  expect(await client.nextClusters()).toEqual(['web']);
+  expect((await client.request('assignment', ['db', 'web']).nextAssignment()).name).toBe('web');
+  backend.denied.clear();
+  expect(await client.nextClusters()).toEqual(['web', 'db']);
+  expect((await client.nextAssignment()).name).toBe('db');
+});
+
+test('a wildcard that matches too many services fails the stream', async () => {
+  const { backend, open } = await setUp();
+  for (const name of names(RESOURCE_NAMES_MAX + 1)) backend.set(name, toState(['a'], 2));
+  const { responses } = open(ENVOY).request('cluster', []);
   expect((await responses.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
 });

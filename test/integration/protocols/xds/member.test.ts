@@ -63,6 +63,22 @@ describe('with enforced access rules', () => {
     expect(failure?.code).toBe(status.UNAUTHENTICATED);
   });
 
+  test('a wildcard needs a role, may match nothing, and ends when its token is revoked', async () => {
+    const { admin, access, token, listen } = await setUp();
+    await admin.register('db', { address: '10.0.0.1', port: 80 });
+    const address = await listen({});
+    const anonymous = new AdsClient(address).request('cluster', []);
+    expect((await anonymous.responses.end())?.code).toBe(status.PERMISSION_DENIED);
+    const client = new AdsClient(address, inMetadata(token)).request('cluster', []);
+    expect(await client.nextClusters()).toEqual([]);
+    await register(admin, 'a');
+    expect(await client.nextClusters()).toEqual(['web']);
+    await access.remove('token', 'app');
+    // The status depends on whether the catalog or the token is checked first.
+    const code = expect.toBeOneOf([status.PERMISSION_DENIED, status.UNAUTHENTICATED]);
+    await expect(client.nextClusters()).rejects.toMatchObject({ code });
+  });
+
   test('a client certificate has the roles of its identity', async () => {
     const { access, listen } = await setUp();
     await access.setRoles('cert:app', ['caller']);

@@ -54,6 +54,13 @@ export class AdsClient {
     return this.send({ ...fields, typeUrl: TYPE_URLS[type], resourceNames });
   }
 
+  /** Returns the names in the next response, which must have clusters. */
+  async nextClusters(): Promise<string[]> {
+    const { typeUrl, resources } = await this.responses.next();
+    if (typeUrl !== TYPE_URLS.cluster) throw new Error(`unexpected response: ${typeUrl}`);
+    return resources.map(({ value }) => xdsCodec('Cluster').decode(value).name);
+  }
+
   /** Returns the next response, which must be an assignment, with the IDs of its instances. */
   async nextAssignment() {
     const { typeUrl, resources, versionInfo, nonce } = await this.responses.next();

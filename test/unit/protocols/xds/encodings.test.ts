@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
 import { getResource, getResponse } from '../../../../src/protocols/xds/encodings.js';
+import { xdsCodec } from '../../../../src/protocols/xds/schema.js';
 import { instance } from '../../../support/builders/instance.js';
 
 test('streams share one response for each zone with instances, and one for all other zones', () => {
@@ -15,7 +16,11 @@ test('streams share one response for each zone with instances, and one for all o
     since: () => undefined,
   };
   const respond = (zone: string, version = 'c.1:1') =>
-    getResponse(type, [getResource({ type, name: 'web' }, { ...state }, zone)], version);
+    getResponse(
+      type,
+      [getResource({ type, name: 'web' }, { ...state }, { zone, kind: 'grpc' })],
+      version,
+    );
   expect(new Set(['a', 'x', 'a', 'y', ''].map((zone) => respond(zone))).size).toBe(2);
   expect(respond('a', 'c.1:2')).not.toEqual(respond('a'));
 });
@@ -25,6 +30,17 @@ test('ports that no instance has do not each cost a pass over the instances', ()
   const web = Object.defineProperty(instance({ id: 'a' }), 'address', { get: getAddress });
   const state = { instances: [web], settings: UNSET_SETTINGS } as unknown as ServiceState;
   for (const name of ['web~p1', 'web~p2'])
-    getResource({ type: 'ClusterLoadAssignment', name }, state, '');
+    getResource({ type: 'ClusterLoadAssignment', name }, state, { zone: '', kind: 'grpc' });
   expect(getAddress).not.toHaveBeenCalled();
+});
+
+test("Envoy gets an instance's weight on its endpoint, while gRPC gets 1 for the same state", () => {
+  const instances = [instance({ address: '10.0.0.1', weight: 300 })];
+  const state = { instances, settings: UNSET_SETTINGS } as unknown as ServiceState;
+  const weights = (['grpc', 'envoy'] as const).map((kind) => {
+    const type = 'ClusterLoadAssignment';
+    const { bytes } = getResource({ type, name: 'web' }, state, { zone: '', kind });
+    return xdsCodec(type).decode(bytes).endpoints[0]!.lbEndpoints[0]!.loadBalancingWeight!.value;
+  });
+  expect(weights).toEqual([1, 300]);
 });

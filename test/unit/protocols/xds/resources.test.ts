@@ -23,7 +23,11 @@ function assign(rows: readonly Partial<Instance>[], { name = 'web', zone = '', f
   const instances = rows.map((row, i) =>
     instance({ id: 'abcdef'[i]!, address: `10.0.0.${i + 1}`, port: 80, ...row }),
   );
-  const bytes = encodeAssignment(name, { instances, settings: { ...NO_SETTINGS, fields } }, zone);
+  const bytes = encodeAssignment(
+    name,
+    { instances, settings: { ...NO_SETTINGS, fields } },
+    { zone, kind: 'grpc' },
+  );
   const { clusterName, endpoints } = xdsCodec('ClusterLoadAssignment').decode(bytes);
   expect(clusterName).toBe(name);
   return endpoints.map(({ locality, loadBalancingWeight, priority, lbEndpoints }) => {
@@ -35,12 +39,15 @@ function assign(rows: readonly Partial<Instance>[], { name = 'web', zone = '', f
 
 function decodeRoute(fields: Fields, policy = '') {
   const { apiListener } = xdsCodec('Listener').decode(encodeListener('web~a', { policy, fields }));
-  const { routeConfig } = xdsCodec('HttpConnectionManager').decode(apiListener!.apiListener!.value);
+  const { routeConfig, httpFilters } = xdsCodec('HttpConnectionManager').decode(
+    apiListener!.apiListener!.value,
+  );
+  expect(httpFilters).toMatchObject([{ name: 'envoy.filters.http.router' }]);
   return routeConfig!.virtualHosts[0]!.routes[0]!.route!;
 }
 
 const decodeCluster = (fields: Fields, policy = '') =>
-  xdsCodec('Cluster').decode(encodeCluster('web~a', { policy, fields }));
+  xdsCodec('Cluster').decode(encodeCluster('web~a', { policy, fields }, 'grpc'));
 
 it.each([
   ['web', { service: 'web' }],

@@ -1,25 +1,30 @@
-/** `rollcall xds bootstrap`: prints the file that tells a gRPC client where its xDS server is. */
+/** `rollcall xds bootstrap`: prints the file that tells gRPC or Envoy where its xDS server is. */
+
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
-import { InvalidArgumentError } from 'commander';
-import { findTls } from '../../client/find-endpoints.js';
+import { InvalidArgumentError, Option } from 'commander';
+import { findTls } from '../../../client/find-endpoints.js';
 import {
   extractHost,
   formatHostPort,
   isLoopback,
   parseEndpoint,
   parseHostPort,
-} from '../../lib/net/address.js';
-import { LISTENERS } from '../../protocols/listener-definitions.js';
-import { type Command, resolveEndpoints } from '../command-helpers.js';
-import { UsageError } from '../errors.js';
-import { note, printObject } from '../output.js';
+  parseIp,
+} from '../../../lib/net/address.js';
+import { LISTENERS } from '../../../protocols/listener-definitions.js';
+import { type Command, resolveEndpoints, withClient } from '../../command-helpers.js';
+import { Failure, UsageError } from '../../errors.js';
+import { note, printObject } from '../../output.js';
+import { buildEnvoyBootstrap, buildGrpcBootstrap, type TlsFiles } from './bootstrap-files.js';
 
 const XDS_PORT = LISTENERS.find(({ name }) => name === 'xds')!.port;
+const ENVOY_LISTEN_DEFAULT = '127.0.0.1:10000';
 const PROBE_TIMEOUT_MS = 1_000;
 
 interface BootstrapFlags {
   readonly server?: string;
+  readonly envoy?: string;
   readonly agent?: true;
   readonly zone?: string;
   readonly nodeId?: string;
@@ -28,13 +33,18 @@ interface BootstrapFlags {
 
 export function addXds(program: Command): void {
   const command: Command = program
-    .child('xds', 'set up gRPC clients in any language to dial xds:///SERVICE')
+    .child('xds', 'set up Envoy, or gRPC clients that dial xds:///SERVICE')
     .examples([['bootstrap > xds.json', 'then set GRPC_XDS_BOOTSTRAP=xds.json']])
-    .child('bootstrap', 'print the bootstrap file for gRPC clients')
+    .child('bootstrap', 'print the bootstrap file for gRPC clients or Envoy')
     .option(
       '--server <host:port>',
-      `xDS server, best a DNS name of all members (default: the first endpoint's host, port ${XDS_PORT})`,
+      'xDS server, best a DNS name of all members (default: that of the member that responds)',
       parseServer,
+    )
+    .addOption(
+      new Option('--envoy [ip:port]', 'print a file for Envoy, which listens at this address')
+        .preset(ENVOY_LISTEN_DEFAULT)
+        .argParser(parseListenAddress),
     )
     .option('--agent', "use the agent on the client's host, without TLS")
     .option('--zone <zone>', "the client's zone, whose instances it prefers")
@@ -43,6 +53,7 @@ export function addXds(program: Command): void {
     .action((flags: BootstrapFlags) => printBootstrap(command, flags))
     .examples([
       ['> xds.json', 'then set GRPC_XDS_BOOTSTRAP=xds.json'],
+      ['--envoy > envoy.json', 'then run envoy -c envoy.json'],
       ['--agent --zone a', 'through the local agent'],
       ['--server rollcall.example.com:18000', 'fail over between members'],
       ['--token-file checkout.token --with-credentials', 'with access control'],
@@ -55,40 +66,41 @@ function parseServer(text: string): string {
   return server;
 }
 
+function parseListenAddress(text: string): string {
+  const address = parseEndpoint(text);
+  if (address !== undefined && parseIp(extractHost(address)) !== undefined) return address;
+  throw new InvalidArgumentError(`Expected IP:PORT, such as ${ENVOY_LISTEN_DEFAULT}.`);
+}
+
 async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<void> {
-  const server = flags.server ?? chooseServer(command, flags);
-  const channelCredentials = toChannelCredentials(flags);
+  const server = flags.server ?? (await findServer(command, flags));
+  const tls = findTlsFiles(flags);
   const token = await readToken(flags);
-  if (flags.withCredentials && token === undefined && !channelCredentials.config?.certificate_file)
+  if (flags.withCredentials && token === undefined && !tls?.certificate_file)
     throw new UsageError(
       '--with-credentials found no token or client certificate to include',
       'add --token-file, or --cert and --key; an agent accepts only a token',
     );
-  const isExposed = channelCredentials.type === 'insecure' && !isLoopback(extractHost(server));
+  const isExposed = tls === undefined && !isLoopback(extractHost(server));
   if (token !== undefined && isExposed && process.env.ROLLCALL_INSECURE !== 'true')
     throw new UsageError(
       `clients would send the token to ${server} in plaintext`,
       'use TLS with --ca, use --agent, or allow it with --insecure',
     );
-  const bootstrap = {
-    // One entry only: clients do not reliably fail over to a second one.
-    xds_servers: [
-      {
-        server_uri: `dns:///${server}`,
-        channel_creds: [channelCredentials],
-        server_features: ['xds_v3'],
-      },
-    ],
-    // Node.js clients require both an ID and a locality.
-    node: {
-      id: flags.nodeId ?? hostname(),
-      locality: { zone: flags.zone ?? '' },
-      ...(token !== undefined && { metadata: { token } }),
-    },
+  // Node.js clients require both an ID and a locality.
+  const node = {
+    id: flags.nodeId ?? hostname(),
+    locality: { zone: flags.zone ?? '' },
+    ...(token !== undefined && { metadata: { token } }),
   };
+  const config = { server, tls, node };
+  const bootstrap =
+    flags.envoy === undefined
+      ? buildGrpcBootstrap(config)
+      : buildEnvoyBootstrap(config, flags.envoy);
   await printObject(bootstrap, 'json');
   // An administrator's certificate in the environment is easily included by accident.
-  const certificate = channelCredentials.config?.certificate_file;
+  const certificate = tls?.certificate_file;
   if (token !== undefined && certificate)
     note(
       `note: clients get the roles of both the token and ${certificate}; for the token alone, run this command without a client certificate`,
@@ -97,38 +109,47 @@ async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<
     note("note: the file has no token; add --with-credentials to include this command's");
   if (process.env.ROLLCALL_NAMESPACE)
     note("note: the file names no namespace; clients use their token's, or the listener's");
-  // Members do not advertise their xDS port, so the default is only an assumption.
+  // Behind a load balancer or a port mapping, the member's own port may be unreachable.
   if (flags.server === undefined && !flags.agent) await warnIfUnreachable(server);
 }
 
-function chooseServer(command: Command, { agent }: BootstrapFlags): string {
+async function findServer(command: Command, { agent }: BootstrapFlags): Promise<string> {
   if (agent) return formatHostPort('127.0.0.1', XDS_PORT);
+  const { name, endpoint, xdsPort } = await withClient(command, (client) => client.status());
+  if (xdsPort === 0)
+    throw new Failure(
+      `the member ${name} does not serve xDS`,
+      'start members with --xds, or use --agent or --server',
+    );
   const hosts = [...new Set(resolveEndpoints(command).map(extractHost))];
+  // A single name may stand for all members, so it is preferred to the address of one.
+  const isOneName = hosts.length === 1 && parseIp(hosts[0]!) === undefined;
+  const host = isOneName ? hosts[0]! : extractHost(endpoint);
   if (hosts.length > 1)
-    note(`note: clients will use only ${hosts[0]}; set --server to a DNS name of all members`);
-  return formatHostPort(hosts[0]!, XDS_PORT);
+    note(`note: clients will use only ${host}; set --server to a DNS name of all members`);
+  return formatHostPort(host, xdsPort);
 }
 
 async function warnIfUnreachable(server: string): Promise<void> {
-  const { findConnectError } = await import('../../health/probes/probe.js');
+  const { findConnectError } = await import('../../../health/probes/probe.js');
   const error = await findConnectError(parseHostPort(server)!, PROBE_TIMEOUT_MS);
   if (error === undefined) return;
   note(
-    `note: cannot connect to ${server} (${error}); set --server to the xds address that a member printed at startup, or start members with --xds`,
+    `note: cannot connect to ${server} (${error}); set --server to the address at which clients reach the xDS port`,
   );
 }
 
 /** Credentials are opt-in, because this command often runs with an administrator's. */
 async function readToken({ withCredentials }: BootstrapFlags): Promise<string | undefined> {
   if (!withCredentials) return undefined;
-  const { createTokenSource } = await import('../../client/core/token.js');
+  const { createTokenSource } = await import('../../../client/core/token.js');
   return createTokenSource(undefined)?.()?.reveal();
 }
 
-function toChannelCredentials({ agent, withCredentials }: BootstrapFlags) {
+function findTlsFiles({ agent, withCredentials }: BootstrapFlags): TlsFiles | undefined {
   const tls = agent ? undefined : findTls();
-  if (tls === undefined) return { type: 'insecure' };
-  const config = {
+  if (tls === undefined) return undefined;
+  return {
     ...(tls.ca && { ca_certificate_file: toPath('ROLLCALL_CA', tls.ca) }),
     ...(withCredentials &&
       tls.certificate &&
@@ -137,7 +158,6 @@ function toChannelCredentials({ agent, withCredentials }: BootstrapFlags) {
         private_key_file: toPath('ROLLCALL_KEY', tls.key),
       }),
   };
-  return { type: 'tls', config };
 }
 
 function toPath(variable: string, value: string | Uint8Array): string {

@@ -1,0 +1,268 @@
+/**
+ * Tests an unmodified Envoy against a real member and an agent, with the output of
+ * `rollcall xds bootstrap --envoy`.
+ */
+import { once } from 'node:events';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { createServer, get, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { Client, credentials } from '@grpc/grpc-js';
+import {
+  afterAll,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
+import { AgentProcess } from '../../support/agent/process.js';
+import type { CommandOrReason } from '../../support/consul/programs.js';
+import { describeSecured, startDocsMembers } from '../../support/docs/cluster.js';
+import { recordMeasurement } from '../../support/fault-injection/drill.js';
+import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { COMPILE_TIMEOUT_MS, Program, removeDir } from '../../support/system/languages.js';
+import { Process } from '../../support/system/processes.js';
+import { installEnvoy } from '../../support/xds/programs.js';
+
+const GRPC_SERVER = fileURLToPath(
+  new URL('../../support/programs/xds/server.mjs', import.meta.url),
+);
+const SERVERS = ['a member', 'an agent'] as const;
+const SAMPLE_CALLS = 1_000;
+
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-envoy-'));
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 45_000, interval: 100 });
+let command: CommandOrReason;
+
+vi.setConfig({ testTimeout: 180_000 });
+beforeAll(async () => {
+  command = await installEnvoy(dir);
+}, COMPILE_TIMEOUT_MS);
+beforeEach((context) => skipIfMissing(context, typeof command === 'string' ? command : undefined));
+afterAll(() => removeDir(dir));
+
+/** Returns the body of a successful response, or else the status. */
+async function request(port: number, host: string, headers = {}): Promise<string> {
+  const outgoing = get({ host: '127.0.0.1', port, headers: { ...headers, host } });
+  const [response] = (await once(outgoing, 'response')) as [IncomingMessage];
+  const body = await text(response);
+  return response.statusCode === 200 ? body : `${response.statusCode}`;
+}
+
+async function startFixture(server: (typeof SERVERS)[number]) {
+  const cluster = await startDocsMembers({ xds: true });
+  onTestFinished(() => cluster.close());
+  const run = async (line: string, role = 'admin', cwd = dir) => {
+    const { code, out, err } = await new Process(line.split(' '), await cluster.createEnv(role), {
+      cwd,
+    }).ended;
+    expect(code, `${line}: ${err}`).toBe(0);
+    return out;
+  };
+  const [port = 0] = await freePorts(1);
+  let bootstrap = `xds bootstrap --envoy 127.0.0.1:${port}`;
+  if (server === 'an agent') {
+    const agent = new AgentProcess(cluster.endpoints);
+    const tokenFile = join(dir, 'agent.token');
+    writeFileSync(tokenFile, (await cluster.createEnv('admin')).ROLLCALL_TOKEN ?? '', {
+      mode: 0o600,
+    });
+    await agent.start(
+      ...(cluster.caFile ? ['--ca', cluster.caFile, '--token-file', tokenFile] : []),
+    );
+    bootstrap += ` --agent --server 127.0.0.1:${agent.ports.xds}`;
+  }
+  /** Registers an HTTP server that responds with its ID. */
+  const startServer = async (service: string, id: string, version = '7', status = 200) => {
+    const backend = createServer((_, response) => response.writeHead(status).end(id));
+    await once(backend.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => backend.close().closeAllConnections());
+    const { address, port: backendPort } = backend.address() as AddressInfo;
+    const instance = { address, port: backendPort, tags: { version } };
+    await cluster.admin.register(service, instance, { id, static: true });
+  };
+  const call = (host: string) => request(port, host);
+  /** Returns the number of calls for each result. */
+  const sample = async (host: string, count = 100, headers = {}) => {
+    const counts: Record<string, number> = {};
+    for (let i = 0; i < count; i++) {
+      const result = await request(port, host, headers);
+      counts[result] = (counts[result] ?? 0) + 1;
+    }
+    return counts;
+  };
+  return { cluster, port, bootstrap, run, startServer, call, sample };
+}
+
+function startEnvoy(bootstrap: string): Program {
+  const file = join(dir, 'envoy.json');
+  writeFileSync(file, bootstrap);
+  const envoy = new Program(
+    [...command, '-c', file, '--disable-hot-restart', '--concurrency', '1'],
+    dir,
+  );
+  onTestFinished(async ({ task }) => {
+    await envoy.kill();
+    if (task.result?.state === 'fail') console.error(envoy.stderr.slice(-4_000));
+    expect(
+      envoy.stderr.match(/.*(rejected|initial fetch timed out|deprecated option).*/g),
+    ).toBeNull();
+  });
+  return envoy;
+}
+
+/** Replaces CDS with a cluster that has default settings, and adds a wildcard for listeners. */
+function withStaticCluster(bootstrap: string): string {
+  const config = JSON.parse(bootstrap);
+  const { ads_config } = config.dynamic_resources;
+  config.dynamic_resources = { ads_config, lds_config: { ads: {} } };
+  const eds_cluster_config = { service_name: 'web', eds_config: { ads: {} } };
+  config.static_resources.clusters.push({ name: 'shop', type: 'EDS', eds_cluster_config });
+  return JSON.stringify(config);
+}
+
+describe.for(SERVERS)('connected to %s', (server) => {
+  test.for([
+    ['the printed file', 'web', String],
+    ['a static EDS cluster', 'shop', withStaticCluster],
+  ] as const)(
+    'with %s, a 5 percent split gets 3 to 7, and calls are reported',
+    async ([title, host, edit]) => {
+      const { cluster, bootstrap, run, startServer, call, sample } = await startFixture(server);
+      await startServer('web', 'a');
+      await run('split web version=8 --weight 0');
+      await startServer('web', 'canary', '8');
+      startEnvoy(edit(await run(bootstrap)));
+      await poll(() => call(host)).toBe('a');
+      await run('split web version=8 --weight 50');
+      await poll(() => sample(host)).toHaveProperty('canary');
+      // This update changes only the weights.
+      await run('split web version=8 --weight 5');
+      await poll(async () => (await sample(host)).a).toBeGreaterThan(70);
+      const { a = 0, canary = 0 } = await sample(host, SAMPLE_CALLS);
+      recordMeasurement(`Envoy, ${server}, ${title}`, `canary ${canary} of ${SAMPLE_CALLS}`);
+      expect(a + canary).toBe(SAMPLE_CALLS);
+      expect(canary / SAMPLE_CALLS).toBeGreaterThanOrEqual(0.03);
+      expect(canary / SAMPLE_CALLS).toBeLessThanOrEqual(0.07);
+      await poll(async () => {
+        await call(host);
+        return cluster.admin.calls();
+      }).toMatchObject({ services: [{ service: 'web', failures: 0 }] });
+    },
+  );
+
+  test('Envoy follows a new service, a change of policy, and a drain after the member restarts', async () => {
+    const { cluster, bootstrap, run, startServer, call, sample } = await startFixture(server);
+    startEnvoy(await run(bootstrap));
+    await poll(() => call('web')).toBe('503');
+    for (const id of ['a', 'b']) await startServer('web', id);
+    const listResults = async () =>
+      Object.keys(await sample('web:80', 20, { 'rollcall-key': 'user-1' }))
+        .sort()
+        .join();
+    await poll(listResults).toBe('a,b');
+    await run('services set web --policy ring-hash');
+    await poll(listResults).toMatch(/^[ab]$/);
+    const chosen = await listResults();
+    await cluster.processes.kill('r1');
+    expect(await listResults()).toBe(chosen);
+    await cluster.processes.startAll();
+    await run(`drain web/${chosen} --reason test`);
+    await poll(listResults).toBe(chosen === 'a' ? 'b' : 'a');
+    await startServer('db', 'c');
+    await poll(() => call('db')).toBe('c');
+  });
+});
+
+test('Envoy forwards gRPC calls to a service, and no call to its xDS server', async () => {
+  const { cluster, port, bootstrap, run, call } = await startFixture('a member');
+  const backend = new Program(
+    [process.execPath, GRPC_SERVER, cluster.endpoints.join(), '{"id":"a"}'],
+    dir,
+  );
+  onTestFinished(() => backend.kill());
+  const file = await run(bootstrap);
+  startEnvoy(file);
+  const callGrpc = (authority: string) =>
+    new Promise((resolve) => {
+      const options = { 'grpc.default_authority': authority };
+      const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), options);
+      client.makeUnaryRequest(
+        '/test.Backend/GetId',
+        () => Buffer.alloc(0),
+        String,
+        '',
+        (error, id) => {
+          client.close();
+          resolve(error ?? id);
+        },
+      );
+    });
+  await poll(() => callGrpc('web')).toBe('a');
+  expect(await call(JSON.parse(file).static_resources.clusters[0].name)).toBe('400');
+});
+
+test('a rollout with only Envoy as caller rolls a failing version back from its load reports', async () => {
+  const { bootstrap, run, startServer, call, sample } = await startFixture('a member');
+  await startServer('web', 'a');
+  await run('split web version=8 --weight 0');
+  await startServer('web', 'canary', '8', 500);
+  startEnvoy(await run(bootstrap));
+  await poll(() => call('web')).toBe('a');
+  await run('rollout start web version=8 --steps 10,100 --detach');
+  await poll(() => sample('web')).toHaveProperty('500');
+  await poll(() => sample('web')).toEqual({ a: 100 });
+  expect(await run('rollout status web')).toContain('was rolled back');
+});
+
+describeSecured('Envoy', async () => {
+  test.for(SERVERS)(
+    '%s sends only the services that the token may read, as its rules change',
+    async (server) => {
+      const { cluster, bootstrap, run, startServer, call } = await startFixture(server);
+      const allow = (...services: string[]) =>
+        cluster.admin.admin.access.setRole(
+          'edge',
+          services.map((name) => `read /services/${name}`),
+        );
+      const callAll = () => Promise.all(['web', 'db', 'mail'].map(call));
+      await allow('web', 'db');
+      await startServer('mail', 'c');
+      const envoy = startEnvoy(await run(`${bootstrap} --with-credentials`, 'edge'));
+      await poll(callAll).toEqual(['503', '503', '503']);
+      await Promise.all([startServer('web', 'a'), startServer('db', 'b')]);
+      await poll(callAll).toEqual(['a', 'b', '503']);
+      await allow('web', 'mail');
+      await poll(callAll).toEqual(['a', '503', 'c']);
+      await startServer('web', 'd');
+      await poll(() => call('web')).toBe('d');
+      const logStart = envoy.stderr.length;
+      await cluster.admin.admin.access.remove('token', 'example-edge');
+      await poll(() => envoy.stderr.slice(logStart)).toMatch(/StreamAggregatedResources.* closed/);
+      expect(await call('mail')).toBe('c');
+    },
+  );
+
+  test('a member that is named by DNS accepts a client certificate', async () => {
+    const { cluster, bootstrap, run, startServer, call } = await startFixture('a member');
+    const certs = dirname(cluster.caFile!);
+    await startServer('web', 'a');
+    await run('cert client edge', 'admin', dirname(certs));
+    await cluster.admin.admin.access.setRoles('cert:edge', ['caller']);
+    const server = `localhost:${cluster.processes.members[0]!.xdsPort}`;
+    const pair = `--cert ${certs}/edge.crt --key ${certs}/edge.key`;
+    const config = JSON.parse(
+      await run(`${bootstrap} --server ${server} ${pair} --with-credentials`),
+    );
+    config.node.metadata = undefined;
+    startEnvoy(JSON.stringify(config));
+    await poll(() => call('web')).toBe('a');
+  });
+});
