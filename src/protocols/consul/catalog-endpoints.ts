@@ -226,5 +226,7 @@ export function createCatalogRoutes<Deps extends CatalogDeps>(
     { ...createStatusRoute('/v1/catalog/datacenters', () => [DATACENTER]), isPublic: true },
     { ...createStatusRoute('/v1/status/leader', getLeader), isPublic: true },
     createStatusRoute('/v1/status/peers', getPeers),
+    // Health checks use this route to see that an agent responds.
+    { verb: 'GET', path: '/', handle: () => ({ body: 'Consul Agent' }), isPublic: true },
   ];
 }

@@ -3,7 +3,6 @@
  * without an agent. Nobody runs their checks: a check has the status that was last written.
  */
 import * as v from 'valibot';
-import { expectQueryResult } from '../../api/operation.js';
 import { servicePath } from '../../codec/instance.js';
 import { truncateOutput } from '../../health/check-output.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
@@ -217,17 +216,7 @@ async function deregister(request: CompatRequest, deps: CompatDeps) {
   for (const instance of [...services, ...entries])
     if (ServiceID === '' || getConsulServiceData(instance)?.id === ServiceID)
       await agent.deregister(instance);
-  if (ServiceID === '' && entries.length > 0) await endSessions(Node, request, deps);
   return jsonResponse(true);
-}
-
-/** Ends the sessions of a node with the client's own permissions, as `session/destroy` would. */
-function endSessions(host: string, request: CompatRequest, deps: CompatDeps): Promise<void> {
-  return deps.withClient(toPrincipal(request), async (client) => {
-    const response = await client.read({ type: 'lockSessions', filter: { host } });
-    for (const { uuid } of expectQueryResult(response, 'lockSessions').sessions)
-      await client.write({ kind: 'closeLockSession', uuid }, 0);
-  });
 }
 
 export const CATALOG_WRITE_ROUTES: readonly CompatRoute[] = [

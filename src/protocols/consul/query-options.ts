@@ -27,6 +27,8 @@ export function toPrincipal({
   const namespace = query.get('ns') ?? '';
   const validationError = validateNamespaceName(namespace || DEFAULT_NAMESPACE);
   if (validationError !== undefined) throw invalidArgument(`ns: ${validationError}`);
+  if (query.get('peer'))
+    throw invalidArgument(`peer "${query.get('peer')}" is not supported by Rollcall: omit it`);
   const datacenter = query.get('dc') || DATACENTER;
   if (datacenter !== DATACENTER)
     throw new RollcallError(

@@ -58,7 +58,14 @@ export const SERVICE_FIELDS = {
   EnableTagOverride: FLAG,
   Kind: unsupported(STRING, NO_MESH),
   Proxy: unsupported(OBJECT, NO_MESH),
-  Connect: unsupported(OBJECT, NO_MESH),
+  // An empty `SidecarService` is not a zero value: it asks for a sidecar with the defaults.
+  Connect: unsupported(
+    fields({
+      Native: FLAG,
+      SidecarService: v.optional(v.never(`is not supported by Rollcall: ${NO_MESH}`)),
+    }),
+    NO_MESH,
+  ),
   SocketPath: unsupported(STRING, 'register a Port'),
   Locality: unsupported(OBJECT, 'set "zone" in Meta'),
 };

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { expectQueryResult } from '../../api/operation.js';
 import { sleep } from '../../lib/time/timeout.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import { isHostEntry } from '../../model/host-checks.js';
 import { NO_INDEX } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
 import type {
@@ -108,6 +109,28 @@ async function resolveChecks(
   return Promise.all(checks);
 }
 
+/** Throws if the node is unknown. A session on a node of `catalog/register` ends with that node. */
+async function resolveNode(
+  request: CompatRequest,
+  deps: CompatDeps,
+  { agent, host }: { readonly agent: Agent; readonly host: string },
+): Promise<SessionCheck[]> {
+  // Behind a load balancer, `agent/self` may have given the name of another member.
+  if (deps.service.members().some(({ status }) => status.name === host)) return [];
+  const entry = (await agent.list()).find((item) => isHostEntry(item) && !item.checks);
+  if (entry !== undefined) return [{ service: entry.service, id: entry.id, checkId: '' }];
+  const query = {
+    type: 'hosts',
+    name: host,
+    recordsOnly: false,
+    limit: 1,
+    after: undefined,
+  } as const;
+  const response = await deps.withClient(toPrincipal(request), (client) => client.read(query));
+  if (expectQueryResult(response, 'hosts').hosts.length > 0) return [];
+  throw createSessionError('Missing node registration');
+}
+
 async function create(
   request: CompatRequest,
   deps: CompatDeps,
@@ -122,6 +145,8 @@ async function create(
       : getNodeAgent({ name: host, address: '' }, request, deps);
   for (const part of [body, ...body.ServiceChecks]) agent.requireNamespace(part);
   const checks = await resolveChecks(request, deps, { agent, host, checkIds });
+  if (host !== memberName && host !== request.agentHost)
+    checks.push(...(await resolveNode(request, deps, { agent, host })));
   // A member's clients are anywhere, so an agent that has the member's name says nothing about them.
   const endsWithAgent = spec.endsWithAgent && (host !== memberName || host === request.agentHost);
   const uuid = randomUUID();

@@ -14,7 +14,7 @@ const ROUTES = [
   ...createConsulApi({ allowlist: new CheckAllowlist(undefined), trustedProxies: [] }).routes,
   ...EUREKA_API.routes,
 ];
-const PUBLIC_PATHS = ['/v1/catalog/datacenters', '/v1/status/leader'];
+const PUBLIC_PATHS = ['/', '/v1/catalog/datacenters', '/v1/status/leader'];
 const GRANTS = {
   web: ['register web'],
   reader: ['read web', 'read Shop', 'read gone'],

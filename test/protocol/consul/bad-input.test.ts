@@ -105,6 +105,7 @@ test.each([
   [{ Weights: { Warning: 1 } }, ['Weights', 'Passing']],
   [{ Weights: { Passing: 70_000 } }, ['Weights.Passing', '65535']],
   [{ Kind: 'connect-proxy' }, ['Kind']],
+  [{ Connect: { sidecar_service: {} } }, ['SidecarService']],
   [{ Connect: { Native: true } }, ['Connect']],
   [{ Proxy: { DestinationServiceName: 'db' } }, ['Proxy']],
   [{ SocketPath: '/run/a' }, ['SocketPath']],
@@ -169,4 +170,8 @@ test.each([
   ['has a Meta key __proto__', '{"Name":"a","Port":1,"Meta":{"__proto__":"x"}}'],
 ])('a body that %s is refused with 400', async (_, body) => {
   expect((await consul.request(`/v1/${REGISTER}`, { method: 'PUT', body })).status).toBe(400);
+});
+
+test("a query for a peer's instances is refused, and does not get the local ones", async () => {
+  expect((await consul.request('/v1/health/service/web?peer=other')).status).toBe(400);
 });

@@ -49,6 +49,7 @@ test('a node is listed without services until it is deregistered, which ends its
   await put('catalog/deregister', { Node: 'bare' });
   expect(await get('session/list')).toMatchObject([{ Node: 'a' }]);
   expect(await get('catalog/node/bare')).toBeNull();
+  expect((await consul.put('session/create', { Node: 'bare', Checks: [] })).status).toBe(500);
 });
 
 test("a node's TTL check applies to its earlier and later services, and to no others", async () => {
