@@ -113,6 +113,6 @@ export class Site {
       'm1',
     ]);
     for (const name of MEMBERS)
-      this.start(name, name === 'm1' ? [] : ['--join', `${addressOf('m1')}:8656`]);
+      this.start(name, name === 'm1' ? INITIAL : ['--join', `${addressOf('m1')}:8656`]);
   }
 }
