@@ -56,6 +56,7 @@ export const SLICES = {
   },
   'compat/consul': { debian: ['golang-go'] },
   'compat/consul-locks': { debian: ['iproute2'] },
+  'compat/consul-migration': { debian: ['iproute2', 'systemd', 'curl', 'jq'] },
   'compat/containers': {
     debian: ['iproute2', 'iptables', 'podman', 'runc', 'netavark', 'docker.io', 'busybox-static'],
   },

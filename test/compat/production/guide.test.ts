@@ -2,23 +2,15 @@
  * Runs the code blocks of docs/guides/production.md on a workstation and four hosts with a real
  * systemd, and then checks what the guide promises. `scp` is replaced by a local copy.
  */
-import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, test } from 'vitest';
-import {
-  buildSingleExecutable,
-  checkSeaPrerequisites,
-} from '../../../scripts/release/one-file.mjs';
-import { describeMissingSystemdSupport, SystemdHost } from '../../support/clusters/systemd-host.js';
-import { until } from '../../support/fault-injection/drill.js';
-import { Hosts } from '../../support/network/hosts.js';
+
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { checkSeaPrerequisites } from '../../../scripts/release/one-file.mjs';
+import { describeMissingSystemdSupport } from '../../support/clusters/systemd-host.js';
+import { Site } from '../../support/docs/site.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
-import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 import { hasCommand, readCodeBlocks } from '../../support/system/languages.js';
 
-const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster', import.meta.url));
 const RUNBOOK = new URL('../../../docs/operations/runbook.md', import.meta.url);
 const MEMBERS = ['host1', 'host2', 'host3'];
 const ADDRESSES = { host1: '10.0.0.1', host2: '10.0.0.2', host3: '10.0.0.3', monitor: '10.0.0.9' };
@@ -32,86 +24,15 @@ const MACHINES: Readonly<Record<string, readonly string[]>> = {
   '# On the monitoring host, as root': ['monitor'],
 };
 const CALL_WEB = 'curl -s --fail --proxy 127.0.0.1:8658 http://web.rollcall.internal/';
-const WAIT_MS = 180_000;
 
-/** Stands in for `scp [-r] FILE... root@ADDRESS:PATH`. ~/hosts/ADDRESS links to root's home. */
-const SCP = `#!/bin/bash
-target=\${!#}
-address=\${target%%:*}
-exec cp "\${@:1:$#-1}" ~/hosts/"\${address#root@}/\${target#*:}"
-`;
-
-class Site {
-  readonly #home = temporaryDirectory();
-  readonly #hosts = new Hosts();
-  readonly #enterByMachine = new Map<string, readonly string[]>();
-
-  async boot(): Promise<void> {
-    onTestFinished(() => this.#hosts.close());
-    await this.#createWorkstation();
-    for (const [name, address] of Object.entries(ADDRESSES)) {
-      this.#hosts.add(name, `${address}/24`);
-      this.#hosts.ip(name, 'route', 'add', 'default', 'dev', 'eth0');
-      const host = await SystemdHost.boot(this.#hosts, name, INSTALLED_UNITS);
-      this.#enterByMachine.set(name, host.enter);
-      symlinkSync(host.home, join(this.#home, 'hosts', address));
-    }
-  }
-
-  async #createWorkstation(): Promise<void> {
-    const home = this.#home;
-    for (const name of ['bin', 'hosts', 'clone/release'])
-      mkdirSync(join(home, name), { recursive: true });
-    writeFileSync(join(home, 'bin', 'scp'), SCP, { mode: 0o755 });
-    cpSync(CLUSTER_DIR, join(home, 'clone', 'cluster'), { recursive: true });
-    await buildSingleExecutable(join(home, 'clone', 'release'), '0.0.0');
-    // Each script continues in the directory and with the variables that the previous one left.
-    const saveState = `trap '{ export -p; echo "cd $PWD"; } > ~/state' EXIT`;
-    writeFileSync(join(home, 'state'), 'cd ~/clone\n');
-    writeFileSync(join(home, 'profile'), `unset BASH_ENV\n. ~/state\n${saveState}\n`);
-    this.#hosts.add('workstation', '10.0.0.100/24');
-    const network = ['ip', 'netns', 'exec', this.#hosts.getNamespaceName('workstation')];
-    const env = [`HOME=${home}`, `PATH=${home}/bin:/usr/bin:/bin`, `BASH_ENV=${home}/profile`];
-    this.#enterByMachine.set('workstation', [...network, 'env', '-i', ...env]);
-  }
-
-  /** Runs a script and returns its output. Rejects if any command in it fails. */
-  run(machine: string, script: string): Promise<string> {
-    // The shell ignores -e for a command before `&&`.
-    const bash = ['bash', '--norc', '-ec', script.replaceAll(' && ', '; ')];
-    const [program, ...args] = [...this.#enterByMachine.get(machine)!, ...bash];
-    return new Promise((resolve, reject) => {
-      execFile(program!, args, { timeout: WAIT_MS }, (error, out, err) => {
-        if (error === null) resolve(out);
-        else reject(new Error(`failed on ${machine}:\n${script}\n${out}${err}`));
-      });
-    });
-  }
-
-  async followGuide(): Promise<void> {
-    for (const { language, text } of readCodeBlocks('docs/guides/production.md')) {
-      const machines = MACHINES[text.split('\n')[0]!];
-      if (language !== 'sh' || machines === undefined)
-        throw new Error(`this block does not say where it runs:\n${text}`);
-      // `doctor` exits with 1 if this machine is busy. The test checks its other results.
-      const script = text.replace(/^rollcall doctor$/m, '$& > doctor.txt || [ $? = 1 ]');
-      for (const machine of machines) await this.#runWithJournal(machine, script);
-    }
-  }
-
-  async #runWithJournal(machine: string, script: string): Promise<void> {
-    await this.run(machine, script).catch(async (error: Error) => {
-      const host = machine === 'workstation' ? MEMBERS[0]! : machine;
-      throw new Error(`${error.message}\n${await this.run(host, 'journalctl --lines 40')}`);
-    });
-  }
-
-  async untilOutput(machine: string, script: string, text: string): Promise<void> {
-    const hasText = async () => {
-      const output = await this.run(machine, `${script} || true; sleep 0.5`);
-      return output.includes(text);
-    };
-    await until(hasText, `\`${script}\` prints "${text}" on ${machine}`, WAIT_MS);
+async function followGuide(site: Site): Promise<void> {
+  for (const { language, text } of readCodeBlocks('docs/guides/production.md')) {
+    const machines = MACHINES[text.split('\n')[0]!];
+    if (language !== 'sh' || machines === undefined)
+      throw new Error(`this block does not say where it runs:\n${text}`);
+    // `doctor` exits with 1 if this machine is busy. The test checks its other results.
+    const script = text.replace(/^rollcall doctor$/m, '$& > doctor.txt || [ $? = 1 ]');
+    for (const machine of machines) await site.runWithJournal(machine, script);
   }
 }
 
@@ -162,9 +83,9 @@ test('the production guide yields a secured cluster with a service, alerts and b
   const missingTool = TOOLS.find((command) => !hasCommand(command));
   skipIfMissing(context, missingTool ?? describeMissingSystemdSupport() ?? checkSeaPrerequisites());
   const site = new Site();
-  await site.boot();
+  await site.boot(ADDRESSES, INSTALLED_UNITS);
 
-  await site.followGuide();
+  await followGuide(site);
 
   const passedChecks = await site.run('workstation', 'grep ^ok doctor.txt');
   expect(passedChecks.split(/\W+/)).toEqual(

@@ -1,0 +1,86 @@
+/** A workstation and hosts with a real systemd, on which tests run the code blocks of a guide. */
+import { execFile } from 'node:child_process';
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { onTestFinished } from 'vitest';
+import { buildSingleExecutable } from '../../../scripts/release/one-file.mjs';
+import { SystemdHost } from '../clusters/systemd-host.js';
+import { until } from '../fault-injection/drill.js';
+import { Hosts } from '../network/hosts.js';
+import { temporaryDirectory } from '../runner/temporary-directory.js';
+
+const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster', import.meta.url));
+const WAIT_MS = 180_000;
+
+/** Stands in for `scp [-r] FILE... root@ADDRESS:PATH`. ~/hosts/ADDRESS links to root's home. */
+const SCP = `#!/bin/bash
+target=\${!#}
+address=\${target%%:*}
+exec cp "\${@:1:$#-1}" ~/hosts/"\${address#root@}/\${target#*:}"
+`;
+
+export class Site {
+  readonly #home = temporaryDirectory();
+  readonly #hosts = new Hosts();
+  readonly #enterByMachine = new Map<string, readonly string[]>();
+
+  /** `units` are the installed units that the hosts can start. */
+  async boot(addresses: Readonly<Record<string, string>>, units: readonly string[]): Promise<void> {
+    onTestFinished(() => this.#hosts.close());
+    await this.#createWorkstation();
+    for (const [name, address] of Object.entries(addresses)) {
+      this.#hosts.add(name, `${address}/24`);
+      this.#hosts.ip(name, 'route', 'add', 'default', 'dev', 'eth0');
+      const host = await SystemdHost.boot(this.#hosts, name, units);
+      this.#enterByMachine.set(name, host.enter);
+      symlinkSync(host.home, join(this.#home, 'hosts', address));
+    }
+  }
+
+  async #createWorkstation(): Promise<void> {
+    const home = this.#home;
+    for (const name of ['bin', 'hosts', 'clone/release'])
+      mkdirSync(join(home, name), { recursive: true });
+    writeFileSync(join(home, 'bin', 'scp'), SCP, { mode: 0o755 });
+    cpSync(CLUSTER_DIR, join(home, 'clone', 'cluster'), { recursive: true });
+    await buildSingleExecutable(join(home, 'clone', 'release'), '0.0.0');
+    // Each script continues in the directory and with the variables that the previous one left.
+    const saveState = `trap '{ export -p; echo "cd $PWD"; } > ~/state' EXIT`;
+    writeFileSync(join(home, 'state'), 'cd ~/clone\n');
+    writeFileSync(join(home, 'profile'), `unset BASH_ENV\n. ~/state\n${saveState}\n`);
+    this.#hosts.add('workstation', '10.0.0.100/24');
+    const network = ['ip', 'netns', 'exec', this.#hosts.getNamespaceName('workstation')];
+    const env = [`HOME=${home}`, `PATH=${home}/bin:/usr/bin:/bin`, `BASH_ENV=${home}/profile`];
+    this.#enterByMachine.set('workstation', [...network, 'env', '-i', ...env]);
+  }
+
+  /** Runs a script and returns its output. Rejects if any command in it fails. */
+  run(machine: string, script: string): Promise<string> {
+    // The shell ignores -e for a command before `&&`.
+    const bash = ['bash', '--norc', '-ec', script.replaceAll(' && ', '; ')];
+    const [program, ...args] = [...this.#enterByMachine.get(machine)!, ...bash];
+    return new Promise((resolve, reject) => {
+      execFile(program!, args, { timeout: WAIT_MS }, (error, out, err) => {
+        if (error === null) resolve(out);
+        else reject(new Error(`failed on ${machine}:\n${script}\n${out}${err}`));
+      });
+    });
+  }
+
+  /** Like `run`, but an error includes the journal of the host, or of host1 for the workstation. */
+  runWithJournal(machine: string, script: string): Promise<string> {
+    return this.run(machine, script).catch(async (error: Error) => {
+      const host = machine === 'workstation' ? 'host1' : machine;
+      throw new Error(`${error.message}\n${await this.run(host, 'journalctl --lines 40')}`);
+    });
+  }
+
+  async untilOutput(machine: string, script: string, text: string): Promise<void> {
+    const hasText = async () => {
+      const output = await this.run(machine, `${script} || true; sleep 0.5`);
+      return output.includes(text);
+    };
+    await until(hasText, `\`${script}\` prints "${text}" on ${machine}`, WAIT_MS);
+  }
+}
