@@ -109,7 +109,8 @@ async function startMirror(context: TestContext) {
   /** The second copy shows that the pass that made the first has also done its removals. */
   const synchronize = async () => {
     for (const Name of [randomUUID(), randomUUID()]) {
-      await send('agent/service/register', { Name, Port: 2 });
+      // These have no port, which Consul allows.
+      await send('agent/service/register', { Name });
       await until(() => isCopied(Name), 'a new service is copied');
     }
   };
@@ -228,7 +229,7 @@ test(
       .trim()
       .split('\n');
     expect(lines.sort().reverse().join('\n')).toMatchInlineSnapshot(`
-      "would mirror 4 instances from consul://ADDRESS, read as token ID with rules ID
+      "would mirror 5 instances from consul://ADDRESS, read as token ID with rules ID
       will not carry over:
         token ID (Master Token): not copied; give its programs a Rollcall token
         token ID (Anonymous Token): not copied; give its programs a Rollcall token
@@ -237,7 +238,7 @@ test(
         service mesh on c1: Connect is not supported
         service db on rds: its node has no agent; send its catalog/register request to Rollcall
         prepared query nearest: not supported; look up the service
-        portless/portless@c1: port 0 is outside 1..65535
+        node check disk on c1: its program needs "register _hosts"; remove it from Consul when the host moves
         key a//b: it would be stored as a/b; rename it
         intention web to mesh: Connect is not supported
         check service:alias on c1: alias checks are not supported; use an HTTP, TCP, gRPC, TTL or script check"

@@ -1,5 +1,7 @@
 /** Lists what a running Consul has that a migration to Rollcall does not carry over. */
+
 import { isRollcallError } from '../../../model/errors.js';
+import { HOSTS_SERVICE } from '../../../model/host-checks.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../../model/limits.js';
 import { keyToText, normalizeKey, textToKey } from '../../../protocols/consul/kv/keys.js';
 import { messageWithoutCode } from '../../../rpc/error-conversion.js';
@@ -76,7 +78,9 @@ function describeInstanceGaps({ Node, Service, Checks }: ConsulHealthEntry): rea
     .map((reason) => `service ${Service.ID} on ${Node.Node}: ${reason}`);
 }
 
-function describeCheckGap({ CheckID, Node, Type = '' }: Fields): string | false {
+function describeCheckGap({ CheckID, Node, ServiceID, Type = '' }: Fields): string | false {
+  if (Type === 'ttl' && !ServiceID)
+    return `node check ${CheckID} on ${Node}: its program needs "register ${HOSTS_SERVICE}"; remove it from Consul when the host moves`;
   const reason =
     Type === 'script'
       ? 'a script check works only in a service file, and runs as the user of the agent'

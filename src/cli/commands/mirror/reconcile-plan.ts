@@ -3,9 +3,10 @@
  * I/O.
  */
 
-import { validateSpec } from '../../../catalog/registration-spec.js';
+import { mayLackPort, validateSpec } from '../../../catalog/registration-spec.js';
 import type { InstanceFields } from '../../../client/index.js';
 import { instancePath } from '../../../codec/instance.js';
+import { HOSTS_SERVICE } from '../../../model/host-checks.js';
 import { type Instance, pickRegistrationFields } from '../../../model/instance.js';
 import { MIRRORED_FROM } from '../../../model/instance-extension.js';
 import { validateName } from '../../../model/path.js';
@@ -146,6 +147,8 @@ export class InstanceCopier {
     const errors = [...unusable];
     for (const instance of instances) {
       if (instance.tags[MIRRORED_FROM] !== undefined) continue;
+      // A node check is already in its instances' state, and would affect a local host of that name.
+      if (instance.service === HOSTS_SERVICE) continue;
       const { path, spec, validationError } = this.#copy(instance);
       if (validationError !== undefined)
         errors.push(`${instance.service}/${instance.id}: ${validationError}`);
@@ -160,7 +163,8 @@ export class InstanceCopier {
     if (cached !== undefined) return cached;
     assertStringFields(instance);
     const spec = toTaggedCopy(instance, this.#tag);
-    const validationError = validateSpec(spec) ?? validateName(spec.id);
+    const validationError =
+      validateSpec(spec, mayLackPort(spec.protocolData)) ?? validateName(spec.id);
     const copy = { path: instancePath(spec.service, spec.id), spec, validationError };
     this.#cache.set(instance, copy);
     return copy;

@@ -123,3 +123,16 @@ test('a copy with protocol data requires the operate permission', async () => {
   await admin.register('web', COPY, { id: 'a', protocolData });
   expect(await admin.getProtocolData('/services/web/a')).toEqual(protocolData);
 });
+
+test('a service without a port is copied, and a node check only as the state of its instances', async () => {
+  const [source, target] = [await startMember(), await startMember()];
+  await source.consul.send('PUT', '/v1/agent/check/register', '{"Name":"disk","TTL":"1h"}');
+  await source.consul.send('PUT', '/v1/agent/service/register', '{"ID":"a","Name":"web"}');
+  const stop = startMirror(target.client, new ClusterSource([source.address]));
+  expect(await waitForCopy(target.client, 'old-a@127.0.0.1')).toMatchObject({
+    port: 0,
+    state: 'DOWN',
+  });
+  await stop();
+  expect((await target.client.instances('_hosts')).instances).toEqual([]);
+});
