@@ -72,7 +72,10 @@ test("a copy from another cluster has Consul's ID, tags and checks, and follows 
   expect((await target.consul.send('GET', '/v1/health/service/web')).body).toMatchObject([
     {
       Service: { ID: 'a', Tags: service.Tags },
-      Checks: [{ CheckID: 'db', Status: 'critical', Output: 'unreachable' }],
+      Checks: [
+        { CheckID: 'serfHealth' },
+        { CheckID: 'db', Status: 'critical', Output: 'unreachable' },
+      ],
     },
   ]);
 });
