@@ -160,7 +160,10 @@ export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: S
  */
 export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boolean {
   if (host.agentName === undefined) return false;
-  const canReclaim = host.isAgentRunning && truth.reachesQuorum(host);
+  const canReclaim =
+    host.isAgentRunning &&
+    truth.reachesQuorum(host) &&
+    truth.nowMs() >= host.changedAtMs + NOTICE_MS;
   const hadNamesake = () =>
     [...truth.hosts.values()].some(
       (other) => other !== host && other.isClone && other.agentName === host.agentName,
