@@ -10,6 +10,8 @@ export const KV_ROOT = '/kv';
 export const AGENT_CHECK_ID = 'serfHealth';
 /** Maximum number of checks of a lock session. It bounds the size of the session's row. */
 export const LOCK_SESSION_CHECKS_MAX = 16;
+/** The longest lock-delay, as in Consul. */
+export const LOCK_DELAY_MS_MAX = 60_000;
 /**
  * How long no lock can be acquired after a restore or recovery, which may have lost any holder. It
  * is twice Patroni's default lease, and also covers the session and lock-delay of `consul lock`.

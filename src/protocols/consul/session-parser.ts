@@ -1,13 +1,16 @@
 /** Parses the body of `PUT /v1/session/create`. */
 import * as v from 'valibot';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
-import { AGENT_CHECK_ID, LOCK_SESSION_CHECKS_MAX } from '../../model/key-locks.js';
+import {
+  AGENT_CHECK_ID,
+  LOCK_DELAY_MS_MAX,
+  LOCK_SESSION_CHECKS_MAX,
+} from '../../model/key-locks.js';
 import { DURATION, fields, list, parseBody, STRING, TEXT } from './request-body.js';
 
 /** These bounds are Consul's. */
 const TTL_MS_MIN = 10_000;
 const TTL_MS_MAX = 24 * 3_600_000;
-const LOCK_DELAY_MS_MAX = 60_000;
 /** Consul takes a smaller number for seconds, and any other for nanoseconds. */
 const LOCK_DELAY_NANOSECONDS_MIN = 1_000;
 /** Go's client omits a lock-delay of 0, so programs send this one to mean none. */

@@ -5,7 +5,7 @@
 import type { LockSessionRow } from '../../codec/key-locks.js';
 import type { Cause } from '../../model/event.js';
 import { NO_SESSION } from '../../model/id-types.js';
-import type { SessionCheck } from '../../model/key-locks.js';
+import { LOCK_DELAY_MS_MAX, type SessionCheck } from '../../model/key-locks.js';
 import { NULL_DATA } from '../../model/node.js';
 import { comparePaths } from '../../model/path.js';
 import { OPEN_ACCESS } from '../acl.js';
@@ -49,7 +49,22 @@ export function endDependentSessions(context: ApplyContext): void {
         endLockSession(row, 'expiry', context);
   if (sessionChange?.type !== 'ended') return;
   for (const row of state.lockSessions.listDependents(sessionChange.session))
+    endWithAgent(row, context);
+}
+
+/**
+ * A holder without a lock-delay, such as Patroni, relies on its timeout, and may still run when its
+ * agent has left. Its timer therefore continues, and the rest of it is the lock-delay.
+ */
+function endWithAgent(row: LockSessionRow, context: ApplyContext): void {
+  const { sessions, keys } = context.state;
+  const { timeoutMs } = sessions.get(row.id)!;
+  if (row.lockDelayMs > 0 || timeoutMs === 0 || keys.pathsOf(row.id).size === 0) {
     endLockSession(row, 'expiry', context);
+    return;
+  }
+  releaseKeys(row, 'expiry', context);
+  if (timeoutMs > LOCK_DELAY_MS_MAX) restartTimeout(row, context, LOCK_DELAY_MS_MAX);
 }
 
 /** Call it when a cluster epoch starts. RESTORE_LOCK_DELAY_MS replaces their lock-delays. */

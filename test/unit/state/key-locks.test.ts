@@ -108,3 +108,22 @@ test('any sequence of commands keeps the invariants, and a rejected one changes 
     { numRuns: 50 },
   );
 });
+
+test.for([
+  [30_000, 30_000],
+  [3_600_000, 60_000],
+] as const)(
+  'without a lock-delay, a lease of %i ms outlasts the agent by up to %i ms',
+  ([timeoutMs, delayMs]) => {
+    const { driver, agent } = setUp();
+    driver.run(openLockSession('patroni', { timeoutMs, lockDelayMs: 0, behavior: 'delete' }));
+    const session = sid(driver.tree.revision);
+    driver.run(acquire('/kv/leader', 'patroni'));
+    driver.run({ kind: 'closeSession' }, undefined, { session: agent });
+    expect(driver.run({ kind: 'renewLockSession', uuid: 'patroni' })).toBe('SESSION_EXPIRED');
+    expect(driver.run(acquire('/kv/leader', 'b'))).toBe('GUARD_FAILED');
+    expect(driver.tree.session(session)?.timeoutMs).toBe(delayMs);
+    driver.expire(session);
+    expect(driver.run(acquire('/kv/leader', 'b'))).toBe('transacted');
+  },
+);
