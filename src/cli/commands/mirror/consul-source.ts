@@ -16,6 +16,7 @@ import { CHECKS_PER_INSTANCE_MAX } from '../../../model/limits.js';
 import {
   encodeConsulServiceData,
   fromConsulWeight,
+  isSecure,
   toCatalogId,
   toInstanceTags,
 } from '../../../protocols/consul-common/metadata.js';
@@ -160,6 +161,7 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): S
   const isDown = (Checks ?? []).some(
     ({ Status, Notes }) => Status === 'critical' || Notes === 'suspect',
   );
+  const instanceTags = toInstanceTags(tags, meta);
   const spec = applySpecDefaults({
     service,
     port,
@@ -168,7 +170,8 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): S
     zone: meta.zone,
     host: Node.Node,
     weight: fromConsulWeight(Weights?.Passing ?? 1),
-    tags: toInstanceTags(tags, meta),
+    protocol: isSecure(instanceTags) ? 'https' : undefined,
+    tags: instanceTags,
     state: isDown ? 'DOWN' : 'UP',
   });
   return { ...spec, protocolData, checks: toCheckReports(Checks ?? []) };

@@ -7,7 +7,7 @@ import { mayLackPort, validateSpec } from '../../../catalog/registration-spec.js
 import type { InstanceFields } from '../../../client/index.js';
 import { instancePath } from '../../../codec/instance.js';
 import { HOSTS_SERVICE } from '../../../model/host-checks.js';
-import { type Instance, pickRegistrationFields } from '../../../model/instance.js';
+import { hasPort, type Instance, pickRegistrationFields } from '../../../model/instance.js';
 import { MIRRORED_FROM } from '../../../model/instance-extension.js';
 import { validateName } from '../../../model/path.js';
 import type { SourceInstance, SourceList } from './source-interface.js';
@@ -115,8 +115,12 @@ export function serializeExtension({ checks = [], protocolData }: SourceInstance
   return JSON.stringify([checks.map(({ id, kind, status }) => [id, kind, status]), protocolData]);
 }
 
-function addressKey({ service, address, port }: SourceInstance): string {
-  return `${service} ${address} ${port}`;
+/** Instances without a port differ only in Consul's service ID, which precedes the "@" of their ID. */
+function addressKey({ service, id, address, port, tags }: SourceInstance): string {
+  if (hasPort({ port })) return `${service} ${address} ${port}`;
+  const tag = tags[MIRRORED_FROM];
+  const sourceId = tag === undefined ? id : id.slice(`${tag}-`.length);
+  return `${service} ${address} 0 ${sourceId.split('@', 1)[0]}`;
 }
 
 interface MirroredInstance {

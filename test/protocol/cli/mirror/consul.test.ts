@@ -82,3 +82,12 @@ test('a timed-out instance that Rollcall\'s Consul API reports as passing with t
   const Checks = [{ CheckID: 'a', Status: 'passing', Notes: 'suspect' }];
   expect(fromConsulEntry({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
 });
+
+test.for([{ Meta: { secure: 'true' } }, { Tags: ['secure=true'] }])(
+  'an instance with %j is mirrored as https',
+  (fields) => {
+    expect(fromConsulEntry({ Node: NODE, Service: { ...SERVICE, ...fields } }).protocol).toBe(
+      'https',
+    );
+  },
+);

@@ -3,6 +3,7 @@
  * registers directly, and otherwise as the copy made by one mirror.
  */
 import { expect, test } from 'vitest';
+import { fromConsulEntry } from '../../../../src/cli/commands/mirror/consul-source.js';
 import {
   InstanceCopier,
   planReconciliation,
@@ -127,4 +128,16 @@ test('a mirror skips the copies of other mirrors and reports instances with an u
   );
   expect([...result.specs.values()]).toMatchObject([{ id: 'm-d', weight: 2 }]);
   expect(result.unusable).toEqual([mentioning('web/b', 'port 0'), mentioning('web/c', '0.0.0.0')]);
+});
+
+test('a worker without a port replaces only its own copy, and not the others of its host', () => {
+  const toWorker = (id: string) =>
+    fromConsulEntry({
+      Node: { Node: 'n1', Address: '10.0.0.1' },
+      Service: { ID: id, Service: 'job', Port: 0 },
+    });
+  const moved = instance({ service: 'job', id: 'a@n1', address: '10.0.0.1', port: 0 });
+  const { specs } = copyInstances('m', toWorker('a'), toWorker('b'));
+  const plan = planReconciliation(specs, { tag: 'm', catalog: byPath(moved), ownCopies: specs });
+  expect(plan.leaves).toEqual(['/services/job/m-a@n1']);
 });
