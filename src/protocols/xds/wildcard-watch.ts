@@ -6,6 +6,7 @@
 import type { CatalogState } from '../../catalog/catalog-reader.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
+import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
 import type { XdsBackend, XdsClient } from './backend.js';
 import { RESOURCE_NAMES_MAX, WILDCARD_INTERVAL_MS, WILDCARD_WAIT_MS } from './limits.js';
@@ -98,7 +99,9 @@ export class WildcardWatch {
     const nowMs = this.#options.time.nowMs();
     let hasChanged = false;
     for (const service of services.keys()) {
-      if (this.#denied.delete(service) || !listed.has(service)) hasChanged = true;
+      if (this.#denied.delete(service)) hasChanged = true;
+      if (service === HOSTS_SERVICE) continue;
+      if (!listed.has(service)) hasChanged = true;
       listed.set(service, undefined);
     }
     for (const [service, sinceMs = nowMs] of listed) {

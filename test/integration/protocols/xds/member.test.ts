@@ -79,6 +79,15 @@ describe('with enforced access rules', () => {
     await expect(client.nextClusters()).rejects.toMatchObject({ code });
   });
 
+  test('a wildcard omits the checks of hosts', async () => {
+    const { admin, access, listen } = await setUp();
+    await admin.register('_hosts', { address: '10.0.0.2', port: 1 });
+    await register(admin, 'a');
+    const token = await access.createToken('envoy', { roles: ['admin'] });
+    const client = new AdsClient(await listen({}), inMetadata(token)).request('cluster', []);
+    expect(await client.nextClusters()).toEqual(['web']);
+  });
+
   test('a client certificate has the roles of its identity', async () => {
     const { access, listen } = await setUp();
     await access.setRoles('cert:app', ['caller']);
