@@ -10,6 +10,7 @@ import type { Check } from '../../health/check-loop.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
 import { findCheck, getMaintenanceReason } from '../../model/extension-changes.js';
 import { type CheckResult, type Probe, pickResult } from '../../model/health-check.js';
+import { isHostEntry } from '../../model/host-checks.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { CheckHosts } from './check-hosts.js';
@@ -56,6 +57,8 @@ export class InstanceTable {
   /** The deregistrations in progress, by key. */
   readonly #removals = new Map<string, Promise<void>>();
   #hostMaintenance: string | undefined;
+  /** Describes a critical node check that the cluster refuses to register, if there is one. */
+  #refusedHostCheck: string | undefined;
   /** The address with which an instance of this host was last seen registered. */
   #detectedAddress: string | undefined;
   #incarnation = 0;
@@ -147,6 +150,7 @@ export class InstanceTable {
     this.#write(entry);
     if (isTakeover) this.#unregister(previous, entry.lastWrite);
     entry.checks.update(record);
+    this.#applyRefusedHostChecks(entry);
     return entry;
   }
 
@@ -271,10 +275,28 @@ export class InstanceTable {
       .then(() => undefined, toRollcallError);
   }
 
+  /** The cluster cannot apply a node check that it refuses, so maintenance mode replaces it. */
+  #applyRefusedHostChecks(changed: Entry): void {
+    if (this.#isStopped || !isHostEntry(changed.record.spec)) return;
+    const check = this.entries
+      .filter(
+        ({ record, registration }) =>
+          isHostEntry(record.spec) && registration?.error && isRejection(registration.error),
+      )
+      .flatMap(({ record }) => record.extension.health.checks)
+      .find(({ status }) => status === 'critical');
+    const reason =
+      check && `the node check "${check.id}" is critical, and the cluster refuses to register it`;
+    if (reason === this.#refusedHostCheck) return;
+    this.#refusedHostCheck = reason;
+    for (const entry of this.entries) if (!isHostEntry(entry.record.spec)) this.#write(entry);
+  }
+
   /** Handles the errors of a registration, and its end if another client causes that. */
   async #watchRegistration(entry: Entry): Promise<void> {
     entry.registration = await entry.pendingRegistration;
     for await (const { state, error } of entry.registration?.states() ?? []) {
+      this.#applyRefusedHostChecks(entry);
       if (error === undefined) continue;
       if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
       else if (state === 'REPLACED' && error.code === 'ID_IN_USE') this.#registerAgain(entry);
@@ -308,7 +330,10 @@ export class InstanceTable {
       }),
       protocolData: extension.protocolData,
       registeredAt: spec.registeredAt,
-      maintenance: getMaintenanceReason(extension, 'instance') ?? this.#hostMaintenance,
+      maintenance:
+        getMaintenanceReason(extension, 'instance') ??
+        this.#hostMaintenance ??
+        (isHostEntry(spec) ? undefined : this.#refusedHostCheck),
     };
   }
 
@@ -356,6 +381,7 @@ export class InstanceTable {
     const key = toKey(record.spec);
     if (this.#entries.get(key) === entry) this.#entries.delete(key);
     checks.stop();
+    this.#applyRefusedHostChecks(entry);
     const remove = () => session.remove(pendingRegistration);
     const removal = (takeover?.then(remove) ?? remove()).then(() => {
       if (this.#removals.get(key) === removal) this.#removals.delete(key);

@@ -166,3 +166,27 @@ test('while the cluster is unreachable, the number of unverified tokens is bound
   await expect(register('extra')).rejects.toEqual(errorWith('QUOTA_EXCEEDED', 'tokens'));
   await register('t0');
 });
+
+test("a critical node check makes the agent's services DOWN even if the cluster refuses it", async () => {
+  const token = await createToken('ledger');
+  const files = [fileService('_hosts', [ttlCheck('disk')], { port: 1 }), fileService('ledger')];
+  const agent = await new TestRegistry([harness.address], { token }).start(files, {
+    host: 'host9',
+  });
+  const expectState = (state: string) => poll(() => read('ledger')).toMatchObject([{ state }]);
+  await expectState('DOWN');
+  const passing = fileService('_hosts', [{ ...ttlCheck('load'), ...PASSING }], { port: 1 });
+  await agent.reload([passing, files[1]!]);
+  await expectState('UP');
+  await agent.reload(files);
+  await expectState('DOWN');
+  await agent.reload(files.slice(1));
+  await expectState('UP');
+  await agent.reload(files);
+  await expectState('DOWN');
+  await admin.admin.access.setRoles('token:ledger', ['service']);
+  await agent.registry.findRefusals();
+  await poll(() => read('_hosts')).toHaveLength(1);
+  await poll(async () => (await read('ledger'))[0]?.maintenance ?? []).toEqual([]);
+  await expectState('DOWN');
+});
