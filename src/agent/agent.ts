@@ -8,6 +8,7 @@ import { Gauge, Registry as MetricsRegistry } from 'prom-client';
 import { connectInternal } from '../client/connect.js';
 import { findTls } from '../client/find-endpoints.js';
 import type { ClientOptions } from '../client/index.js';
+import { isForeignCredential } from '../codec/api-token.js';
 import type { Logger } from '../lib/environment.js';
 import { extractHost, parseHostPort } from '../lib/net/address.js';
 import { systemTime } from '../lib/time/system-clock.js';
@@ -25,6 +26,7 @@ import { ProblemMonitor } from './problems.js';
 import { FixedPorts } from './proxy/fixed-ports.js';
 import { RecentIdentities } from './registry/identities.js';
 import { type Registry, startRegistry } from './registry/registry.js';
+import type { ServiceDefinition } from './registry/service-definition.js';
 import { openTokenFile } from './token-file.js';
 
 export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
@@ -186,7 +188,27 @@ export class Agent {
     this.#configErrors.set(config.errors.length);
     for (const { file, message } of config.errors)
       logger.error({ event: 'agent.config_invalid', file }, `${file}: ${message}`);
-    return config;
+    return { ...config, services: await this.#dropLeftoverTokens(config.services) };
+  }
+
+  /** As in Consul's API, a token of Consul counts as none unless access control is enforced. */
+  async #dropLeftoverTokens(services: ServiceDefinition[]): Promise<ServiceDefinition[]> {
+    const hasLeftover = ({ token, protocolData }: ServiceDefinition) =>
+      protocolData?.protocol === 'consul' &&
+      token !== undefined &&
+      isForeignCredential(`Bearer ${token}`);
+    if (!services.some(hasLeftover)) return services;
+    const { getClusterInfo } = await import('./apis/cluster-info.js');
+    const mode = await getClusterInfo(this.#context, this.#catalog).getAccessMode();
+    if (mode === 'enforce') return services;
+    for (const file of new Set(services.filter(hasLeftover).map(({ file }) => file)))
+      this.#context.logger.warn(
+        { event: 'agent.config_invalid', file },
+        `${file}: its token is not a Rollcall token, and is ignored: remove or replace it before you enforce access control`,
+      );
+    return services.map((service) =>
+      hasLeftover(service) ? { ...service, token: undefined } : service,
+    );
   }
 
   async #applyInitialConfig(): Promise<void> {

@@ -31,3 +31,11 @@ export function validateTokenCharacters(text: string): string | undefined {
   const code = text.codePointAt(index)!.toString(16).toUpperCase().padStart(4, '0');
   return `character ${index + 1} is U+${code}, which is not allowed in a token`;
 }
+
+/** Matches the start of an API token or a JWT. These name an owner, so they are always verified. */
+const OWN_CREDENTIAL = /^bearer +(?:rct_|[\w-]+\.[\w-]+\.)/i;
+
+/** Returns whether an Authorization header has a credential of another product, such as Consul. */
+export function isForeignCredential(authorization: string): boolean {
+  return !OWN_CREDENTIAL.test(authorization);
+}

@@ -48,7 +48,7 @@ interface ProxiedProtocol {
  */
 const PROTOCOL_LOADERS = {
   client: async (): Promise<ProtocolServerFactory> =>
-    (await import('../protocols/grpc/server.js')).startGrpcServer,
+    (await import('../protocols/client-port.js')).startClientPort,
   zookeeper: async (): Promise<ProtocolServerFactory> =>
     (await import('../protocols/zookeeper/server.js')).startZooKeeperServer,
   xds: async (): Promise<ProtocolServerFactory> =>

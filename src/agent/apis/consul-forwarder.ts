@@ -4,6 +4,7 @@
  */
 
 import type { InternalClient } from '../../client/api/internal.js';
+import { isForeignCredential } from '../../codec/api-token.js';
 import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { KV_ROOT } from '../../model/key-locks.js';
@@ -57,6 +58,9 @@ export class ConsulForwarder {
       (readConsulToken ? `Bearer ${readConsulToken()}` : '');
     // Without access control, a request with a leftover token must still succeed.
     const isWithheld = authorization !== '' && !this.#client.canForwardTokens;
+    // Without its own token, a request would have another owner, and possibly another namespace.
+    if (isWithheld && !isForeignCredential(authorization))
+      return { status: 403, body: WITHHELD_TOKEN };
     const query = new URLSearchParams(request.query);
     query.delete('token');
     const message = {

@@ -72,8 +72,8 @@ function createBackend(
     deps: { time, catalogCache: catalog },
     hostCheck: createHostCheck(context),
     // A request gains nothing by losing its token, so an unknown mode counts as off.
-    isAccessControlOff: async () =>
-      ((await getClusterInfo(context, catalog).getAccessMode()) ?? 'open') === 'open',
+    isAccessEnforced: async () =>
+      (await getClusterInfo(context, catalog).getAccessMode()) === 'enforce',
     authenticate: async (authorization) => ({
       identity: identities.identify(parseBearerToken(authorization)),
     }),

@@ -1,4 +1,5 @@
 /** How Consul's API carries tokens, namespaces and errors, on a member and on an agent. */
+import { isForeignCredential } from '../../codec/api-token.js';
 import type { ErrorCode } from '../../model/errors.js';
 import { type CompatApi, createErrorMapper } from '../http-common/compat-api.js';
 import { toPrincipal } from './query-options.js';
@@ -20,9 +21,6 @@ const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, number>> = {
   ID_IN_USE: 409,
 };
 
-/** Matches the start of an API token or a JWT. These name an owner, so they are always verified. */
-const OWN_CREDENTIAL = /^bearer +(?:rct_|[\w-]+\.[\w-]+\.)/i;
-
 export const CONSUL_PROTOCOL: Omit<CompatApi, 'routes' | 'startBackgroundTasks'> = {
   name: 'consul',
   getAuthorization: ({ headers, query }) => {
@@ -30,7 +28,7 @@ export const CONSUL_PROTOCOL: Omit<CompatApi, 'routes' | 'startBackgroundTasks'>
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
     return token === '' ? headers.authorization : `Bearer ${token}`;
   },
-  isForeignCredential: (authorization) => !OWN_CREDENTIAL.test(authorization),
+  isForeignCredential,
   getPrincipal: toPrincipal,
   toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
 };

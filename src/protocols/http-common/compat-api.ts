@@ -110,7 +110,7 @@ export interface CompatApi<Deps = CompatDeps> {
   readonly getAuthorization: (
     request: Pick<CompatRequest, 'headers' | 'query'>,
   ) => string | undefined;
-  /** Returns true for a credential of the emulated product. Without access control it is ignored. */
+  /** Returns true for a credential of the emulated product. Only `enforce` mode refuses it. */
   readonly isForeignCredential?: (authorization: string) => boolean;
   /**
    * Returns the principal of a request. Needed for protocols in which requests name a namespace.

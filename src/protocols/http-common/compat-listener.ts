@@ -36,7 +36,7 @@ export interface CompatBackend<Deps> extends ListenerDeps {
   /** The dependencies that the routes receive. */
   readonly deps: Deps;
   readonly hostCheck: Pick<HostCheck, 'validate'>;
-  isAccessControlOff(): Promise<boolean>;
+  isAccessEnforced(): Promise<boolean>;
   /** Rejects if the credential is invalid. */
   authenticate(authorization: string, socket: Socket): Promise<Authentication>;
   /** Rejects with DENIED unless the client may use the routes that are not public. */
@@ -79,14 +79,14 @@ export async function startCompatListener<Deps>(
   };
 }
 
-/** Returns false if there is no credential, or only a leftover one while access control is off. */
+/** Returns false if there is no credential, or only a leftover one while access is not enforced. */
 export async function needsAuthentication(
   authorization: string,
   api: Pick<CompatApi, 'isForeignCredential'>,
-  backend: Pick<CompatBackend<unknown>, 'isAccessControlOff'>,
+  backend: Pick<CompatBackend<unknown>, 'isAccessEnforced'>,
 ): Promise<boolean> {
   if (authorization === '') return false;
-  return !(api.isForeignCredential?.(authorization) && (await backend.isAccessControlOff()));
+  return !api.isForeignCredential?.(authorization) || (await backend.isAccessEnforced());
 }
 
 const compress = promisify(gzip);

@@ -54,7 +54,7 @@ export function createMemberBackend(context: ProtocolContext): MemberBackend {
         withClient(principal, (localClient) => localClient.run(operation, message)),
       withClient,
     },
-    isAccessControlOff: async () => service.access.mode === 'open',
+    isAccessEnforced: async () => service.access.mode === 'enforce',
     authenticate: async (authorization, socket) => {
       const address = unmapIpv4(socket.remoteAddress ?? '');
       const client = { address, isLocal: isFromThisMachine(socket) };

@@ -34,6 +34,25 @@ test('`agent validate` names each broken file without a running agent', async ()
   });
 });
 
+test('a leftover token in a service file is ignored until access control is enforced', async () => {
+  const { client, agent } = await setUp();
+  const token = '6a1253d2-1785-24fd-91c2-f8e78c745511';
+  agent.writeFile('db.json', { service: { name: 'db', port: 5432, token, check: { ttl: '1h' } } });
+  await agent.start('--allow-local-registration');
+  expect(await agent.control('reload')).toMatchObject({ code: 0 });
+  const url = `http://127.0.0.1:${agent.ports.consul}/v1/agent/check/pass/service:db?token=${token}`;
+  expect((await fetch(url, { method: 'PUT' })).status).toBe(200);
+  await expect.poll(() => client.instances('db')).toMatchObject({ instances: [{ state: 'UP' }] });
+  expect(agent.process.err).toEqual(mentioning('db.json'));
+  expect(agent.process.err).not.toContain(token);
+
+  await client.admin.access.setRoles('ip:127.0.0.1', ['admin']);
+  await client.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  await expect
+    .poll(() => agent.control('reload'))
+    .toMatchObject({ code: 1, err: mentioning('db.json') });
+});
+
 test('a broken file is skipped at startup, and makes a reload change nothing', async () => {
   const { agent, listPorts } = await setUp();
   agent.writeFile('broken.yaml', { service: 'db', prot: 5432 });

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startConsulApi } from '../../../src/agent/apis/consul.js';
 import type { LocalInstances } from '../../../src/agent/local-instances.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { startTestCluster } from '../../../src/testing/index.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { connect } from '../../support/client/connect.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
@@ -64,4 +65,38 @@ test('a session is closed to other namespaces and tokens, and outlasts its token
   await root.session('destroy', `${id}?ns=staging`);
   await access.remove('token', 'a');
   expect((await peer.session('renew', id)).body).toMatchObject([{ Node: 'host-a' }]);
+});
+
+test('a leftover token counts as none until access control is enforced', async () => {
+  const { access, as } = await startSecured();
+  await access.setMode('report');
+  expect((await as('leftover').put('a/x')).status).toBe(200);
+  expect((await as('leftover').send('GET', '/v1/catalog/services')).status).toBe(200);
+});
+
+test("a lock has one holder in a namespace, and is independent of another namespace's", async () => {
+  const { root } = await startSecured();
+  const acquire = async (ns: string) => {
+    const { ID } = (await root.send('PUT', `/v1/session/create?ns=${ns}`)).body;
+    return (await root.put(`lock?ns=${ns}&acquire=${ID}`)).body;
+  };
+  expect([await acquire('staging'), await acquire('staging'), await acquire('default')]).toEqual([
+    true,
+    false,
+    true,
+  ]);
+});
+
+test('a request whose token cannot be forwarded does not run in the namespace of the agent', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  await cluster.connect().admin.createNamespace('staging');
+  const { access } = cluster.connect({ namespace: 'staging' }).admin;
+  const token = await access.createToken('a', { roles: ['admin'] });
+  // This address reaches loopback, but does not count as safe for tokens.
+  const agent = await startAgentApis([cluster.endpoints[0]!.replace('127.0.0.1', '0.0.0.0')]);
+  onTestFinished(agent.close);
+  const put = async (text: string) =>
+    (await new KvClient(agent.at.consul, { 'x-consul-token': text }).put('x')).status;
+  expect([await put(token), await put('leftover')]).toEqual([403, 200]);
 });
