@@ -20,6 +20,7 @@ import { acquire, openLockSession } from '../../support/state/key-locks.js';
 import { customCheck } from '../../support/state/managed.js';
 
 const NAMES = ['_hosts/a', '_hosts/b', 'web/a', 'web/b'];
+const SESSION_ENDS = ['listed', 'unlisted', 'restore', { kind: 'closeSession' }] as const;
 const name = fc.constantFrom(...NAMES);
 const address = fc.constantFrom('10.0.0.1', '10.0.0.2');
 const host = fc.constantFrom('h1', 'H1', 'h2', '10.0.0.1', '10.0.0.2');
@@ -42,7 +43,7 @@ const command = fc.oneof(
     .tuple(uuid, host, fc.subarray([{ service: '_hosts', id: 'a', checkId: 'disk' }]))
     .map(([id, host, checks]) => openLockSession(id, { host, checks, lockDelayMs: 0 })),
   uuid.map((id) => acquire('/kv/x', id)),
-  fc.constantFrom(...(['listed', 'unlisted', 'restore', { kind: 'closeSession' }] as const)),
+  fc.constantFrom(...SESSION_ENDS),
 );
 
 /** Returns a function that replaces the driver's tree with one loaded from its checkpoints. */
