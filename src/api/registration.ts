@@ -23,6 +23,7 @@ import type { PutCheck } from '../model/health-commands.js';
 import { asRevision, type Revision } from '../model/id-types.js';
 import type { Instance, InstanceSpec, RegistrationFields } from '../model/instance.js';
 import {
+  type MaintenanceParams,
   MIRRORED_FROM,
   type ProtocolData,
   toCatalogId,
@@ -70,12 +71,11 @@ export function toInstanceSpec(
   return validationError === undefined ? spec : invalidArgument(validationError);
 }
 
-interface RegisterOptions {
+interface RegisterOptions extends MaintenanceParams {
   readonly isStatic: boolean;
   readonly takeover: boolean;
   readonly checks?: readonly CheckReport[];
   readonly protocolData?: ProtocolData | undefined;
-  readonly maintenance?: string | undefined;
 }
 
 export interface ParsedRegistration {
@@ -85,13 +85,14 @@ export interface ParsedRegistration {
 
 export function toRegisterCommand(
   spec: InstanceSpec,
-  { isStatic, takeover, checks = [], protocolData, maintenance }: RegisterOptions,
+  { isStatic, takeover, checks = [], protocolData, ...mode }: RegisterOptions,
 ): Register {
   const { service, id, address, port } = spec;
   const data = encodeInstance(spec);
   const body = { kind: 'register', service, id, address, port, data, isStatic, takeover } as const;
-  if (checks.length === 0 && protocolData === undefined && maintenance === undefined) return body;
-  const extension = { ...toHealthSpec(checks, maintenance), ...(protocolData && { protocolData }) };
+  if (checks.length === 0 && protocolData === undefined && mode.maintenance === undefined)
+    return body;
+  const extension = { ...toHealthSpec(checks, mode), ...(protocolData && { protocolData }) };
   return { ...body, extension };
 }
 
@@ -117,8 +118,8 @@ export function parseRegisterRequest(
   if (checks instanceof RollcallError) return checks;
   const protocolData = message.protocolData && parseProtocolData(message.protocolData, spec);
   if (protocolData instanceof RollcallError) return protocolData;
-  const { static: isStatic, takeover, maintenance } = message;
-  const options = { isStatic, takeover, checks, protocolData, maintenance };
+  const { static: isStatic, takeover, maintenance, isHostMaintenance } = message;
+  const options = { isStatic, takeover, checks, protocolData, maintenance, isHostMaintenance };
   return { spec, body: toRegisterCommand(spec, options) };
 }
 
@@ -161,7 +162,7 @@ export function parseUpdateRequest(
   if (spec instanceof RollcallError) return spec;
   const checks = parseChecks(message.instance.checks);
   if (checks instanceof RollcallError) return checks;
-  const extension = toHealthSpec(checks, message.instance.maintenance);
+  const extension = toHealthSpec(checks, message.instance);
   return { ...toUpdateCommand(spec, asRevision(message.incarnation)), extension };
 }
 

@@ -151,6 +151,10 @@ export function trailing<Value>(field: Field<Value>): Field<Value | undefined> {
 }
 
 const CHECK_SPECS = listOf(CHECK_SPEC, 1, CHECKS_PER_INSTANCE_MAX);
+const MAINTENANCE_SCOPE = trailing<'host'>({
+  write: (writer) => writer.bool(true),
+  read: (reader) => (reader.bool() ? 'host' : reader.fail('expected the scope of a host')),
+});
 
 /** The last field of a registration. */
 export const EXTENSION_SPEC: Field<ExtensionSpec | undefined> = {
@@ -161,6 +165,7 @@ export const EXTENSION_SPEC: Field<ExtensionSpec | undefined> = {
       host: optional(HOST),
       keepsOtherChecks: MARKER,
       maintenance: trailing(TEXT),
+      maintenanceScope: MAINTENANCE_SCOPE,
     }),
   ),
   validate: (spec, _, { isStatic }: { readonly isStatic: boolean }) => {
@@ -171,7 +176,13 @@ export const EXTENSION_SPEC: Field<ExtensionSpec | undefined> = {
 
 /** The last field of an update. */
 export const HEALTH_SPEC: Field<HealthSpec | undefined> = {
-  ...trailing(structCodec<HealthSpec>({ checks: CHECK_SPECS, maintenance: optional(TEXT) })),
+  ...trailing(
+    structCodec<HealthSpec>({
+      checks: CHECK_SPECS,
+      maintenance: optional(TEXT),
+      maintenanceScope: MAINTENANCE_SCOPE,
+    }),
+  ),
   validate: (spec) => spec && validateExtensionSpec(spec),
 };
 
@@ -276,6 +287,8 @@ export function isSameExtensionSpec(a: ExtensionSpec, b: ExtensionSpec): boolean
 /** Returns an error message if any part of a registration's extension is invalid. */
 export function validateExtensionSpec(spec: ExtensionSpec): string | undefined {
   const { checks, protocolData, host, maintenance } = spec;
+  if (maintenance === undefined && spec.maintenanceScope !== undefined)
+    return 'the scope of maintenance mode needs a reason: set one, which may be empty';
   if (host !== undefined && maintenance !== undefined)
     return 'a managed instance cannot register in maintenance mode: start it afterwards';
   if (checks.length > CHECKS_PER_INSTANCE_MAX)

@@ -756,6 +756,8 @@ export interface RegisterRequest {
   /** The instance's own health checks with their current results, at most 16. */
   readonly checks: readonly CheckReport[];
   readonly maintenance: string | undefined;
+  /** Lists `maintenance` with the scope "host". It does not affect the host's other instances. */
+  readonly isHostMaintenance: boolean;
   /** Name of the host on which the instance runs. Default: the host that has its address. */
   readonly host: string;
   /**

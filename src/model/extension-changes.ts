@@ -65,8 +65,27 @@ export function applyUnmanagedSpec(
   spec: ExtensionSpec,
   stamp: Stamp,
 ): InstanceExtension {
-  const mode = { scope: 'instance', reason: spec.maintenance } as const;
-  return withMaintenance(applyExtensionSpec(previous, spec, stamp), mode, stamp);
+  let extension = applyExtensionSpec(previous, spec, stamp);
+  for (const mode of toMaintenanceModes(spec)) extension = withMaintenance(extension, mode, stamp);
+  return extension;
+}
+
+/** Returns whether `applyUnmanagedSpec` would leave the maintenance mode as it is. */
+export function hasSameMaintenance(
+  extension: InstanceExtension | undefined,
+  spec: ExtensionSpec,
+): boolean {
+  return toMaintenanceModes(spec).every(
+    ({ scope, reason }) => getMaintenanceReason(extension, scope) === reason,
+  );
+}
+
+function toMaintenanceModes({ maintenance, maintenanceScope }: ExtensionSpec) {
+  const isOfHost = maintenanceScope === 'host';
+  return [
+    { scope: 'instance', reason: isOfHost ? undefined : maintenance },
+    { scope: 'host', reason: isOfHost ? maintenance : undefined },
+  ] as const;
 }
 
 /** Adds or replaces a check. One that the cluster times keeps its result, as in Consul. */

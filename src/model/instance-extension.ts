@@ -83,16 +83,26 @@ export interface ExtensionSpec {
   readonly keepsOtherChecks?: true;
   /** The reason, if the instance is in maintenance mode. A managed instance cannot have it. */
   readonly maintenance?: string;
+  /** Set only with `maintenance`. Default: the scope is the instance. */
+  readonly maintenanceScope?: 'host';
 }
 
 /** The part of an extension that an update can replace. */
-export type HealthSpec = Pick<ExtensionSpec, 'checks' | 'maintenance'>;
+export type HealthSpec = Pick<ExtensionSpec, 'checks' | 'maintenance' | 'maintenanceScope'>;
+
+/** The maintenance mode of an instance that is not managed, as its owner sends it. */
+export interface MaintenanceParams {
+  /** The reason for maintenance mode, or undefined if the instance is not in it. */
+  readonly maintenance?: string | undefined;
+  readonly isHostMaintenance?: boolean | undefined;
+}
 
 export function toHealthSpec(
   checks: readonly CheckSpec[],
-  maintenance: string | undefined,
+  { maintenance, isHostMaintenance }: MaintenanceParams,
 ): HealthSpec {
-  return maintenance === undefined ? { checks } : { checks, maintenance };
+  if (maintenance === undefined) return { checks };
+  return { checks, maintenance, ...(isHostMaintenance && { maintenanceScope: 'host' }) };
 }
 
 /** Selects managed instances. An omitted field matches all. */

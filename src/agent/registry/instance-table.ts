@@ -316,7 +316,7 @@ export class InstanceTable {
     });
   }
 
-  /** A session instance has one maintenance mode. That of the instance takes precedence. */
+  /** A session instance has one maintenance mode. That of the host takes precedence. */
   #toDesired({ spec, extension }: InstanceRecord): DesiredInstance {
     return {
       ...pickRegistrationFields(spec),
@@ -331,9 +331,10 @@ export class InstanceTable {
       protocolData: extension.protocolData,
       registeredAt: spec.registeredAt,
       maintenance:
-        getMaintenanceReason(extension, 'instance') ??
         this.#hostMaintenance ??
+        getMaintenanceReason(extension, 'instance') ??
         (isHostEntry(spec) ? undefined : this.#refusedHostCheck),
+      isHostMaintenance: this.#hostMaintenance !== undefined,
     };
   }
 

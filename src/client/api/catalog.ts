@@ -126,6 +126,11 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly maintenance?: string | undefined;
   /**
+   * Whether `maintenance` is that of the agent's host.
+   * @internal
+   */
+  readonly isHostMaintenance?: boolean | undefined;
+  /**
    * The instance's health checks. An entry with a `probe` is run periodically, and the instance is
    * STARTING until each of those has passed. An entry with a `status` is a first result, which is
    * registered atomically with the instance; report later ones with `Registration.reportCheck`.
@@ -152,6 +157,11 @@ export interface DesiredInstance extends InstanceTarget {
   readonly checks?: readonly CheckUpdate[] | undefined;
   /** The reason for maintenance mode, in at most 1024 bytes. Default: not in maintenance mode. */
   readonly maintenance?: string | undefined;
+  /**
+   * Whether `maintenance` is that of the agent's host.
+   * @internal
+   */
+  readonly isHostMaintenance?: boolean | undefined;
   /**
    * As in `RegisterOptions`. A change registers the instance again in place.
    * @internal

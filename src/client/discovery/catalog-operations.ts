@@ -49,6 +49,7 @@ type RegisterParams = Pick<Outgoing<wire.RegisterRequest>, 'takeover' | 'static'
 interface InstanceHealthParams {
   readonly checks?: readonly CheckReport[];
   readonly maintenance?: string | undefined;
+  readonly isHostMaintenance?: boolean | undefined;
 }
 
 export function planRegister(
@@ -67,10 +68,10 @@ export function planRegister(
  */
 export function planUpdate(
   spec: InstanceSpec,
-  { checks, maintenance }: InstanceHealthParams,
+  { checks, maintenance, isHostMaintenance }: InstanceHealthParams,
   incarnation: number,
 ) {
-  const instance = { ...toRegisterRequest(spec), checks, maintenance };
+  const instance = { ...toRegisterRequest(spec), checks, maintenance, isHostMaintenance };
   const body = { updateInstance: { instance, incarnation } };
   const parseResponse = (response: OperationResponse) => {
     return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };

@@ -31,6 +31,7 @@ export interface DesiredState {
   readonly checks: readonly CheckReport[];
   /** The reason for maintenance mode, or undefined if the instance is not in it. */
   readonly maintenance: string | undefined;
+  readonly isHostMaintenance: boolean | undefined;
   readonly protocolData: ProtocolData | undefined;
   /** Default: the time of the `register` call. */
   readonly registeredAt?: number | undefined;
@@ -66,12 +67,12 @@ export function parseDesiredInstance(
 ): (state: DesiredState) => DesiredState {
   checkObject('desired', input);
   checkOptions('desired instance', input);
-  const { maintenance, protocolData, registeredAt } = input;
+  const { maintenance, isHostMaintenance, protocolData, registeredAt } = input;
   checkMaintenanceReason(maintenance);
   const fields = parseFields(input, defaults);
   const checks = input.checks === undefined ? undefined : parseCheckResults(input.checks);
   return (state) => {
-    const others = { fields, maintenance, protocolData, registeredAt };
+    const others = { fields, maintenance, isHostMaintenance, protocolData, registeredAt };
     if (checks === undefined) return { ...others, checks: state.checks };
     const periodic = state.checks.filter(({ id }) => periodicCheckIds.has(id));
     const reported = checks.filter(({ id }) => !periodicCheckIds.has(id));
@@ -171,6 +172,7 @@ export function revertChange(
     fields: Object.fromEntries(fields),
     checks: [...ids].flatMap((id) => revert(({ checks }) => checks.find((c) => c.id === id)) ?? []),
     maintenance: revert((state) => state.maintenance),
+    isHostMaintenance: revert((state) => state.isHostMaintenance),
     protocolData: current.protocolData,
     registeredAt: current.registeredAt,
   };
@@ -192,5 +194,6 @@ export function toHealthFallback(
   );
   const { state } = desired.fields;
   const fields = state === 'UP' ? written.fields : { ...written.fields, state };
-  return { ...written, fields, checks, maintenance: desired.maintenance ?? written.maintenance };
+  const { maintenance, isHostMaintenance } = desired.maintenance === undefined ? written : desired;
+  return { ...written, fields, checks, maintenance, isHostMaintenance };
 }

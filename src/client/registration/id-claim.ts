@@ -140,13 +140,14 @@ export class IdClaim {
   /** Sends the register request, and records whether a failure needs a rollback. */
   async #sendRegister(
     connection: Connection,
-    { spec, checks, maintenance, protocolData }: InstanceWrite,
+    { spec, checks, maintenance, isHostMaintenance, protocolData }: InstanceWrite,
     options: CallOptions,
   ): Promise<WatchedRegisterResult> {
     const { takeover, static: isStatic } = this.options;
     const plan = planRegister(spec, {
       checks,
       maintenance,
+      isHostMaintenance,
       protocolData,
       takeover,
       static: isStatic,

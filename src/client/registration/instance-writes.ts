@@ -7,7 +7,7 @@ import {
   encodeInstance,
   instancePath,
 } from '../../codec/instance.js';
-import { applyUnmanagedSpec, getMaintenanceReason } from '../../model/extension-changes.js';
+import { applyUnmanagedSpec, hasSameMaintenance } from '../../model/extension-changes.js';
 import { type CheckReport, pickResult } from '../../model/health-check.js';
 import { asRevision } from '../../model/id-types.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
@@ -55,12 +55,13 @@ export async function adoptInstance(
 }
 
 /** Returns whether the node holds the desired instance. The output of a check does not count. */
-function isCurrent({ data, extension }: TreeNode, { spec, checks, maintenance }: InstanceWrite) {
+function isCurrent({ data, extension }: TreeNode, write: InstanceWrite) {
+  const { spec, checks } = write;
   const decode = (bytes: Uint8Array) => decodeSpec(spec.service, spec.id, bytes);
   const summarize = (reports: readonly CheckReport[]) =>
     new Map(reports.map((check) => [check.id, [check.kind, { ...pickResult(check), output: '' }]]));
   return (
-    maintenance === getMaintenanceReason(extension, 'instance') &&
+    hasSameMaintenance(extension, toHealthSpec(checks, write)) &&
     isDeepStrictEqual(decode(data), decode(encodeInstance(spec))) &&
     isDeepStrictEqual(summarize(extension?.health.checks ?? []), summarize(checks))
   );
@@ -80,7 +81,7 @@ export function rebuildInstance(
     revision,
     ...(annotations && { annotations }),
   });
-  const spec = toHealthSpec(write.checks, write.maintenance);
+  const spec = toHealthSpec(write.checks, write);
   const { health } = applyUnmanagedSpec(previous, spec, { ...writtenAt, revision });
   const stat = { ...instance, modifyRevision: revision };
   const extension = toClientExtension(health);

@@ -110,10 +110,11 @@ export class Registrations {
     // An instance that would be UP has to pass its periodic checks first.
     const isStarting = startChecks !== undefined && target.fields.state === 'UP';
     const fields = isStarting ? { ...target.fields, state: 'STARTING' as const } : target.fields;
-    const { maintenance, protocolData, registeredAt, retry, advertise, signal } = options;
+    const { maintenance, isHostMaintenance, protocolData, registeredAt, retry, advertise, signal } =
+      options;
     const registration = new ServiceRegistration(
       this.#createRegistrationDeps(options, target),
-      { fields, checks, maintenance, protocolData, registeredAt },
+      { fields, checks, maintenance, isHostMaintenance, protocolData, registeredAt },
       this.#createClaimOptions(service, options, target),
     );
     this.#registrations.add(registration);

@@ -100,6 +100,7 @@ export interface ServeOptions
     | 'protocolData'
     | 'registeredAt'
     | 'maintenance'
+    | 'isHostMaintenance'
     | 'retry'
     | 'signal'
     | 'timeoutMs'

@@ -13,7 +13,7 @@ import {
   applyUnmanagedSpec,
   EMPTY_EXTENSION,
   findCheck,
-  getMaintenanceReason,
+  hasSameMaintenance,
   toExtensionSpec,
 } from '../../model/extension-changes.js';
 import { NO_INDEX, NO_SESSION } from '../../model/id-types.js';
@@ -155,7 +155,7 @@ function buildUpdatedExtension(
     context,
   );
   const isUnchanged =
-    spec.maintenance === getMaintenanceReason(previous, 'instance') &&
+    hasSameMaintenance(previous, spec) &&
     isSameExtensionSpec(toExtensionSpec(previous), toExtensionSpec(extension));
   if (isUnchanged) return undefined;
   // Only a new check needs capacity. A full table must not keep a failure from being reported.

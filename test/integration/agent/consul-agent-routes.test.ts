@@ -97,6 +97,22 @@ test('services from files take heartbeats, and service and node maintenance', as
   expect(checks).toMatchObject({ _node_maintenance: { Node: 'host1', Notes: 'kernel' } });
 });
 
+test("the health endpoints list node maintenance as the node's check", async () => {
+  const { get, put } = await startAgent();
+  const listModes = async (path: string) =>
+    JSON.stringify(await get(`../health/${path}`)).match(/_\w+_maintenance/g);
+  await put('service/register', WEB);
+  await put('service/maintenance/web?enable=true&reason=kernel');
+  await poll(() => listModes('node/host1')).toEqual(['_service_maintenance']);
+  // The reason is the same, so only the scope changes.
+  await put('maintenance?enable=true&reason=kernel');
+  await poll(() => listModes('node/host1')).toEqual(['_node_maintenance']);
+  await put('service/register', { Name: 'later', Port: 81 });
+  await poll(() => listModes('service/later')).toEqual(['_node_maintenance']);
+  await put('maintenance?enable=false');
+  await poll(() => listModes('node/host1')).toEqual(['_service_maintenance']);
+});
+
 test.each([
   ['service ID', { ...WEB, ID: 'blue' }, 'api.yaml'],
   ['service ID under another name', { ...WEB, ID: 'db' }, 'db.json'],

@@ -60,7 +60,13 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
     const { service, id, registeredAt, ...rest } = { ...SPEC, ...fields };
     return new ServiceRegistration(
       deps,
-      { fields: rest, checks: [], maintenance: undefined, protocolData: undefined },
+      {
+        fields: rest,
+        checks: [],
+        maintenance: undefined,
+        isHostMaintenance: undefined,
+        protocolData: undefined,
+      },
       { service, id, registeredAt, takeover: false, static: false },
     );
   };

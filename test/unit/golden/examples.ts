@@ -621,6 +621,12 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
       maintenance: 'new disk',
     },
   },
+  'an update with the maintenance mode of its host': {
+    kind: 'updateInstance',
+    ...REGISTRATION,
+    data: toBytes('{"name":"web"}'),
+    extension: { checks: [], maintenance: 'kernel', maintenanceScope: 'host' },
+  },
   'a new check': {
     kind: 'putCheck',
     ...REGISTRATION,
