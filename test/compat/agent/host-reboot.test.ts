@@ -25,7 +25,7 @@ const ADDRESSES: Readonly<Record<string, string>> = {
 };
 const HOSTS = Object.keys(ADDRESSES);
 const ENDPOINTS = HOSTS.map((host) => `${ADDRESSES[host]}:8655`).join();
-const SERVICES = ['plain', 'sdk', 'consul'];
+const SERVICES = ['plain', 'sdk', 'managed'];
 const WAIT_MS = 90_000;
 
 interface HostJson {
@@ -125,7 +125,7 @@ async function untilCalled(callers: readonly Program[], hosts: readonly string[]
 test("no call fails while the leader's host is drained and rebooted, and none reaches it until it is undrained", async (context) => {
   skipIfMissing(context, describeMissingNamespaceSupport());
   const site = new Site();
-  const UP = 'UP up consul,plain,sdk';
+  const UP = 'UP up managed,plain,sdk';
   for (const host of HOSTS) {
     site.boot(host);
     site.startAgent(host);
@@ -145,13 +145,13 @@ test("no call fails while the leader's host is drained and rebooted, and none re
   for (const service of SERVICES) expect(output).toContain(`${service}: 2 of 3 remain UP`);
   const starts = callers.map(({ messages }) => messages.length);
   await site.powerOff(target);
-  await untilTargetIs('DRAINING down consul');
+  await untilTargetIs('DRAINING down managed');
   // The servers register before the agent is back.
   site.boot(target);
-  await untilTargetIs('DRAINING down consul,sdk');
+  await untilTargetIs('DRAINING down managed,sdk');
   await untilCalled(callers, others);
   site.startAgent(target);
-  await untilTargetIs('DRAINING up consul,plain,sdk');
+  await untilTargetIs('DRAINING up managed,plain,sdk');
   await untilCalled(callers, others);
   const whileDrained = callers.flatMap(({ messages }, i) => messages.slice(starts[i]));
   expect(whileDrained.filter(({ from }) => from === target)).toEqual([]);

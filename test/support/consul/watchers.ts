@@ -118,7 +118,8 @@ const traefik: StartWatcher = (command, { dir, env, address, ports: [port, apiPo
         endpoint: { address, ...security },
         watch: true,
         refreshInterval: '1s',
-        defaultRule: 'PathPrefix(`/`)',
+        // The catalog also has the service `consul`, as Consul's does.
+        defaultRule: 'PathPrefix(`/{{ if ne .Name "web" }}{{ .Name }}{{ end }}`)',
       },
     },
   };

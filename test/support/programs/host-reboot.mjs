@@ -70,24 +70,24 @@ async function keepCalling(service, getTarget) {
 const ROLES = {
   plain: () => listen(8000),
   sdk: async () => connect(members).register('sdk', await listen(8001), { retry: 'transient' }),
-  async consul() {
+  async managed() {
     await listen(8002);
-    const service = { Name: 'consul', Port: 8002, Check: { TTL: '10s', Status: 'passing' } };
+    const service = { Name: 'managed', Port: 8002, Check: { TTL: '10s', Status: 'passing' } };
     await fetchConsul('agent/service/register', { method: 'PUT', body: JSON.stringify(service) });
     for (; ; await sleep(1_000))
-      await fetchConsul('agent/check/pass/service:consul', { method: 'PUT' });
+      await fetchConsul('agent/check/pass/service:managed', { method: 'PUT' });
   },
   async caller() {
     const discovery = connect(members).discover('sdk', { balancer: 'round-robin' });
     await discovery.ready({ timeoutMs: 60_000 });
-    const pickConsul = await watchConsul('consul');
+    const pickConsul = await watchConsul('managed');
     const proxy = { host: '127.0.0.1', port: PROXY_PORT, path: 'http://plain.rollcall.internal/' };
     void keepCalling('plain', () => proxy);
     void keepCalling('sdk', () => {
       const { address, port } = discovery.pick();
       return { host: address, port };
     });
-    void keepCalling('consul', () => {
+    void keepCalling('managed', () => {
       const { Address, Port } = pickConsul();
       return { host: Address, port: Port };
     });
