@@ -3,7 +3,7 @@
  * operator overrides (drains and blocks), timed-out instances and deregistration history.
  */
 
-import { decodeInstances } from '../catalog/instance-filter.js';
+import { applyFilter, decodeInstances } from '../catalog/instance-filter.js';
 import { encodeSettings, validateSettings } from '../codec/service-settings.js';
 import { toValidationError } from '../codec/validation-error.js';
 import type * as wire from '../gen/index.js';
@@ -35,6 +35,7 @@ import {
   toWriteRequest,
   writeOperation,
 } from './operation.js';
+import { REGION_OPERATIONS } from './region-operations.js';
 import {
   type ParsedRegistration,
   parseRegisterRequest,
@@ -123,6 +124,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
         : invalidArgument(STATIC_ONLY_MESSAGE),
   },
   ...HOST_OPERATIONS,
+  ...REGION_OPERATIONS,
   Deregister: writeOperation(toDeregisterCommand, revisionResponse),
   Instances: readOperation(
     'nodes',
@@ -142,11 +144,13 @@ export const CATALOG_OPERATIONS: OperationsOf<
         }
       );
     },
-    ({ nodes = [], more, weights }, { filter }) => {
-      const instances = decodeInstances(
-        nodes,
-        parseInstanceFilter(filter) as InstanceFilter | undefined,
-      );
+    ({ nodes = [], more, weights }, request, { regions }, principal) => {
+      const filter = parseInstanceFilter(request.filter) as InstanceFilter | undefined;
+      const region =
+        filter?.region &&
+        regions.resolve(resolveNamespaceRoot(principal), filter.region, request.service);
+      if (region instanceof RollcallError) return region;
+      const instances = applyFilter(decodeInstances(nodes), filter && { ...filter, region });
       const lastNode = more ? nodes.at(-1) : undefined;
       return {
         instances: withWeights(instances, weights).map(toInstanceMessage),
@@ -304,7 +308,8 @@ export function parseInstanceFilter(
     if (state === undefined) return invalidArgument(`unknown state ${stateValue}`);
     states.push(state);
   }
-  const { tags, zone } = message;
+  const { tags, zone, region } = message;
+  if (region) return { tags, zone, states, region };
   const isEmpty = Object.keys(tags).length + states.length + zone.length === 0;
   return isEmpty ? undefined : { tags, zone, states };
 }

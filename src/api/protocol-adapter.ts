@@ -165,6 +165,9 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     access: scopedAccess,
     readers: service.readers,
     attach: (options, sink) => service.attach({ ...options, namespace }, sink),
+    get regions() {
+      return service.regions;
+    },
     get clusterVersion() {
       return service.clusterVersion;
     },

@@ -2,8 +2,10 @@
  * The guard against draining the last capacity of a service. The state machine applies it to every
  * drain and to its dry run. Pure.
  */
+
 import { type Instance, isHealthy } from '../model/instance.js';
 import type { VersionPolicy } from '../model/split.js';
+import type { RegionSelection } from './region-selection.js';
 import { isCurrentPrimary } from './roles.js';
 import { alwaysReceivesTraffic, isRoutable, route } from './routing.js';
 
@@ -16,6 +18,8 @@ export interface ServiceDrain {
   readonly drained: readonly Instance[];
   /** The service's other instances. They are read only as far as necessary. */
   readonly others: Iterable<Instance>;
+  /** The selection before and after the drain, where it is another region. */
+  readonly failover?: Readonly<Record<'before' | 'after', RegionSelection | undefined>>;
 }
 
 /**
@@ -25,6 +29,15 @@ export interface ServiceDrain {
  * primary have no fallback at all.
  */
 export function findCapacityLoss(drain: ServiceDrain): string | undefined {
+  const loss = findLocalLoss(drain);
+  const { before, after } = drain.failover ?? {};
+  if (after === undefined || loss?.endsWith(PRIMARY_LOSS)) return loss;
+  const target = `${after.rule === 'last_resort' ? 'unconfirmed copies from ' : ''}region ${after.region}`;
+  if (before === undefined) return `${drain.service} would fail over to ${target}`;
+  return loss && `${drain.service} could no longer fail back from ${target}`;
+}
+
+function findLocalLoss(drain: ServiceDrain): string | undefined {
   const { service, versions, drained } = drain;
   if (!drained.some(isRoutable)) return undefined;
   if (drained.some((instance) => isRoutable(instance) && isCurrentPrimary(instance)))

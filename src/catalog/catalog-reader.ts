@@ -32,8 +32,8 @@ export interface ServiceState {
    */
   readonly clusterEpoch: string;
   /**
-   * The time since the state was last known to be current. Only an agent sets it, and only while
-   * the state is stale.
+   * The time since the state was last known to be current. It is set while an agent's state is stale,
+   * and while the copies of the region that the lookup names are unconfirmed.
    */
   readonly staleMs?: number;
   /**
@@ -78,26 +78,32 @@ export interface CatalogWaitOptions {
   readonly allowsEmpty?: boolean;
 }
 
+/**
+ * A principal with the region that its lookup names, as in `InstanceFilter.region`. The lookup can
+ * then fail with the errors of `RegionReader.resolve`.
+ */
+export type InRegion<Principal> = Principal & { readonly region?: string | undefined };
+
 export interface CatalogReader<Principal> {
   /**
    * Returns a service's current state. It never substitutes an empty list for missing data: it
    * rejects with a RollcallError while nothing is known, as just after a start, or if the client
    * may not read the service. Without a leader, it returns the last known state.
    */
-  read(service: string, principal: Principal): Promise<ServiceState>;
+  read(service: string, principal: InRegion<Principal>): Promise<ServiceState>;
   /**
    * Resolves with the service's state when it changes, or with the unchanged state when the wait
    * times out.
    */
   waitForChange(
     service: string,
-    principal: Principal,
+    principal: InRegion<Principal>,
     wait: CatalogWaitOptions,
   ): Promise<ServiceState>;
   /**
    * Returns every service that the client may read, for protocols that fetch the whole catalog at
    * once.
    */
-  readAll(principal: Principal): Promise<CatalogState>;
-  waitForAnyChange(principal: Principal, wait: CatalogWaitOptions): Promise<CatalogState>;
+  readAll(principal: InRegion<Principal>): Promise<CatalogState>;
+  waitForAnyChange(principal: InRegion<Principal>, wait: CatalogWaitOptions): Promise<CatalogState>;
 }

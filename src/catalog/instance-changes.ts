@@ -3,11 +3,13 @@
  * join, a change, a leave, or none. All subscription code uses this one function, so that the
  * events are consistent.
  */
+
 import { decodeInstance } from '../codec/instance.js';
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
 import { matchesFilter } from './instance-filter.js';
+import { viewInRegion } from './region-view.js';
 
 export type InstanceChange = {
   readonly revision: number;
@@ -40,21 +42,24 @@ export function classifyChange(
   filter: InstanceFilter | undefined,
 ): InstanceChange | undefined {
   const { revision, before, current } = change;
-  if (current !== undefined && matchesFilter(current, filter))
-    return { type: before === undefined ? 'join' : 'change', instance: current, revision };
+  const listed = current && viewInRegion(current, filter?.region);
+  if (listed !== undefined && matchesFilter(listed, filter))
+    return { type: before === undefined ? 'join' : 'change', instance: listed, revision };
   if (before === undefined) return undefined;
   return { type: 'leave', instance: current ?? before, revision, reason: getLeaveReason(change) };
 }
 
 /**
  * Translates the events of instance nodes without the list that they apply to. Returns undefined if
- * an instance was overwritten with other data, because its event does not hold the instance.
+ * an instance was overwritten with other data, because its event does not hold the instance, and if a
+ * copy has changed, because its event does not say whether it was listed.
  */
 export function translateEvents(events: readonly TreeEvent[]): InstanceChange[] | undefined {
   const changes: InstanceChange[] = [];
   for (const event of events) {
     const { type, cause, revision } = event;
     const instance = decodeInstance(event);
+    if (instance?.region !== undefined) return undefined;
     const isNew = type === 'created' || event.wasVacant === true;
     if (type === 'changed' && !isNew && instance === undefined) return undefined;
     const before = isNew ? undefined : instance;

@@ -6,6 +6,7 @@
  * and otherwise the difference between its list and the current one. Routing (such as a traffic
  * split) depends on the whole list, so a routed service always yields the difference.
  */
+
 import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
 import type { ServiceState } from './catalog-reader.js';
@@ -18,6 +19,7 @@ import {
 } from './effective-instances.js';
 import type { InstanceChange } from './instance-changes.js';
 import { matchesFilter } from './instance-filter.js';
+import { isStandby } from './routing.js';
 
 export interface SnapshotUpdate {
   readonly type: 'snapshot';
@@ -115,8 +117,11 @@ export class InstanceCursor {
     if (state.lastChangeRevision < previous.lastChangeRevision) return undefined;
     const hasSameAcls = state.hiddenKey === previous.hiddenKey;
     const missed = hasSameAcls ? state.since(previous.lastChangeRevision) : undefined;
-    if (missed !== undefined && !isRouted && this.#routedView === undefined)
-      return this.#replay(missed);
+    // Replaying a failover that has ended would list both regions at once.
+    const wasRouted =
+      this.#routedView !== undefined ||
+      (this.#options.appliesRouting && missed?.some(({ instance }) => isStandby(instance)));
+    if (missed !== undefined && !isRouted && !wasRouted) return this.#replay(missed);
     const previousView = this.#routedView ?? registeredView(previous, this.#options.filter);
     const view = this.#takeView(state, isRouted);
     const changes = changesBetween(previousView, view, { service: state, missed });
@@ -131,6 +136,8 @@ export class InstanceCursor {
     // Earlier settings may have routed the list that the subscriber has.
     if (appliesRouting && state.settings.revision > resumeFrom.revision) return undefined;
     const missed = state.since(resumeFrom.revision);
+    // So may a failover that has since ended.
+    if (appliesRouting && missed?.some(({ instance }) => instance.region)) return undefined;
     if (filter === undefined) return missed && this.#replay(missed);
     // Which of the changed instances matched the filter before their change is not recorded.
     if (missed?.length !== 0) return undefined;

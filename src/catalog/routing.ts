@@ -28,7 +28,10 @@ export const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
 export interface Routable
-  extends Pick<Instance, 'id' | 'port' | 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
+  extends Pick<
+    Instance,
+    'id' | 'port' | 'state' | 'weight' | 'tags' | 'suspect' | 'restored' | 'region' | 'annotations'
+  > {
   /**
    * The number of equivalent instances that this entry represents; default 1. Only valid with
    * `maxWeight: 'none'`.
@@ -54,7 +57,7 @@ export interface Route<T> {
 /**
  * Selects the instances of a service that receive traffic.
  *
- * 1. Only instances in state UP that have a port qualify.
+ * 1. Only instances in state UP that have a port qualify, and no local one during a failover.
  * 2. The version policy selects the first tier that has such an instance (`VERSION_TIERS`).
  * 3. Instances with weight 0 are left out, unless all have weight 0.
  *
@@ -66,7 +69,9 @@ export function route<T extends Routable>(
   versions?: VersionPolicy,
 ): Route<T> {
   const usableInstances = availableInstances(instances);
-  if (versions === undefined) return { endpoints: withoutZeroWeights(usableInstances) };
+  // The version policy of a copy's own region was applied when it was imported.
+  if (versions === undefined || usableInstances[0]?.region !== undefined)
+    return { endpoints: withoutZeroWeights(usableInstances) };
   const byTier = groupBy(usableInstances, (instance) => getTier(instance, versions));
   const [tier = 'active', ...idle] = VERSION_TIERS.filter((other) => byTier.has(other));
   const endpoints = withoutZeroWeights(idle.length === 0 ? usableInstances : byTier.get(tier)!);
@@ -90,14 +95,27 @@ export function isCapacity(instance: Pick<Instance, 'state' | 'port' | 'suspect'
   return isHealthy(instance) && hasPort(instance);
 }
 
+/** Returns whether this is a local instance of a service that has failed over to another region. */
+export function isStandby({
+  region,
+  annotations,
+}: Pick<Instance, 'region' | 'annotations'>): boolean {
+  return annotations?.failover !== undefined && region === undefined;
+}
+
 /** Returns true only if `route` selects the instance whatever the other instances are. */
 export function alwaysReceivesTraffic(instance: Routable, versions?: VersionPolicy): boolean {
-  return isCapacity(instance) && hasWeight(instance) && getTier(instance, versions) === 'active';
+  return (
+    isCapacity(instance) &&
+    !isStandby(instance) &&
+    hasWeight(instance) &&
+    getTier(instance, versions) === 'active'
+  );
 }
 
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
-  if (instances.every(isCapacity)) return instances;
-  const upInstances = instances.filter(isRoutable);
+  if (instances.every((instance) => isCapacity(instance) && !isStandby(instance))) return instances;
+  const upInstances = instances.filter((instance) => isRoutable(instance) && !isStandby(instance));
   const nonRestoredInstances = upInstances.filter(({ restored }) => restored !== true);
   return countInstances(nonRestoredInstances) * PERCENT >=
     RESTORED_UNTIL_PERCENT * countInstances(upInstances)
@@ -105,7 +123,7 @@ function availableInstances<T extends Routable>(instances: readonly T[]): readon
     : upInstances;
 }
 
-function countInstances(instances: readonly Routable[]): number {
+export function countInstances(instances: readonly Routable[]): number {
   return instances.reduce((sum, { multiplicity = 1 }) => sum + multiplicity, 0);
 }
 
@@ -174,6 +192,7 @@ export function effectiveInstances<T extends Routable>(
       ? ({ weight }: T) => weight || 1
       : splitWeights(sides, split!, maxWeight);
   const isActive = (instance: T) =>
+    !isStandby(instance) &&
     !idle?.includes(getTier(instance, versions)) &&
     (idleSide === undefined || getSide(instance, split!) !== idleSide);
   const selectedEndpoints = new Set(endpoints.filter(isActive));
@@ -188,11 +207,13 @@ export function effectiveInstances<T extends Routable>(
 
 /**
  * Returns whether routing may change this instance's weight even without a traffic split: it has
- * weight 0, no port, or is from a backup. If no instance needs routing, changes can be forwarded to
+ * weight 0, no port, is from a backup, or its service has failed over. If no instance needs routing, changes can be forwarded to
  * subscribers unmodified.
  */
 export function needsRouting(instance: Routable): boolean {
-  return instance.weight === 0 || instance.restored === true || !hasPort(instance);
+  return (
+    instance.weight === 0 || instance.restored === true || !hasPort(instance) || isStandby(instance)
+  );
 }
 
 /**

@@ -53,6 +53,8 @@ export interface HealthInput {
   readonly conflictingClaims: number;
   /** True if the leader has recorded that most active instances are gone beside idle ones. */
   readonly hasVersionShortage: boolean;
+  /** The state of the copies to which the service has failed over, if it has. */
+  readonly failover?: 'healthy' | 'suspect' | undefined;
   /** The calls that callers reported to all members. */
   readonly calls: CallWindow;
 }
@@ -61,10 +63,7 @@ export function evaluateHealth(input: HealthInput): ServiceHealth {
   // Ignore recently lost instances if the service has an expected instance count. Health then
   // depends only on how many instances are UP now.
   const lostCount = input.expected > 0 ? 0 : input.lost;
-  const reason = (input.up === 0 ? reasonWithNoneUp : reasonWithSomeUp)({
-    ...input,
-    lost: lostCount,
-  });
+  const reason = getReason({ ...input, lost: lostCount });
   const { requests, failures } = input.calls;
   const failedShare = requests === 0 ? 0 : failures / requests;
   return { health: HEALTH_REASONS[reason], reason, lost: lostCount, failedShare };
@@ -73,6 +72,12 @@ export function evaluateHealth(input: HealthInput): ServiceHealth {
 export function areCallsFailing({ requests, failures, windowMs }: CallWindow): boolean {
   const hasEnoughCalls = requests >= (FAILING_CALLS_PER_SECOND_MIN * windowMs) / 1_000;
   return hasEnoughCalls && failures > FAILING_SHARE * requests;
+}
+
+function getReason(input: HealthInput): HealthReason {
+  if (input.failover === 'suspect') return 'only_suspects';
+  if (input.failover === 'healthy') return input.lacksPrimary ? 'no_primary' : 'failed_over';
+  return input.up === 0 ? reasonWithNoneUp(input) : reasonWithSomeUp(input);
 }
 
 function reasonWithNoneUp(input: HealthInput): HealthReason {

@@ -13,7 +13,7 @@ import { lastPathSegment, parentPath } from '../model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import { getClusterId } from './epoch-compare.js';
 import { classifyChange, type InstanceChange } from './instance-changes.js';
-import { decodeInstances, matchesFilter } from './instance-filter.js';
+import { applyFilter, decodeInstances } from './instance-filter.js';
 
 /** The revision of a full snapshot, and the token of the cluster epoch that it belongs to. */
 export interface SnapshotInfo {
@@ -79,7 +79,7 @@ export class ServiceView {
     const { instances, revision, clusterEpoch = '' } = snapshot;
     const previousList = this.#list;
     this.#clusterEpoch = clusterEpoch;
-    const matchingInstances = instances.filter((instance) => matchesFilter(instance, this.#filter));
+    const matchingInstances = applyFilter(instances, this.#filter);
     this.#list = new InstanceList(
       matchingInstances.map((instance) => this.#tagWithCluster(instance)),
     );

@@ -4,11 +4,13 @@
  * always delivered, because the instance may have matched before, and the subscriber filters them
  * itself. No per-subscriber state is needed, so a watch can lag or resume on another member.
  */
-import { decodeInstance, SERVICES_ROOT } from '../codec/instance.js';
+
+import { decodeInstance, isInstanceOrCopyPath, SERVICES_ROOT } from '../codec/instance.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
 import type { InstanceFilter } from '../model/instance.js';
 import type { TreeNode } from '../model/node.js';
-import { parentPath } from '../model/path.js';
+import { lastPathSegment, parentPath } from '../model/path.js';
+import { ALL_REGIONS, getCopyRegion, LOCAL_REGION } from '../model/regions.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
 
 /** Cache of each batch's filtered version, by filter key. */
@@ -17,14 +19,16 @@ const filteredBatchCache = new WeakMap<EventBatch, Map<string, EventBatch | unde
 export class SharedFilter {
   readonly #filter: InstanceFilter;
   readonly #filterKey: string;
+  readonly #getLocalRegion: () => string;
 
-  constructor(filter: InstanceFilter) {
+  constructor(filter: InstanceFilter, getLocalRegion: () => string) {
+    this.#getLocalRegion = getLocalRegion;
     this.#filter = filter;
     this.#filterKey = toFilterKey(filter);
   }
 
   nodes(nodes: readonly TreeNode[]): readonly TreeNode[] {
-    return nodes.filter((node) => passesFilter(node, this.#filter));
+    return nodes.filter((node) => this.#isInRegion(node) && passesFilter(node, this.#filter));
   }
 
   /**
@@ -44,7 +48,17 @@ export class SharedFilter {
     return events.length === 0 ? undefined : { revision: batch.revision, events };
   }
 
+  /** A node never changes its region, so all events of other regions are dropped. */
+  #isInRegion({ path }: TreeNode): boolean {
+    const { region } = this.#filter;
+    if (!region || region === ALL_REGIONS || !isInstanceOrCopyPath(path)) return true;
+    const copyRegion = getCopyRegion(lastPathSegment(path));
+    if (copyRegion !== undefined) return copyRegion === region;
+    return region === LOCAL_REGION || region === this.#getLocalRegion();
+  }
+
   #isRelevant(event: TreeEvent): boolean {
+    if (!this.#isInRegion(event)) return false;
     if (event.type === 'created') return passesFilter(event, this.#filter);
     if (event.type !== 'deleted') return true;
     // For a deletion, match only on zone and tags. When an operator deregisters an instance, the

@@ -2,6 +2,7 @@
  * Reads and changes the version policy in a service's settings, and assigns instances to its tiers
  * (`model/split.ts`). Pure.
  */
+
 import {
   decodeRetired,
   REQUIRE_ROLLOUT_FIELD,
@@ -11,6 +12,7 @@ import {
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { hash32 } from '../lib/murmur3.js';
 import type { Instance } from '../model/instance.js';
+import { getCopyRegion } from '../model/regions.js';
 import { type ServiceSettings, withFields } from '../model/settings.js';
 import type { Retirement, Split, Version, VersionPolicy, VersionTier } from '../model/split.js';
 import {
@@ -45,7 +47,7 @@ export function parseVersionPolicy(
 }
 
 export function getTier(instance: VersionedInstance, policy?: VersionPolicy): VersionTier {
-  if (policy === undefined) return 'active';
+  if (policy === undefined || getCopyRegion(instance.id) !== undefined) return 'active';
   const { split, approved } = policy;
   const retirement = findRetirement(instance, policy);
   if (retirement !== undefined) return retirement.cause;

@@ -5,12 +5,14 @@
  * sessions and ends every iterator, leaving nothing running.
  */
 
+import { servicePath } from '../codec/instance.js';
 import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
 import type { ServiceReport } from '../model/call-stats.js';
 import { RollcallError } from '../model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { ROOT, validatePath } from '../model/path.js';
+import { LOCAL_REGION } from '../model/regions.js';
 import { toPlainMessage } from '../rpc/protobuf-schema.js';
 import { services } from '../rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
@@ -38,7 +40,7 @@ import {
   checkSignal,
   invalidArgumentError,
 } from './core/validate-arguments.js';
-import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
+import { type SnapshotCheck, TreeWatch, type TreeWatchOptions } from './core/watch.js';
 import { CallStatsReporter } from './discovery/call-stats-reporter.js';
 import {
   planDeregister,
@@ -340,7 +342,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         getUnconfirmedMs: () => this.getUnconfirmedMs(),
         calls: this.#callStats,
         watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
-        read: (name) => this.instances(name),
+        read: (name) =>
+          this.instances(name, filter?.region ? { filter: { region: filter.region } } : {}),
         onClosed: (closedView) => void this.#discoveries.delete(closedView),
         createTimeoutError: this.#createTimeoutError,
       },
@@ -362,7 +365,14 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     checkServiceWatch('watchInstances', service, options);
     const watch = (path: string, signal: AbortSignal): TreeWatch =>
       this.#watch(path, { scope: 'children', signal, filter: options.filter });
-    return streamInstanceEvents({ time: this.#context.time, watch }, service, options);
+    const read = (signal: AbortSignal) =>
+      this.instances(service, { filter: options.filter, signal });
+    return streamInstanceEvents({ time: this.#context.time, watch, read }, service, options);
+  }
+
+  watchExports(service: string, checkSnapshot: SnapshotCheck): TreeWatch {
+    const options = { filter: { region: LOCAL_REGION }, withProtocolData: true, checkSnapshot };
+    return this.#watch(servicePath(service), { ...options, scope: 'subtree' });
   }
 
   value(path: string): api.Value<string>;

@@ -28,6 +28,7 @@ export type {
 } from '../model/instance.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../model/node.js';
 export type { PrimaryStatus } from '../model/primary.js';
+export type { ImportState, RegionLink, Regions, ServiceImport } from '../model/regions.js';
 export { connect } from './connect.js';
 export { ids } from './recipes/id-generator.js';
 export type * from './types.js';

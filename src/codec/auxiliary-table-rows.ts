@@ -34,11 +34,17 @@ import {
   text,
 } from './command-field-codecs.js';
 import { HOST_NAME, HOST_ROW_KEY, HOST_ROW_VALUE, type HostRow } from './host-row.js';
-import { isInstancePath } from './instance.js';
+import { isInstanceOrCopyPath } from './instance.js';
 import { EXTENSION, HOST, trailing } from './instance-extension.js';
 import { KEY_VALUE, type KeyRow, LOCK_SESSION_VALUE, type LockSessionRow } from './key-locks.js';
 import { PRIMARY_RECORD } from './primary-record.js';
 import { RULE } from './rbac-rule.js';
+import {
+  type ImportRow,
+  REGION_ROW_CODECS,
+  type RegionLinkRow,
+  type RegionNameRow,
+} from './regions.js';
 import { optional, structCodec } from './struct-codec.js';
 
 /**
@@ -158,7 +164,10 @@ export type RecordRow =
   | HostMaintenanceRow
   | HostRow
   | LockSessionRow
-  | KeyRow;
+  | KeyRow
+  | RegionNameRow
+  | RegionLinkRow
+  | ImportRow;
 
 /**
  * The reasons why an instance left the catalog. A reason is encoded by its index, so only append to
@@ -303,6 +312,7 @@ const ROW_CODECS: {
     LOCK_SESSION_VALUE,
   ],
   key: [PATH_KEY, KEY_VALUE],
+  ...REGION_ROW_CODECS,
 };
 
 export function writeRecordKey(row: RecordRow, writer: ByteWriter): void {
@@ -333,6 +343,8 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
     case 'primary':
     case 'quota':
       return validateQualifiedPath(row.path);
+    case 'regionLink':
+    case 'import':
     case 'lockSession':
     case 'host':
     case 'hostMaintenance':
@@ -341,7 +353,7 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
     case 'suspect':
       return (
         validateQualifiedPath(row.path) ??
-        (isInstancePath(row.path) ? undefined : 'path is not an instance path')
+        (isInstanceOrCopyPath(row.path) ? undefined : 'path is not an instance path')
       );
     case 'rule':
       return RULE_KINDS[key[0]!] === row.rule.kind

@@ -7,6 +7,7 @@
 
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
+import { validateRegionName } from '../model/regions.js';
 import { SERVICE_POLICIES } from '../model/settings.js';
 import {
   decodeOldValues,
@@ -57,6 +58,10 @@ export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
 export const FAIL_OPEN_FIELD = 'failOpen';
 /** The switch that a sharded service turns off, so that every instance with the tag is a primary. */
 export const SINGLE_PRIMARY_FIELD = 'singlePrimary';
+/** The regions that may receive the traffic, in order of preference. Default: no failover. */
+export const REGIONS_FIELD = 'regions';
+/** The number of healthy endpoints that a region needs to be preferred. Default: 1. */
+export const REGION_MINIMUM_FIELD = 'regionMinimum';
 const SUSPECT_TIMEOUT_RANGE: SettingRange = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /**
  * The fields of a traffic split: the new version's tag, its percentage of users, the hash seed, and
@@ -156,6 +161,14 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
   [PROXY_FIELDS.stickyCookie, validateOnOff],
   [FAIL_OPEN_FIELD, validateOnOff],
   [SINGLE_PRIMARY_FIELD, validateOnOff],
+  [
+    REGIONS_FIELD,
+    (value) => (isRegionList(value) ? undefined : 'a list of distinct regions, such as east,west'),
+  ],
+  [
+    REGION_MINIMUM_FIELD,
+    (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`),
+  ],
   [SUSPECT_TIMEOUT_FIELD, createRangeValidator(SUSPECT_TIMEOUT_RANGE)],
   ['subset', (value) => (value === '0' || isCount(value) ? undefined : SUBSET_REQUIREMENT)],
   [EXPECTED_FIELD, (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`)],
@@ -203,6 +216,8 @@ const GENERAL_FIELDS = [
   SUSPECT_TIMEOUT_FIELD,
   FAIL_OPEN_FIELD,
   SINGLE_PRIMARY_FIELD,
+  REGIONS_FIELD,
+  REGION_MINIMUM_FIELD,
   REQUIRE_ROLLOUT_FIELD,
 ];
 
@@ -329,4 +344,23 @@ function validateFailover(value: string): string | undefined {
   return isValid
     ? undefined
     : `place, ${OFF}, or a list of at most ${ROLES_MAX} roles such as primary,replica`;
+}
+
+function isRegionList(text: string): boolean {
+  const names = text.split(',');
+  return new Set(names).size === names.length && !names.some(validateRegionName);
+}
+
+export interface FailoverPolicy {
+  readonly regions: readonly string[];
+  readonly minimum: number;
+}
+
+/** Returns the failover policy, or undefined if `regions` is unset or malformed. */
+export function getFailoverPolicy(
+  fields: Readonly<Record<string, string>> = {},
+): FailoverPolicy | undefined {
+  const { [REGIONS_FIELD]: text = '', [REGION_MINIMUM_FIELD]: minimum = '' } = fields;
+  if (!isRegionList(text)) return undefined;
+  return { regions: text.split(','), minimum: isCount(minimum) ? Number(minimum) : 1 };
 }

@@ -142,6 +142,9 @@ const RECORD_TABLES = {
   epochStart: 18,
   lockSession: 19,
   key: 20,
+  regionName: 21,
+  regionLink: 22,
+  import: 23,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

@@ -38,6 +38,7 @@ import {
 import { LOCK_SESSION_SPEC } from './key-locks.js';
 import { SETTINGS_BYTES_MAX } from './limits.js';
 import { RULE, RULE_NAME } from './rbac-rule.js';
+import { IMPORT_UPDATES, LINK_ENDPOINTS, LINK_SERVICES, REGION } from './regions.js';
 import { structCodec } from './struct-codec.js';
 
 /** The fields of a rejected outcome, except for its `type` discriminant. */
@@ -211,6 +212,22 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   openLockSession: { ...LOCK_SESSION_SPEC, timeoutMs: COUNT },
   renewLockSession: { uuid: TEXT },
   closeLockSession: { uuid: TEXT },
+  nameRegion: { region: REGION },
+  addRegion: {
+    region: REGION,
+    endpoints: LINK_ENDPOINTS,
+    services: LINK_SERVICES,
+    actor: TEXT,
+    reason: TEXT,
+  },
+  removeRegion: { region: REGION, actor: TEXT, reason: TEXT },
+  updateImports: {
+    region: REGION,
+    term: COUNT,
+    revision: COUNT,
+    clusterId: TEXT,
+    updates: IMPORT_UPDATES,
+  },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

@@ -130,7 +130,7 @@ export const CHECK_SPEC: Field<CheckSpec> = {
   validate: validateCheckSpec,
 };
 
-const PROTOCOL_DATA = optional(
+export const PROTOCOL_DATA = optional(
   structCodec<ProtocolData>({
     protocol: oneOf('consul', 'eureka'),
     json: text(PROTOCOL_DATA_BYTES_MAX),

@@ -24,6 +24,7 @@ import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, toClientName, toClientPath } from '../model/namespace.js';
 import type { TreeNode } from '../model/node.js';
 import { childPath, isWithin, lastPathSegment, parentPath, ROOT } from '../model/path.js';
+import { endsWithCopyId, getCopyRegion } from '../model/regions.js';
 import { validateInstanceUrl } from './instance-address.js';
 import { asString, type JsonObject, parseObject, parseRecord } from './untrusted-json.js';
 
@@ -70,11 +71,18 @@ export function isInServicesTree(path: string): boolean {
   return isWithin(toClientPath(path), SERVICES_ROOT);
 }
 
-/**
- * Returns whether the path has the form `/services/<service>/<id>`, whether or not an instance
- * exists there.
- */
+/** Returns whether the path is that of a local instance, whether or not one exists there. */
 export function isInstancePath(path: string): boolean {
+  return isInstanceOrCopyPath(path) && !endsWithCopyId(path);
+}
+
+/** Returns whether the path is that of a copy from another region. */
+export function isCopyPath(path: string): boolean {
+  return endsWithCopyId(path) && isInstanceOrCopyPath(path);
+}
+
+/** Returns whether the path has the form `/services/<service>/<id>`. */
+export function isInstanceOrCopyPath(path: string): boolean {
   const service = parentPath(path);
   return service !== undefined && isServicesRoot(parentPath(service));
 }
@@ -207,7 +215,10 @@ export function buildInstance(
     url: instanceUrl(spec),
     overridden: override !== undefined,
   };
-  if (suspect || health?.annotations?.failOpen) instance.suspect = true;
+  const region = getCopyRegion(id);
+  if (region !== undefined) instance.region = region;
+  if (suspect || health?.annotations?.failOpen || health?.annotations?.staleSince)
+    instance.suspect = true;
   if (restored) instance.restored = restored;
   if (override) instance.override = override;
   if (health?.checks.length) instance.checks = health.checks;
@@ -233,6 +244,7 @@ export function deriveState(
 ): InstanceState {
   if (ownState !== 'UP' || health === undefined) return ownState;
   if (health.maintenance.length > 0 || health.annotations?.addressReused) return 'DOWN';
+  if (health.annotations?.addressConflict) return 'DOWN';
   if (health.annotations?.failOpen) return 'UP';
   if (hasCriticalHostCheck(health)) return 'DOWN';
   const isFailing = health.checks.some(
@@ -252,10 +264,11 @@ function getOwnState(spec: InstanceSpec): InstanceState {
 const MAY_NEED_ROUTING = /"(?:(?:weight|port)"\s*:\s*-?0|suspect"\s*:\s*true)/;
 
 /**
- * Returns whether the instance JSON may have weight 0, lack a port or be from a backup, the cases
- * that need routing rules applied. This text search is far cheaper than decoding.
+ * Returns whether the instance may have weight 0, lack a port, be from a backup or have failed over,
+ * the cases that need routing rules applied. This text search is far cheaper than decoding.
  */
-export function mayNeedRouting(data: Uint8Array): boolean {
+export function mayNeedRouting({ data, extension }: Pick<TreeNode, 'data' | 'extension'>): boolean {
+  if (extension?.health.annotations?.failover !== undefined) return true;
   return MAY_NEED_ROUTING.test(UTF8_DECODER.decode(data));
 }
 

@@ -12,6 +12,7 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   not_ready: () => 'all instances are starting or draining',
   empty: () => 'the last instance has left',
   no_primary: () => 'no primary is UP',
+  failed_over: () => 'failed over to another region',
   most_missing: () => 'fewer than half of the instances are UP',
   version_shortage: () =>
     'the active version has fewer than half of the earlier instances, and healthy ones are retired or await a rollout',

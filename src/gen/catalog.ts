@@ -67,6 +67,15 @@ export type Catalog = {
   readonly RemoveHost: Method<RemoveHostRequest, RemoveHostResponse>;
   /** Returns the impact that draining a host or some instances would have. It changes nothing. */
   readonly PreviewDrain: Method<PreviewDrainRequest, PreviewDrainResponse>;
+  /** Returns the name of the cluster's region, and the namespace's links to other regions. */
+  readonly Regions: Method<RegionsRequest, RegionsResponse>;
+  /** Adds or replaces the link to a region. It needs `admin` on the cluster. */
+  readonly AddRegion: Method<AddRegionRequest, AddRegionResponse>;
+  /**
+   * Removes a link with its copies. It needs `admin` on the cluster, and fails with
+   * INVALID_ARGUMENT while the settings of a service name the region.
+   */
+  readonly RemoveRegion: Method<RemoveRegionRequest, RemoveRegionResponse>;
   /**
    * Lists a service's suspects: instances that timed out and are still tracked, whether or not they
    * are served to clients. Instances restored from a backup are not included; Instances lists
@@ -208,6 +217,9 @@ export interface Instance {
    * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
    * otherwise "unconfirmed" (after a restore), "superseded" or "refused". It is absent if the
    * service has the setting singlePrimary=off, and every instance with the tag is then a primary.
+   * - failover: the region to which the service has failed over. Only its copies receive traffic.
+   * - staleSince: when a stale copy was last confirmed, in Unix milliseconds.
+   * - addressConflict: "true" while a copy is DOWN because a local instance has its address and port.
    */
   readonly annotations: Readonly<Record<string, string>>;
   /**
@@ -215,6 +227,8 @@ export interface Instance {
    * annotation `host`, this field and `address`.
    */
   readonly host: string;
+  /** The region from which this copy was imported. Empty for a local instance. */
+  readonly region: string;
 }
 
 /** The result of a health check that an instance's owner runs itself. */
@@ -600,6 +614,12 @@ export interface InstanceFilter {
   readonly tags: Readonly<Record<string, string>>;
   readonly zone: string;
   readonly states: readonly number[];
+  /**
+   * Lists only this region, and never fails over. "local" is the cluster's own region, and "*" lists
+   * all. Fails with INVALID_ARGUMENT if the service is not imported from the region, and with
+   * NO_INSTANCE if its copies are not loaded yet or have expired.
+   */
+  readonly region: string;
 }
 
 export interface InstancesRequest {
@@ -1024,5 +1044,81 @@ export interface DeregisterTtlRequest {
 }
 
 export interface DeregisterTtlResponse {
+  readonly revision: number;
+}
+
+export interface RegionsRequest {
+  readonly consistency: number;
+  readonly minRevision: number;
+}
+
+export interface RegionsResponse {
+  /** The name of the cluster's own region, which is also its Consul datacenter. */
+  readonly local: string;
+  readonly clusterId: string;
+  readonly links: readonly RegionLink[];
+  /** The member's time in Unix milliseconds, from which ages are computed. */
+  readonly time: number;
+  readonly revision: number;
+}
+
+/** A namespace's link to the namespace of the same name in another region. */
+export interface RegionLink {
+  readonly region: string;
+  /** The client addresses of the remote members, as HOST:PORT. */
+  readonly endpoints: readonly string[];
+  /** The remote cluster, which is pinned at the first contact. Empty until then. */
+  readonly clusterId: string;
+  /** The revision at which the link was last added. */
+  readonly revision: number;
+  /** The imports of the services that the client may read. */
+  readonly imports: readonly ServiceImport[];
+}
+
+/** The import of one service from one region. */
+export interface ServiceImport {
+  readonly service: string;
+  /**
+   * "pending" until the first snapshot, then "current". Without confirmation from a remote leader,
+   * it is "stale" after 10 s, and "expired" after 1 h, when the copies are removed.
+   */
+  readonly state: string;
+  /** When confirmations stopped, in Unix milliseconds. 0 while they arrive. */
+  readonly unconfirmedSince: number;
+  /** Why confirmations stopped, or why instances are skipped. */
+  readonly error: string;
+  /** The remote cluster epoch that the copies are from. */
+  readonly clusterEpoch: string;
+  readonly copies: number;
+  /** The copies that are DOWN because a local instance or suspect has their address and port. */
+  readonly conflicts: number;
+  /** When the service failed over to this region, in Unix milliseconds, or 0 if it has not. */
+  readonly selectedSince: number;
+  /** The revision of the last update. */
+  readonly revision: number;
+}
+
+export interface AddRegionRequest {
+  /** The name that the remote cluster has for its region. */
+  readonly region: string;
+  /** The client addresses of 1 to 16 remote members, as HOST:PORT. */
+  readonly endpoints: readonly string[];
+  /** The 1 to 500 services to import. The copies of all others are removed. */
+  readonly services: readonly string[];
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface AddRegionResponse {
+  readonly revision: number;
+}
+
+export interface RemoveRegionRequest {
+  readonly region: string;
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface RemoveRegionResponse {
   readonly revision: number;
 }

@@ -19,6 +19,8 @@ export * from './tree.js';
 export interface Messages {
   AccessRule: access.AccessRule;
   AclEntry: tree.AclEntry;
+  AddRegionRequest: catalog.AddRegionRequest;
+  AddRegionResponse: catalog.AddRegionResponse;
   AdvanceCountersRequest: tree.AdvanceCountersRequest;
   AnnounceHostRequest: catalog.AnnounceHostRequest;
   AttachRequest: sessions.AttachRequest;
@@ -150,6 +152,9 @@ export interface Messages {
   QuotasRequest: tree.QuotasRequest;
   QuotasResponse: tree.QuotasResponse;
   RefusedRegistration: catalog.RefusedRegistration;
+  RegionLink: catalog.RegionLink;
+  RegionsRequest: catalog.RegionsRequest;
+  RegionsResponse: catalog.RegionsResponse;
   RegisterRequest: catalog.RegisterRequest;
   RegisterResponse: catalog.RegisterResponse;
   RegisterStreamRequest: catalog.RegisterStreamRequest;
@@ -161,6 +166,8 @@ export interface Messages {
   RemoveHostResponse: catalog.RemoveHostResponse;
   RemoveNamespaceRequest: cluster.RemoveNamespaceRequest;
   RemoveNamespaceResponse: cluster.RemoveNamespaceResponse;
+  RemoveRegionRequest: catalog.RemoveRegionRequest;
+  RemoveRegionResponse: catalog.RemoveRegionResponse;
   RemoveRuleRequest: access.RemoveRuleRequest;
   RemoveRuleResponse: access.RemoveRuleResponse;
   Replacement: tree.Replacement;
@@ -174,6 +181,7 @@ export interface Messages {
   RulesRequest: access.RulesRequest;
   RulesResponse: access.RulesResponse;
   ServiceCalls: calls.ServiceCalls;
+  ServiceImport: catalog.ServiceImport;
   ServiceLoss: access.ServiceLoss;
   ServiceSettings: catalog.ServiceSettings;
   ServiceSummary: catalog.ServiceSummary;

@@ -30,6 +30,16 @@ export type InstanceAnnotations = {
    * `singlePrimary=off`. Only the instance with `current` has the role `primary`.
    */
   readonly primary?: PrimaryStatus;
+  /**
+   * The region to which the service has failed over. It is set on that region's copies, which then
+   * receive the traffic, and on the local instances, which receive none. A lookup that names a
+   * region never returns it.
+   */
+  readonly failover?: string;
+  /** When a stale copy was last confirmed, in Unix milliseconds. It counts as a suspect. */
+  readonly staleSince?: string;
+  /** Set on a copy that is DOWN because a local instance or suspect has its address and port. */
+  readonly addressConflict?: 'true';
 };
 
 export type AnnotationName = keyof InstanceAnnotations;

@@ -133,6 +133,8 @@ export type AuditAction =
   | 'namespace'
   | 'promote'
   | 'resetPrimary'
+  | 'regionAdd'
+  | 'regionRemove'
   | 'forget'
   | (typeof HOST_AUDIT_ACTIONS)[number];
 
@@ -161,6 +163,8 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
   ...HOST_AUDIT_ACTIONS,
   'promote',
   'resetPrimary',
+  'regionAdd',
+  'regionRemove',
 ];
 
 /**

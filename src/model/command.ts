@@ -13,6 +13,7 @@ import type { MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { ExtensionSpec, HealthSpec } from './instance-extension.js';
 import type { LockSessionCommand, SetKey } from './key-locks.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
+import type { RegionCommand } from './regions.js';
 
 /** An expected version that matches every node version. */
 export const ANY_VERSION = -1;
@@ -412,6 +413,7 @@ export type CommandBody =
   | ResetPrimary
   | HealthCommand
   | HostCommand
+  | RegionCommand
   | LockSessionCommand;
 
 /** The commands that a client sends for a managed instance, apart from its deregistration. */

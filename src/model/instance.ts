@@ -109,6 +109,8 @@ export interface Instance extends InstanceSpec {
    * list. The same server has different revisions in each cluster.
    */
   readonly cluster?: string;
+  /** The region from which this copy was imported. Absent for a local instance. */
+  readonly region?: string;
   /** The instance's sequence number among all instances that ever registered with the service. */
   readonly sequence: number;
   /** Revision of the latest change. */
@@ -144,7 +146,7 @@ export interface Instance extends InstanceSpec {
   /**
    * True if the instance may be dead: it timed out or was restored from a backup, and has not
    * registered since. A suspect that timed out is listed only while it is served as a last resort.
-   * Also true while the instance is served because its service fails open.
+   * Also true while the instance is served because its service fails open, and for a stale copy.
    */
   readonly suspect?: true;
   /**
@@ -221,6 +223,11 @@ export interface InstanceFilter {
   readonly tags?: Readonly<Record<string, string>> | undefined;
   readonly zone?: string | undefined;
   readonly states?: readonly InstanceState[] | undefined;
+  /**
+   * Lists only this region, and never fails over. `local` is the cluster's own region, and `*` lists
+   * all. Default: the local instances, and the copies to which the service has failed over.
+   */
+  readonly region?: string | undefined;
 }
 
 export type DisplayState = InstanceState | 'SUSPECT';

@@ -17,6 +17,8 @@ export const HEALTH_REASONS = {
   empty: 'down',
   /** Instances are UP, but callers that ask for the primary get none. */
   no_primary: 'down',
+  /** Callers are sent to another region. */
+  failed_over: 'degraded',
   /** Fewer than half of the instances are UP. */
   most_missing: 'degraded',
   /** The active version has less than half of the earlier instances, and others are held back. */

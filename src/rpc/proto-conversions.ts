@@ -248,8 +248,8 @@ export function toFilterMessage(
   filter: InstanceFilter | undefined,
 ): Outgoing<wire.InstanceFilter> | undefined {
   if (filter === undefined) return undefined;
-  const { tags = {}, zone = '', states = [] } = filter;
-  return { tags, zone, states: states.map(toStateEnum) };
+  const { tags = {}, zone = '', states = [], region } = filter;
+  return { tags, zone, ...(region && { region }), states: states.map(toStateEnum) };
 }
 
 export function fromInstanceMessage(message: wire.Instance): Instance {
@@ -278,6 +278,7 @@ export function fromInstanceMessage(message: wire.Instance): Instance {
     ...(checks.length > 0 && { checks: checks.map(fromCheckMessage) }),
     ...(maintenance.length > 0 && { maintenance: maintenance.map(fromMaintenanceMessage) }),
     ...(annotations && { annotations }),
+    ...(message.region && { region: message.region }),
     ...(message.suspect && { suspect: true as const }),
   };
 }

@@ -21,6 +21,7 @@ import type { LogLine } from '../model/log-buffer.js';
 import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type { TreeNode } from '../model/node.js';
 import type { ForwardedRequest, MemberStatus } from '../model/peer-messages.js';
+import type { RegionReader } from '../model/regions.js';
 import type { ServiceHistory } from '../model/service-history.js';
 import type { CallerProtocol, CallerStatus, CallersPage } from '../model/subscribers.js';
 import type { TreeStats } from '../state/state-queries.js';
@@ -33,6 +34,8 @@ export interface MemberApi {
   /** Forwards requests about a specific member to that member. */
   readonly memberForwarder: MemberForwarding;
   readonly readers: PollerTracker;
+  /** Do not keep the result: it is replaced when the member installs a snapshot. */
+  readonly regions: RegionReader;
   /** Authorization checks for requests that protocol adapters serve themselves. */
   readonly access: AccessChecker;
   /** Attaches a new client connection. All its deliveries go to `sink` until it is closed. */

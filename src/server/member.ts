@@ -266,6 +266,10 @@ export class Member implements MemberApi, TransportHandler {
 
   calls: MemberApi['calls'] = (...args) => this.core.parts.clients.calls.read(...args);
 
+  get regions(): MemberApi['regions'] {
+    return this.core.parts.state.tree.regions;
+  }
+
   get readers(): MemberApi['readers'] {
     return this.core.parts.readers;
   }

@@ -21,6 +21,7 @@ import type {
   QuotaUsage,
   TreeNode,
 } from '../model/node.js';
+import type { Regions } from '../model/regions.js';
 import type { RolloutSummary } from '../model/rollout.js';
 import type { ServiceHealth } from '../model/service-health.js';
 import type { SessionInfo, TtlSession } from '../model/session.js';
@@ -136,6 +137,8 @@ export type Query =
   | (HostsQuery & { readonly type: 'hosts' })
   /** A dry run of the drain of a host or of instances. */
   | (DrainTarget & { readonly type: 'previewDrain' })
+  /** The links of the client's namespace. The response repeats `time`. */
+  | { readonly type: 'regions'; readonly time: number }
   /** Whether a host is in maintenance mode. */
   | { readonly type: 'hostMaintenance'; readonly host: string }
   /** A dry run of a command for a managed instance. For internal use. */
@@ -258,6 +261,7 @@ export type QueryResult =
   | { readonly type: 'drainPreview'; readonly preview: DrainPreview | RejectedOutcome }
   /** `reason` is undefined if the host is not in maintenance mode. */
   | { readonly type: 'hostMaintenance'; readonly reason: string | undefined }
+  | ({ readonly type: 'regions' } & Omit<Regions, 'clusterId'>)
   | { readonly type: 'losses'; readonly losses: readonly ServiceImpact[] }
   | {
       readonly type: 'verdict';

@@ -484,9 +484,8 @@ export class ApplyContext {
     this.#undo?.push(undoDeleted(this.state, node));
     this.#clearKeyRow(node);
     this.emit('deleted', node, cause);
-    if (!isInstance(node)) return;
     this.setExtension(node, undefined);
-    this.#queueDeparture(node, cause, this.author);
+    if (isInstance(node)) this.#queueDeparture(node, cause, this.author);
   }
 
   /** Replaces the metadata of a key. The caller then writes the node, which emits the event. */

@@ -1,6 +1,7 @@
 /** Applies `catalog/capacity-guard.ts` to the state, for drains and for their dry runs. */
 
 import { describeRemedy, findCapacityLoss, type ServiceDrain } from '../catalog/capacity-guard.js';
+import { withFailover } from '../catalog/region-view.js';
 import { isCapacity } from '../catalog/routing.js';
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import { decodeInstance } from '../codec/instance.js';
@@ -13,7 +14,8 @@ import type { Override } from '../model/node.js';
 import { lastPathSegment } from '../model/path.js';
 import { rejected } from './apply-context.js';
 import { toTreeNode } from './node-listing.js';
-import { iterateChildren, type NodeRecord } from './node-table.js';
+import { iterateInstances, type NodeRecord } from './node-table.js';
+import { findFailover } from './regions/failover.js';
 import type { TreeState } from './state-tables.js';
 
 /** Maximum number of services that a rejection names. */
@@ -73,8 +75,9 @@ function toServiceDrain(
   return {
     service: lastPathSegment(service.path),
     versions: parseVersionPolicy(decodeSettings(service.data)),
+    failover: { before: findFailover(state, service), after: findFailover(state, service, nodes) },
     drained: [...decodeNodes(state, drained)],
-    others: decodeNodes(state, iterateChildren(service), drained),
+    others: decodeNodes(state, iterateInstances(service), drained),
   };
 }
 
@@ -85,6 +88,6 @@ function* decodeNodes(
 ): Iterable<Instance> {
   for (const node of nodes) {
     const instance = excluded?.has(node) ? undefined : decodeInstance(toTreeNode(node, state));
-    if (instance !== undefined) yield instance;
+    if (instance !== undefined) yield withFailover(instance, undefined);
   }
 }

@@ -5,7 +5,7 @@
  */
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { ExtensionRow, HostMaintenanceRow } from '../codec/auxiliary-table-rows.js';
-import { isRestored } from '../codec/instance.js';
+import { isCopyPath, isRestored } from '../codec/instance.js';
 import { EXTENSION } from '../codec/instance-extension.js';
 import { encodeWith } from '../codec/struct-codec.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
@@ -163,6 +163,8 @@ export class ExtensionTable {
   }
 
   #account(row: ExtensionRow, delta: 1 | -1): void {
+    // The importer limits copies, so that another region cannot use up the space of local instances.
+    if (isCopyPath(row.path)) return;
     const bytes = delta * getChargedBytes(row.extension);
     this.#bytes += bytes;
     this.#bytesByNamespace.add(extractNamespaceRoot(row.path), bytes);

@@ -23,9 +23,9 @@ import {
   VALUE_HISTORY_PER_PATH_MAX,
 } from './limits.js';
 import { bytesInSlab, type Slab } from './node-row-allocator.js';
-import type { NodeRecord, NodeTable } from './node-table.js';
-import { isInstance } from './node-table.js';
+import { isCopy, isInstance, type NodeRecord, type NodeTable } from './node-table.js';
 import type { QuotaRecord } from './quotas.js';
+import { checkRegions } from './regions/invariants.js';
 import { SessionRecord } from './sessions.js';
 import type { TreeState } from './state-tables.js';
 import type { ValueHistory } from './value-history.js';
@@ -45,6 +45,7 @@ export function checkState(state: TreeState): void {
   checkAccess(state);
   checkRecords(state);
   checkSuspects(state);
+  checkRegions(state);
   checkExtensions(state);
   checkHosts(state);
   checkPrimaries(state);
@@ -236,7 +237,10 @@ function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): 
   for (const { row } of extensions.records()) {
     const { health, definitions, writes, owner } = row.extension;
     const node = nodes.get(row.path);
-    assert(node !== undefined && isInstance(node), 'extension without an instance node');
+    assert(
+      node !== undefined && (isInstance(node) || isCopy(node)),
+      'extension without an instance node',
+    );
     assert(health.revision <= revision, 'extension revision exceeds the state revision');
     const ids = new Set(health.checks.map(({ id }) => id));
     assert(ids.size === health.checks.length, 'two checks of an instance have the same id');
@@ -267,6 +271,7 @@ function checkPrimaries({ nodes, extensions, primaries }: TreeState): void {
     assert(primary ? !isContested : !isUnconfirmed, 'flags of a primary record disagree with it');
   }
   for (const node of nodes.values()) {
+    if (isCopy(node)) continue;
     const claimant = readClaim(node);
     const expected =
       claimant && hasSinglePrimary(node.parent)
@@ -309,7 +314,7 @@ function checkQuota(quota: QuotaRecord, state: TreeState): void {
   let nodes = 0;
   let bytes = 0;
   for (const node of state.nodes.values()) {
-    if (!isWithin(node.path, quota.row.path)) continue;
+    if (!isWithin(node.path, quota.row.path) || isCopy(node)) continue;
     nodes++;
     bytes += node.dataLength;
   }

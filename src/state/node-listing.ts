@@ -166,7 +166,7 @@ export function readServices(state: TreeState, request: ServicesRequest) {
     const name = lastPathSegment(node.path);
     if (name === HOSTS_SERVICE || request.isVisible?.(name) === false) continue;
     if (services.length >= Math.max(1, request.limit)) return { services, more: true };
-    services.push({ name, count: node.childCount, ...summarizeSettings(node) });
+    services.push({ name, count: state.regions.countLocal(node.path), ...summarizeSettings(node) });
   }
   return { services, more: false };
 }

@@ -7,13 +7,14 @@
 
 import type { ByteWriter } from '../codec/byte-buffer.js';
 import { writeNodeKey } from '../codec/checkpoint-row.js';
-import { decodeHostPort, isServicesRoot } from '../codec/instance.js';
+import { decodeHostPort, isCopyPath, isServicesRoot } from '../codec/instance.js';
 import type { MutableNodeStat } from '../codec/node-row.js';
 import { assert } from '../lib/assert.js';
 import type { Revision, SessionId } from '../model/id-types.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import type { NodeKind } from '../model/node.js';
 import { compareNames, ROOT } from '../model/path.js';
+import { endsWithCopyId } from '../model/regions.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { ChildList } from './child-list.js';
 import { TrackedRow } from './dirty-tracking.js';
@@ -207,7 +208,17 @@ export function* iterateChildren(node: NodeRecord | undefined): Iterable<NodeRec
  * data is a valid instance.
  */
 export function isInstance(node: NodeRecord): boolean {
-  return isServicesRoot(node.parent?.parent?.path);
+  return isServicesRoot(node.parent?.parent?.path) && !endsWithCopyId(node.path);
+}
+
+/** Returns whether the node is a copy from another region, which is not an instance of this one. */
+export function isCopy(node: NodeRecord): boolean {
+  return isCopyPath(node.path);
+}
+
+/** Yields the children of a service, except copies. The iterator is valid until the next change. */
+export function* iterateInstances(service: NodeRecord | undefined): Iterable<NodeRecord> {
+  for (const node of iterateChildren(service)) if (!endsWithCopyId(node.path)) yield node;
 }
 
 /**

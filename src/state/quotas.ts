@@ -9,7 +9,7 @@ import type { QuotaLimits, QuotaUsage } from '../model/node.js';
 import { compareNames, isWithin, parentPath } from '../model/path.js';
 import { type DirtyTracker, RetainedRow } from './dirty-tracking.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from './limits.js';
-import type { NodeRecord } from './node-table.js';
+import { isCopy, type NodeRecord } from './node-table.js';
 import { PathTable } from './path-keyed-table.js';
 
 /** Maximum path length for which quotas are found by looking up each ancestor. */
@@ -61,8 +61,9 @@ export class QuotaTable extends PathTable<QuotaRecord> {
     return record;
   }
 
-  /** Adds to the usage of every quota that covers the node. */
+  /** Adds to the usage of every quota that covers the node. Another region must not exhaust one. */
   charge(node: NodeRecord, nodes: number, bytes: number): void {
+    if (isCopy(node)) return;
     for (const record of this.#findCoveringQuotas(node.path)) {
       record.nodes += nodes;
       record.bytes += bytes;
@@ -111,8 +112,8 @@ function exceeds(currentUsage: number, addedUsage: number, limit: number): boole
 }
 
 /**
- * Counts the nodes and data bytes of a subtree. Returns undefined if it is too large to walk
- * synchronously. A nested subtree with its own quota is not walked, because its usage is already
+ * Counts the nodes and data bytes of a subtree, except copies. Returns undefined if it is too large
+ * to walk synchronously. A nested subtree with its own quota is not walked, because its usage is already
  * known.
  */
 export function countSubtree(
@@ -125,6 +126,7 @@ export function countSubtree(
   let visitedCount = 0;
   for (let node = pendingNodes.pop(); node !== undefined; node = pendingNodes.pop()) {
     if (++visitedCount > SUBTREE_WALK_NODES_MAX) return undefined;
+    if (isCopy(node)) continue;
     const quotaUsage = quotas?.get(node.path);
     totalUsage.nodes += quotaUsage === undefined ? 1 : quotaUsage.nodes;
     totalUsage.bytes += quotaUsage === undefined ? node.dataLength : quotaUsage.bytes;

@@ -20,7 +20,7 @@ import { qualifyPath } from '../model/namespace.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
 import { type HostAnnotations, resolveHost } from './hosts/host-resolution.js';
 import { readStatField } from './node-row-allocator.js';
-import { isInstance, iterateChildren, type NodeRecord } from './node-table.js';
+import { isInstance, iterateInstances, type NodeRecord } from './node-table.js';
 import type { TreeState } from './state-tables.js';
 import { addressKey, isListed } from './suspect-instances.js';
 
@@ -91,7 +91,7 @@ export class ServiceMembers {
    * They are decoded lazily, and the iterator is valid until the next change.
    */
   *instances(service: string): Iterable<ServiceMember> {
-    for (const node of iterateChildren(this.#state.nodes.get(service))) {
+    for (const node of iterateInstances(this.#state.nodes.get(service))) {
       const member = this.#getUnexpiredMember(node);
       if (member !== undefined) yield member;
     }
@@ -106,7 +106,7 @@ export class ServiceMembers {
       this.#getReportedState(row);
       if (this.decodeCount > countMax) return false;
     }
-    for (const node of iterateChildren(this.#state.nodes.get(service))) {
+    for (const node of iterateInstances(this.#state.nodes.get(service))) {
       const member = this.#getUnexpiredMember(node);
       if (this.decodeCount > countMax) return false;
       if (member !== undefined && isLast(member)) break;
@@ -221,6 +221,7 @@ export class ServiceMembers {
     for (const service of copyChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))))
       for (const node of copyChildren(service)) {
         const isClaim =
+          isInstance(node) &&
           readStatField(node, 'modifyTime') > time &&
           suspects.get(node.path) === undefined &&
           nodes.get(node.path) === node;

@@ -36,6 +36,7 @@ import { updateAnnotations } from './annotations/update-annotations.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
 import { applyBody, authorizeCommand } from './commands/apply.js';
 import { checkRegistration } from './commands/instance-registration.js';
+import { distrustCopies } from './commands/regions.js';
 import { endObsoleteSuspects } from './commands/suspect-instances.js';
 import type { PendingDeparture } from './departed-instances.js';
 import type { DirtyRows } from './dirty-tracking.js';
@@ -223,11 +224,12 @@ export class Tree extends TreeView {
    * sessions. Returns the sorted paths of the services that have instances without a session,
    * because those do not register again by themselves.
    */
-  applyRestore(context: EntryContext): string[] {
+  applyRestore(context: EntryContext, backupTime = context.time): string[] {
     this.advance(context.revision);
     const applyContext = endAllSessions(this.state, context);
     this.#setEpochStart(0);
     distrustPrimaries(applyContext);
+    distrustCopies(applyContext, backupTime);
     updateAnnotations(applyContext);
     this.state.tracker.flush();
     const services = new Set<string>();

@@ -30,6 +30,7 @@ import {
   type TreeNode,
 } from '../model/node.js';
 import { comparePaths, lastPathSegment, parentPath, pathByteLength, ROOT } from '../model/path.js';
+import type { RegionReader } from '../model/regions.js';
 import { isTtlSessionName, type SessionInfo, type TtlSession } from '../model/session.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import { getVisibleAcl, isAllowedByAcl, isAllowedByEntries } from './acl.js';
@@ -69,6 +70,7 @@ import {
   reviewOwners,
   type ServiceImpact,
 } from './rbac/revocation.js';
+import { findFailover } from './regions/failover.js';
 import { ServiceMembers } from './service-instance-reader.js';
 import type { PlaceholderKind, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './state-tables.js';
@@ -164,6 +166,15 @@ export class TreeView {
   constructor(state: TreeState) {
     this.state = state;
     this.members = new ServiceMembers(state);
+  }
+
+  get regions(): RegionReader & Pick<TreeState['regions'], 'countLocal'> {
+    return this.state.regions;
+  }
+
+  /** Returns the selection of a service that has failed over to another region. */
+  getFailover(service: string) {
+    return findFailover(this.state, this.state.nodes.get(servicePath(service)));
   }
 
   get extensions(): ReadonlyExtensionTable {

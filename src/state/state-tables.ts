@@ -52,6 +52,7 @@ import { type NodeRecord, NodeTable } from './node-table.js';
 import { PrimaryTable } from './primary-records.js';
 import { QuotaTable } from './quotas.js';
 import { RbacPolicy } from './rbac/policy.js';
+import { RegionTables } from './regions/tables.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
 import { SingleRowTable } from './single-row-table.js';
 import { SuspectTable } from './suspect-instances.js';
@@ -119,6 +120,7 @@ export class TreeState {
   readonly lockSessions = new LockSessionTable(this.tracker);
   readonly keys = new KeyTable(this.tracker, this.lockSessions);
   readonly locks: LockReader = new LockReader(this);
+  readonly regions: RegionTables = new RegionTables(this);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
   readonly tables = {
     version: this.version,
@@ -138,6 +140,9 @@ export class TreeState {
     host: this.hosts,
     lockSession: this.lockSessions,
     key: this.keys,
+    regionName: this.regions.name,
+    regionLink: this.regions.links,
+    import: this.regions.imports,
   };
   /** The container and TTL nodes, which the leader may delete automatically. */
   readonly reapCandidates = new Set<NodeRecord>();

@@ -89,6 +89,11 @@ export class SuspectTable {
     return rows.sort((a, b) => comparePaths(a.path, b.path));
   }
 
+  /** Returns whether a suspect has this `addressKey`. */
+  hasAddress(key: string): boolean {
+    return this.#byAddress.has(key);
+  }
+
   /**
    * Returns whether another timed-out instance fits within the table's count and byte limits, and
    * within its namespace's fair share of them.

@@ -5,6 +5,7 @@
 
 import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import type { InstanceChange } from '../../catalog/instance-changes.js';
+import { applyFilter } from '../../catalog/instance-filter.js';
 import type { SettingsView } from '../../catalog/service-view.js';
 import {
   type NodeChange,
@@ -13,7 +14,12 @@ import {
   ServiceView,
 } from '../../catalog/service-view.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
-import { instancePath, SERVICES_ROOT } from '../../codec/instance.js';
+import {
+  decodeHostPort,
+  instancePath,
+  isInstanceOrCopyPath,
+  SERVICES_ROOT,
+} from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import { HOSTS_SERVICE } from '../../model/host-checks.js';
@@ -40,6 +46,14 @@ export interface CachedServiceState extends ServiceState {
 /** The ACL ID from an instance's latest watch event. The default ACL is not recorded. */
 export const EVENT_ACL_IDS = new WeakMap<Instance, number>();
 
+/**
+ * Returns whether changes that a view does not list include an instance, which is then in another
+ * region. It counts toward the last change, as it does on a member that loads the view later.
+ */
+function hasUnlistedChange(changes: readonly NodeChange[]): boolean {
+  return changes.some(({ path, node }) => isInstanceOrCopyPath(path) && decodeHostPort(node.data));
+}
+
 export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   readonly depth = 1;
   readonly scope = 'subtree';
@@ -61,8 +75,8 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   #cachedRange: ChangeRange | undefined;
   #changeRevision = 1;
 
-  constructor(service: string, clusterEpoch: string) {
-    this.#nodes = new ServiceNodes(service);
+  constructor(service: string, clusterEpoch: string, region?: string) {
+    this.#nodes = new ServiceNodes(service, { region });
     this.#clusterEpoch = clusterEpoch;
   }
 
@@ -112,7 +126,7 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
     this.#instances = undefined;
     this.#cachedState = undefined;
     this.#cachedRange = undefined;
-    this.#changeRevision = this.#nodes.view.instances.reduce(
+    this.#changeRevision = instances.reduce(
       (maxRevision, instance) => Math.max(maxRevision, instance.revision),
       Math.max(childrenRevision, service?.stat.modifyRevision ?? 1, 1),
     );
@@ -124,8 +138,10 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   apply(changes: readonly WatchedChange[], revision: number): boolean {
     const { settings } = this.#nodes;
     const instanceChanges = this.#nodes.apply(changes, revision);
-    if (instanceChanges.length === 0 && settings === this.#nodes.settings) return false;
-    this.#changeRevision = revision;
+    const isUnchanged = instanceChanges.length === 0 && settings === this.#nodes.settings;
+    if (isUnchanged && !hasUnlistedChange(changes)) return false;
+    this.#changeRevision = Math.max(this.#changeRevision, revision);
+    if (isUnchanged) return true;
     // Settings can affect routing, so copy the list to invalidate results that are memoized by its
     // identity.
     this.#instances = instanceChanges.length > 0 ? undefined : [...this.#nodes.view.instances];
@@ -186,8 +202,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   #cachedState: CatalogState | undefined;
   #revision = 0;
   #changeRevision = 1;
+  readonly #region: string | undefined;
 
-  constructor(clusterEpoch: string) {
+  constructor(clusterEpoch: string, region?: string) {
+    this.#region = region;
     this.#clusterEpoch = clusterEpoch;
   }
 
@@ -228,7 +246,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     this.#versionPolicies.clear();
     this.#policySettings.clear();
     for (const service of services) this.#updateVersionPolicy(service.path, service);
-    for (const [service, serviceInstances] of groupBy(instances, (instance) => instance.service))
+    for (const [service, serviceInstances] of groupBy(
+      applyFilter(instances, { region: this.#region }),
+      (instance) => instance.service,
+    ))
       this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
     this.#cachedState = undefined;
     this.#revision = revision;
@@ -257,6 +278,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
       if (view.apply(serviceChanges, revision).length > 0) hasChanged = true;
       if (view.instances.length === 0) this.#services.delete(service);
     }
+    hasChanged ||= hasUnlistedChange(changes);
     if (hasChanged) this.#changeRevision = revision;
     return hasChanged;
   }
@@ -288,7 +310,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   }
 
   #getOrCreateView(service: string): ServiceView {
-    const view = this.#services.get(service) ?? new ServiceView();
+    const view = this.#services.get(service) ?? new ServiceView({ region: this.#region });
     this.#services.set(service, view);
     return view;
   }

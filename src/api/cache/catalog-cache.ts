@@ -9,6 +9,7 @@ import type {
   CatalogReader,
   CatalogState,
   CatalogWaitOptions,
+  InRegion,
   ServiceState,
 } from '../../catalog/catalog-reader.js';
 import { instancePath, servicePath } from '../../codec/instance.js';
@@ -19,6 +20,7 @@ import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { POLLER_IDLE_TIMEOUT_MS } from '../../model/limits.js';
 import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import { getUnconfirmedMs, LOCAL_REGION } from '../../model/regions.js';
 import { validateServiceName } from '../catalog-operations.js';
 import type { CallContext } from '../fault-isolation.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
@@ -32,7 +34,12 @@ import {
 } from './cache-entries.js';
 import { readChangeHistory, waitForRevision } from './change-history.js';
 import { type FeedOptions, InstanceFeed, RetainedLists } from './instance-feed.js';
-import { type MaterializedView, Materializer, type ViewSubscription } from './materializer.js';
+import {
+  createNotReadyError,
+  type MaterializedView,
+  Materializer,
+  type ViewSubscription,
+} from './materializer.js';
 import { MaterializerCache, type MaterializerHandle } from './materializer-cache.js';
 import { ServiceAuthorizer } from './service-authorizer.js';
 
@@ -66,6 +73,7 @@ type Wait = (materializer: Materializer, authorize: () => void) => Promise<void>
 
 const waitUntilReady: Wait = (materializer) => materializer.ready();
 
+type Reader = InRegion<Principal>;
 type Services = CatalogState['services'];
 
 /** Service names by their lower-case form. */
@@ -88,34 +96,32 @@ export class CatalogCache implements CatalogReader<Principal> {
     this.#context = context;
   }
 
-  read(service: string, reader: Principal): Promise<ServiceState> {
+  read(service: string, reader: Reader): Promise<ServiceState> {
     return this.#readService(service, reader, (materializer) => {
       this.#recordPoll(materializer, service, reader);
       return materializer.ready();
     });
   }
 
-  waitForChange(
-    service: string,
-    reader: Principal,
-    wait: CatalogWaitOptions,
-  ): Promise<ServiceState> {
+  waitForChange(service: string, reader: Reader, wait: CatalogWaitOptions): Promise<ServiceState> {
     return this.#readService(service, reader, async (materializer, authorize) => {
       await materializer.ready();
+      authorize();
       await materializer.waitForChange(wait, authorize);
     });
   }
 
-  readAll(reader: Principal): Promise<CatalogState> {
+  readAll(reader: Reader): Promise<CatalogState> {
     return this.#readCatalog(reader, (materializer) => {
       this.#recordPoll(materializer, ALL_SERVICES, reader);
       return materializer.ready();
     }).then((catalog) => this.#filterForReader(reader, catalog));
   }
 
-  waitForAnyChange(reader: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
+  waitForAnyChange(reader: Reader, wait: CatalogWaitOptions): Promise<CatalogState> {
     return this.#readCatalog(reader, async (materializer, authorize) => {
       await materializer.ready();
+      authorize();
       await materializer.waitForChange(wait, authorize);
     }).then((catalog) => this.#filterForReader(reader, catalog, wait.allowsEmpty));
   }
@@ -149,7 +155,7 @@ export class CatalogCache implements CatalogReader<Principal> {
    * service is registered or, failing that, a spelling that the client is allowed to read. Services
    * that the client may not read never affect the result.
    */
-  async resolveServiceName(name: string, reader: Principal): Promise<string> {
+  async resolveServiceName(name: string, reader: Reader): Promise<string> {
     const validationError = validateServiceName(name);
     if (validationError !== undefined) throw validationError;
     const { access } = this.#context.service;
@@ -172,24 +178,30 @@ export class CatalogCache implements CatalogReader<Principal> {
    * Watches a service. `onChange` is called synchronously, for all watchers, whenever the state or
    * the access rules may have changed. `getState` throws DENIED once the reader has lost access.
    */
-  watch(service: string, reader: Principal, onChange: () => void): ViewSubscription<ServiceState> {
+  watch(service: string, reader: Reader, onChange: () => void): ViewSubscription<ServiceState> {
     return this.#watch(service, reader, onChange).view;
   }
 
   /** Subscribes to a service's changes. The caller must open and close the feed. */
   subscribe<Message>(
     service: string,
-    reader: Principal,
+    reader: Reader,
     options: FeedOptions<Message>,
   ): InstanceFeed<Message> {
     const context = this.#context;
-    const { view, materializer } = this.#watch(service, reader, options.onChange);
+    const { region = reader.region } = options.filter ?? {};
+    const { view, materializer } = this.#watch(service, { ...reader, region }, options.onChange);
     const readFirstState = async (after: number | undefined): Promise<ServiceState> => {
       if (after !== undefined && after > context.service.revision)
         await waitForRevision(context, after);
       await materializer.sync();
       const state = view.getState();
-      if (after === undefined || after > state.revision || state.since(after) !== undefined)
+      if (
+        region ||
+        after === undefined ||
+        after > state.revision ||
+        state.since(after) !== undefined
+      )
         return state;
       const missed = await readChangeHistory(context, {
         namespace: toNamespaceName(resolveNamespaceRoot(reader)),
@@ -211,7 +223,7 @@ export class CatalogCache implements CatalogReader<Principal> {
     this.#materializers.close();
   }
 
-  #watch(service: string, reader: Principal, onChange: () => void) {
+  #watch(service: string, reader: Reader, onChange: () => void) {
     const authorizer = this.#createAuthorizer(service, reader);
     const { materializer, release } = this.#acquireService(service, reader);
     const unlisten = materializer.listen(onChange);
@@ -219,7 +231,7 @@ export class CatalogCache implements CatalogReader<Principal> {
       ready: () => authorizer.admit().then(() => materializer.ready()),
       getState: () => {
         authorizer.authorize();
-        return authorizer.filter(materializer.getState());
+        return this.#checkRegion(authorizer.filter(materializer.getState()), reader, service);
       },
       stop: () => {
         unlisten();
@@ -230,21 +242,24 @@ export class CatalogCache implements CatalogReader<Principal> {
   }
 
   /** Authorizes the reader before and after `wait`, and returns what it may see of the service. */
-  async #readService(service: string, reader: Principal, wait: Wait): Promise<ServiceState> {
+  async #readService(service: string, reader: Reader, wait: Wait): Promise<ServiceState> {
     const authorizer = this.#createAuthorizer(service, reader);
     await authorizer.admit();
     const { materializer, release } = this.#acquireService(service, reader);
     try {
-      await wait(materializer, () => authorizer.authorize());
+      await wait(materializer, () => {
+        authorizer.authorize();
+        this.#checkRegion({}, reader, service);
+      });
       authorizer.authorize();
-      return authorizer.filter(materializer.getState());
+      return this.#checkRegion(authorizer.filter(materializer.getState()), reader, service);
     } finally {
       release();
     }
   }
 
   /** Like `#readService`, for the unfiltered catalog of the reader's namespace. */
-  async #readCatalog(reader: Principal, wait: Wait): Promise<CatalogState> {
+  async #readCatalog(reader: Reader, wait: Wait): Promise<CatalogState> {
     const { access } = this.#context.service;
     const root = resolveNamespaceRoot(reader);
     const checkAccess = () => access.checkNamespaceAccess(reader.identities, root);
@@ -258,21 +273,51 @@ export class CatalogCache implements CatalogReader<Principal> {
       authorize();
     }
     const namespace = toNamespaceName(root);
+    const region = this.#getViewRegion(reader);
     const { materializer, release } = this.#acquire(
-      `${namespace}/*/instances`,
+      `${namespace}/*/instances/${region}`,
       namespace,
-      (clusterEpoch) => new CatalogCacheEntry(clusterEpoch),
+      (clusterEpoch) => new CatalogCacheEntry(clusterEpoch, region),
     );
     try {
-      await wait(materializer, authorize);
+      await wait(materializer, () => {
+        authorize();
+        this.#checkRegion({}, reader);
+      });
       authorize();
-      return materializer.getState();
+      return this.#checkRegion(materializer.getState(), reader);
     } finally {
       release();
     }
   }
 
-  #recordPoll(materializer: Materializer, service: string, reader: Principal): void {
+  /** Returns the region of the reader's view, or an empty string for the default view. */
+  #getViewRegion(reader: Reader, service?: string): string {
+    if (!reader.region) return '';
+    const member = this.#context.service;
+    const region = member.regions.resolve(resolveNamespaceRoot(reader), reader.region, service);
+    if (!(region instanceof RollcallError)) return region;
+    if (!member.leaderContact().isConfirmed) throw createNotReadyError();
+    // The error must not reveal the imports of a service that the client may not read.
+    if (service !== undefined) this.#createAuthorizer(service, reader).authorize();
+    throw region;
+  }
+
+  /** Throws unless the named region can still be read, and adds the age of unconfirmed copies. */
+  #checkRegion<State extends object>(state: State, reader: Reader, service?: string): State {
+    const region = this.#getViewRegion(reader, service);
+    if (region === '' || region === LOCAL_REGION) return state;
+    const { regions } = this.#context.service;
+    const root = resolveNamespaceRoot(reader);
+    const imports =
+      service === undefined
+        ? regions.listLinks(root).find((link) => link.region === region)?.imports
+        : [regions.getImport(root, region, service) ?? []].flat();
+    const staleMs = getUnconfirmedMs(imports ?? [], this.#context.deps.wallMs());
+    return staleMs === undefined ? state : { ...state, staleMs };
+  }
+
+  #recordPoll(materializer: Materializer, service: string, reader: Reader): void {
     // Record the poll interval, because a polling client sees a change only at its next poll. The
     // member's own reads do not count, since it calls no services.
     const sinceMs = materializer.recordPoll(reader.identities.join(' '));
@@ -281,18 +326,19 @@ export class CatalogCache implements CatalogReader<Principal> {
       this.#context.service.readers.recordPoll(resolveNamespaceRoot(reader), service, sinceMs);
   }
 
-  #createAuthorizer(service: string, reader: Principal): ServiceAuthorizer {
+  #createAuthorizer(service: string, reader: Reader): ServiceAuthorizer {
     const validationError = validateServiceName(service);
     if (validationError !== undefined) throw validationError;
     return new ServiceAuthorizer(this.#context.service.access, reader, service);
   }
 
-  #acquireService(service: string, reader: Principal): MaterializerHandle<CachedServiceState> {
+  #acquireService(service: string, reader: Reader): MaterializerHandle<CachedServiceState> {
     const namespace = toNamespaceName(resolveNamespaceRoot(reader));
+    const region = this.#getViewRegion(reader, service);
     return this.#acquire(
-      `${namespace}/${service}`,
+      `${namespace}/${service}/@${region}`,
       namespace,
-      (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch),
+      (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch, region),
     );
   }
 
@@ -333,7 +379,7 @@ export class CatalogCache implements CatalogReader<Principal> {
    * Filters the catalog by the reader's permissions. Throws if the reader may read none of the
    * existing services, because an empty list would suggest that they are gone.
    */
-  #filterForReader(reader: Principal, catalog: CatalogState, allowsEmpty = false): CatalogState {
+  #filterForReader(reader: Reader, catalog: CatalogState, allowsEmpty = false): CatalogState {
     const { access } = this.#context.service;
     const root = resolveNamespaceRoot(reader);
     const services = this.#filterReadable(catalog.services, this.#normalizePrincipal(reader), root);

@@ -361,7 +361,7 @@ export class Materializer<State = unknown> implements CallSink {
   }
 }
 
-function createNotReadyError(): RollcallError {
+export function createNotReadyError(): RollcallError {
   const text = 'this member has had no contact with a leader since it started: try another member';
   return new RollcallError('UNAVAILABLE', text);
 }

@@ -43,6 +43,14 @@ export function addMemberFlags(command: Command): Command {
       'member name, as in --initial-members (ROLLCALL_NAME; every setting has such a variable)',
     )
     .option('--cluster <name>', 'cluster name, the same on every member (default: rollcall)')
+    .option(
+      '--region <name>',
+      'region and Consul datacenter, the same on every member (default: dc1)',
+    )
+    .option(
+      '--regions-dir <dir>',
+      'directory with REGION/ca.crt and REGION/token for other regions',
+    )
     .option('--data-dir <dir>', 'data directory of this member; it must survive restarts')
     .option(
       '--initial-members <list>',

@@ -3,10 +3,13 @@
  * gracefully on a signal or, with `--exit-with-parent`, when the parent process exits. Exits with
  * code 1 if the member fails, and 4 if it must not be restarted on this data directory.
  */
+
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
+import { connectToRegion } from '../../regions/connect.js';
+import { type RemoteTarget, startImporter } from '../../regions/importer.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
 import { startProbes } from '../../server/probes/start-probes.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
@@ -86,7 +89,8 @@ async function buildMemberConfig(
   logger: MemberLogger,
   signal: AbortSignal,
 ): Promise<MemberConfig> {
-  const { protocols } = options;
+  const { protocols, region, regionsDir } = options;
+  const connect = (target: RemoteTarget) => connectToRegion(target, regionsDir);
   return {
     ...options,
     peerListen: protocols.peer!.listen,
@@ -99,7 +103,7 @@ async function buildMemberConfig(
     signal,
     ...(await loadPeerAuth(options, logger)),
     protocols: await loadProtocols(options),
-    tasks: [startProbes],
+    tasks: [startProbes, (context) => startImporter(context, { region, connect })],
   };
 }
 

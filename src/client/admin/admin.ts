@@ -1,4 +1,5 @@
 /** Implements the admin API. Each operation is a separate unary RPC to any reachable member. */
+
 import { createHash, randomBytes } from 'node:crypto';
 import { formatToken, validateTokenCharacters } from '../../codec/api-token.js';
 import type * as wire from '../../gen/index.js';
@@ -21,6 +22,7 @@ import { check, checkObject, checkOptions } from '../core/validate-arguments.js'
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 import { createHostMethods } from './host-methods.js';
+import { createRegionMethods } from './region-methods.js';
 
 /**
  * Factory for a group of admin methods. Parameter types are inferred from the public `Admin`
@@ -37,6 +39,7 @@ export function createAdminApi(rpc: AdminRpc, namespace: string): api.Admin {
     ...createServiceMethods(rpc),
     ...createOverrideMethods(rpc),
     ...createHostMethods(rpc),
+    ...createRegionMethods(rpc),
     ...createSuspectMethods(rpc),
     ...createPrimaryMethods(rpc),
     ...createMemberMethods(rpc),

@@ -8,6 +8,7 @@ import type { DrainPreview, Host } from '../../model/hosts.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import type { MemberAction } from '../../model/membership.js';
 import type { Override } from '../../model/node.js';
+import type { Regions } from '../../model/regions.js';
 import type { AuditView, DepartureView } from '../../rpc/response-views.js';
 import type { AccessAdmin } from './access.js';
 import type { Diagnosis } from './diagnosis.js';
@@ -166,6 +167,18 @@ export interface Admin {
       | { readonly service: string; readonly ids: readonly string[] },
     options?: CallOptions,
   ): Promise<DrainPreview>;
+  /** Returns the name of the cluster's region, and the links of the client's namespace. */
+  regions(options?: CallOptions): Promise<Regions>;
+  /**
+   * Adds or replaces the link to a region, and accepts whichever cluster has that name at its
+   * endpoints. The leader connects afterwards: `regions` has the result. It needs `admin` on the cluster.
+   */
+  addRegion(region: string, options: AddRegionOptions): Promise<RevisionNumber>;
+  /**
+   * Removes a link with its copies. Fails with NO_NODE if there is none, and with INVALID_ARGUMENT
+   * while the settings of a service name the region.
+   */
+  removeRegion(region: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /**
    * Lists a service's suspects (instances that timed out and are still tracked), sorted by ID.
    * Includes those that are not served to clients.
@@ -286,4 +299,12 @@ export interface OverrideOptions extends CallOptions, AuditInfo {
    * called.
    */
   readonly until?: number | undefined;
+}
+
+/** Options for `Admin.addRegion`. */
+export interface AddRegionOptions extends CallOptions, AuditInfo {
+  /** The client addresses of 1 to 16 remote members, as HOST:PORT. */
+  readonly endpoints: readonly string[];
+  /** The 1 to 500 services to import. The copies of all others are removed. */
+  readonly services: readonly string[];
 }

@@ -1,9 +1,10 @@
-/** The part of the client that only the agent uses. The package does not export it. */
+/** The part of the client that only the agent and the importer use. The package does not export it. */
 
 import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
 import type { AgentReport } from '../../model/agent-problems.js';
 import type { ServiceReport } from '../../model/call-stats.js';
 import type { ObservableValue } from '../core/observable.js';
+import type { SnapshotCheck, TreeWatch } from '../core/watch.js';
 import type { InstanceListCache } from '../discovery/disk-cache.js';
 import type { RegisterOptions } from './catalog.js';
 import type { Client } from './client.js';
@@ -73,6 +74,11 @@ export interface InternalClient extends Client {
       options: { readonly timeoutMs: number; readonly signal: AbortSignal },
     ): Promise<ForwardConsulResponse | undefined>;
   };
+  /** Watches a service's node and its local instances, with their protocol data. */
+  watchExports(
+    service: string,
+    checkSnapshot: SnapshotCheck,
+  ): Pick<TreeWatch, 'deliverTo' | 'close'>;
   /** False if a token might cross an untrusted network in plaintext. */
   readonly canForwardTokens: boolean;
 }

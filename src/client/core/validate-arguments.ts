@@ -101,11 +101,11 @@ export function checkServiceWatch(
 
 export function checkFilter(filter: api.InstanceFilter | undefined): void {
   if (filter === undefined) return;
-  check('filter', typeof filter === 'object' && filter !== null, '{ tags, zone, states }');
-  const { tags, zone = '', states = [] } = filter;
+  check('filter', typeof filter === 'object' && filter !== null, '{ tags, zone, states, region }');
+  const { tags, zone = '', states = [], region = '' } = filter;
   check('filter.states', Array.isArray(states), 'an array of states');
   for (const state of states) checkState(state);
-  const validationError = codec('InstanceFilter').validate({ tags, zone });
+  const validationError = codec('InstanceFilter').validate({ tags, zone, region });
   checkRequest(validationError && `filter${validationError}`);
 }
 
@@ -161,6 +161,7 @@ const FILTER_OPTIONS: OptionSchemaFor<api.InstanceFilter> = {
   tags: true,
   zone: true,
   states: true,
+  region: true,
 };
 const PICK_OPTIONS: OptionSchemaFor<api.PickOptions> = {
   exclude: true,
@@ -401,6 +402,7 @@ const OPTIONS_BY_CALL = {
     ...AUDIT_OPTIONS,
     until: true,
   } satisfies OptionSchemaFor<api.OverrideOptions>,
+  'admin addRegion': { ...CALL_OPTIONS, ...AUDIT_OPTIONS, endpoints: true, services: true },
   'admin drain': {
     ...CALL_OPTIONS,
     ...AUDIT_OPTIONS,

@@ -40,7 +40,11 @@ export interface WatchListener {
   onEnd(error: RollcallError | undefined): void;
 }
 
+/** Called with the nodes that a snapshot has so far. An error ends the watch. */
+export type SnapshotCheck = (nodes: Iterable<TreeNode>) => RollcallError | undefined;
+
 export interface TreeWatchOptions extends api.WatchOptions {
+  readonly checkSnapshot?: SnapshotCheck;
   /** Prefix added to the watched path and removed from the paths of events. */
   readonly root?: PathPrefix | undefined;
   /** For watches on services: the member may omit instances that do not match this filter. */
@@ -63,6 +67,7 @@ export class TreeWatch implements api.Watch {
   #isPaused = false;
   #hasConsumer = false;
   readonly #retryIfDenied: boolean;
+  readonly #checkSnapshot: SnapshotCheck | undefined;
   #isEstablished = false;
 
   constructor(connection: WatchConnection, path: string, options: TreeWatchOptions) {
@@ -78,6 +83,7 @@ export class TreeWatch implements api.Watch {
     this.filter = options.filter;
     this.withProtocolData = options.withProtocolData === true;
     this.#retryIfDenied = options.retryIfDenied === true;
+    this.#checkSnapshot = options.checkSnapshot;
     this.#connection = connection;
     this.#buffer = new EventBuffer(Math.max(1, options.buffer ?? WATCH_EVENTS_DEFAULT));
     this.#onOverflow = onOverflow;
@@ -124,6 +130,16 @@ export class TreeWatch implements api.Watch {
   receive(response: wire.WatchResponse): void {
     this.#isEstablished = true;
     if (!this.#isPaused) this.#deliver(this.assembler.receive(response));
+    const nodes = this.assembler.pendingNodes;
+    const error = nodes && this.#checkSnapshot?.(nodes);
+    if (error !== undefined) this.cancel(error);
+  }
+
+  /** Ends the watch with an error that the member does not know of. */
+  cancel(error: RollcallError): void {
+    if (this.isEnded) return;
+    this.#connection.stopWatch(this);
+    this.fail(error);
   }
 
   confirm(revision: number): void {
@@ -398,6 +414,11 @@ export class WatchAssembler {
 
   get scope(): api.WatchScopeName {
     return this.#options.scope;
+  }
+
+  /** The nodes of the snapshot that is still arriving, if any. */
+  get pendingNodes(): Iterable<TreeNode> | undefined {
+    return this.#pendingSnapshot?.nodes.values();
   }
 
   /** The revision up to which all events have been received. */

@@ -4,6 +4,7 @@
  */
 
 import type { InstanceChange } from '../../catalog/instance-changes.js';
+import { toPreselectedFilter } from '../../catalog/region-view.js';
 import { ServiceView } from '../../catalog/service-view.js';
 import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
@@ -242,12 +243,18 @@ async function readPages<Page extends { readonly nextAfter: string }>(
  * consumer gets the differences as resync events and then continues.
  */
 export function streamInstanceEvents(
-  deps: { readonly time: Time; watch(path: string, signal: AbortSignal): TreeWatch },
+  deps: {
+    readonly time: Time;
+    watch(path: string, signal: AbortSignal): TreeWatch;
+    read(signal: AbortSignal): Promise<unknown>;
+  },
   service: string,
   { filter, signal }: api.WatchInstancesOptions,
 ): AsyncIterable<api.InstanceEvent> {
   return createAbortableIterator(async function* (abortSignal) {
-    const view = new ServiceView(filter);
+    // A watch of an unknown region is merely empty, whereas a read fails.
+    if (filter?.region) await deps.read(abortSignal);
+    const view = new ServiceView(toPreselectedFilter(filter));
     for await (const event of deps.watch(servicePath(service), abortSignal)) {
       yield* toInstanceEvents(view, event, deps.time.wallMs());
     }

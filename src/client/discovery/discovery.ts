@@ -3,7 +3,7 @@
  * network round trip. `service-cache.ts` maintains the instance list and its freshness; this file
  * adds load balancing and listeners.
  */
-import { isCapacity, isRoutable } from '../../catalog/routing.js';
+import { isCapacity, isRoutable, isStandby } from '../../catalog/routing.js';
 import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Random } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
@@ -255,7 +255,7 @@ export class ServiceDiscovery implements api.Discovery {
 }
 
 function describeNotReady(instances: readonly Instance[], min: number): string {
-  const upSummary = `${instances.filter(isCapacity).length} of ${min} instances are UP`;
+  const upSummary = `${countReady(instances)} of ${min} instances are UP`;
   const suspects = instances.filter(({ suspect }) => suspect).length;
   if (suspects === 0) return upSummary;
   return `${upSummary}, not counting ${suspects} listed as suspect (timed out, or restored from a backup); to call suspects, use ready({ min: 0 })`;
@@ -273,9 +273,13 @@ function describeNoInstance({ instances: knownInstances, state }: api.InstanceSe
   return `none of the ${knownInstances.length} known instances is usable${statesSuffix}`;
 }
 
+function countReady(instances: readonly Instance[]): number {
+  return instances.filter((instance) => isCapacity(instance) && !isStandby(instance)).length;
+}
+
 function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
   const isLoaded = state !== 'PENDING' && state !== 'CLOSED';
-  return isLoaded && instances.filter(isCapacity).length >= min;
+  return isLoaded && countReady(instances) >= min;
 }
 
 /**

@@ -6,6 +6,7 @@
  */
 
 import { matchesFilter } from '../../catalog/instance-filter.js';
+import { withoutFailover } from '../../catalog/region-view.js';
 import { selectByRole, withoutExcludedClaimants } from '../../catalog/roles.js';
 import { isRoutable, route } from '../../catalog/routing.js';
 import {
@@ -308,7 +309,8 @@ export class LoadBalancer {
 
   #recordCallStats({ pick, latencyMs, result, isConnect }: CallOutcome): void {
     const { load, instance } = pick;
-    const split = this.#split;
+    // Calls to another region are no evidence about the local versions.
+    const split = instance.region === undefined ? this.#split : undefined;
     const isNew = split !== undefined && isNewVersion(instance, split);
     const side = split && getNamedSide(instance, split);
     // An instance can change its version and keep its ID.
@@ -449,7 +451,11 @@ export class LoadBalancer {
     allCandidates = this.#getCandidates(),
   ): Selection {
     const { subset, versions, failover } = this.#config;
-    let instances = selectByRole(this.#candidates.instances, role);
+    // Callers that rely on a single writer never follow a failover to another region.
+    const isSingleWriter =
+      role === PRIMARY_ROLE || failover === 'oldest' || failover?.includes(PRIMARY_ROLE);
+    const listed = this.#candidates.instances;
+    let instances = selectByRole(isSingleWriter ? withoutFailover(listed) : listed, role);
     // If no failover group has an instance, all are used. That must not include an old primary.
     if (failover?.includes(PRIMARY_ROLE)) instances = withoutExcludedClaimants(instances);
     const matchingInstances = filter
@@ -532,7 +538,7 @@ function filterCandidates(
   if (instances.length === allCandidates.length) return allCandidates;
   const matches: Candidate[] = [];
   for (const candidate of allCandidates)
-    if (candidate.instance === instances[matches.length]) matches.push(candidate);
+    if (candidate.instance.id === instances[matches.length]?.id) matches.push(candidate);
   return matches;
 }
 

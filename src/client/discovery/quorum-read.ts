@@ -10,6 +10,8 @@ export interface QuorumReadDeps<T> {
   read(): Promise<T>;
   /** Handles a result. Returns true to accept it, or false to read again. */
   onResult(result: T): boolean;
+  /** Called when a read has failed. It is retried unless this stops it. */
+  onError?(error: unknown): void;
   isNeeded(): boolean;
 }
 
@@ -37,7 +39,11 @@ export class QuorumRead<T> {
     const generation = this.#generation;
     this.#deps.read().then(
       (result) => generation === this.#generation && this.#onResult(result),
-      () => generation === this.#generation && this.#scheduleRead(RETRY_MS),
+      (error) => {
+        if (generation !== this.#generation) return;
+        this.#scheduleRead(RETRY_MS);
+        this.#deps.onError?.(error);
+      },
     );
   }
 

@@ -9,10 +9,12 @@
 
 import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
 import type { InstanceChange } from '../../catalog/instance-changes.js';
+import { toPreselectedFilter, withFailover } from '../../catalog/region-view.js';
+import { isRoutable } from '../../catalog/routing.js';
 import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Cancel } from '../../lib/environment.js';
-import type { RollcallError } from '../../model/errors.js';
+import { isRollcallError, type RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
 import { compareByCreation } from '../../model/node.js';
@@ -103,12 +105,16 @@ export class ServiceCache {
     this.#deps = deps;
     this.#listener = listener;
     this.#authErrors = new AuthErrorTracker(deps.log, { service });
-    this.#nodes = new ServiceNodes(service, filter);
+    this.#nodes = new ServiceNodes(service, toPreselectedFilter(filter));
     this.#view = this.#nodes.view;
     this.#currentAtMs = deps.time.nowMs();
     this.#emptyCheck = new QuorumRead({
       time: deps.time,
       read: () => deps.read(service),
+      // A watch of an unknown region is merely empty, so this read is what detects it.
+      onError: (error) => {
+        if (filter?.region && isRollcallError(error, 'INVALID_ARGUMENT')) this.#watch.cancel(error);
+      },
       onResult: (list) => this.#onRead(list),
       isNeeded: () => this.#needsEmptyCheck,
     });
@@ -599,8 +605,18 @@ export class PreRestoreList {
     for (const { id } of reregisteredInstances) this.#unconfirmed.delete(id);
     for (const { id, url } of this.#unconfirmed.values())
       if (urls.has(url)) this.#unconfirmed.delete(id);
+    this.#followSelectedRegion(reregisteredInstances);
     this.#list = [...this.#unconfirmed.values(), ...reregisteredInstances].sort(compareByCreation);
     return this.#list;
+  }
+
+  /** Once the catalog has an endpoint, its region applies, so that two never receive traffic. */
+  #followSelectedRegion(confirmed: readonly Instance[]): void {
+    const endpoint = confirmed.find(isRoutable);
+    if (endpoint === undefined) return;
+    for (const [id, instance] of this.#unconfirmed)
+      if (instance.region !== undefined) this.#unconfirmed.delete(id);
+      else this.#unconfirmed.set(id, withFailover(instance, endpoint.annotations?.failover));
   }
 
   /**

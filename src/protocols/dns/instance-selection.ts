@@ -1,4 +1,5 @@
 /** Selects the instances for a DNS response and computes their weights. Has no side effects. */
+import { withoutFailover } from '../../catalog/region-view.js';
 import { selectByRole } from '../../catalog/roles.js';
 import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js';
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
@@ -46,10 +47,13 @@ export function selectEndpoints(
  * rely on that single instance. If it is also a tag, it selects all healthy instances with the tag.
  */
 function filterBySelector(
-  instances: readonly Instance[],
+  listed: readonly Instance[],
   selector: string,
   versions: VersionPolicy | undefined,
 ): readonly Instance[] {
+  // These names stand for a single writer, so they never follow a failover to another region.
+  const instances =
+    selector === PRIMARY_ROLE || selector === 'first' ? withoutFailover(listed) : listed;
   if (selector === '') return instances;
   if (selector === PRIMARY_ROLE) return selectByRole(instances, PRIMARY_ROLE);
   const tagged = instances.filter((instance) => hasTag(instance, selector));

@@ -277,7 +277,11 @@ export class SessionStream extends AttachedCall {
     if (isWatching) this.#watchFormats.delete(id);
     if (operation !== WATCH) return;
     if (responseState === undefined) this.#watchFormats.delete(id);
-    else this.#watchFormats.set(id, responseState as WatchFormat);
+    else
+      this.#watchFormats.set(
+        id,
+        (responseState as WatchFormatFactory)(() => this.context.service.regions.localName),
+      );
   }
 
   #send(): void {
@@ -404,9 +408,13 @@ function watch(
   const request = toWatchRequest(message, header);
   const { withProtocolData } = message;
   if (request instanceof RollcallError || !(filter || withProtocolData)) return request;
-  const format: WatchFormat = { filter: filter && new SharedFilter(filter), withProtocolData };
-  return { ...request, responseContext: format };
+  const createFormat: WatchFormatFactory = (getLocalRegion) => {
+    return { filter: filter && new SharedFilter(filter, getLocalRegion), withProtocolData };
+  };
+  return { ...request, responseContext: createFormat };
 }
+
+type WatchFormatFactory = (getLocalRegion: () => string) => WatchFormat;
 
 const operationsByName = new Map<string | undefined, StreamOperationSpec>(
   Object.entries(OPERATIONS).map(([name, spec]) => {

@@ -58,7 +58,9 @@ export class InstanceCounts {
   getHealthInput(service: string, now: number): Omit<HealthInput, 'calls'> {
     const { tree } = this.#state;
     const counts = this.#getOrCount(service);
+    const failover = tree.getFailover(service);
     return {
+      ...(failover && { failover: failover.rule === 'last_resort' ? 'suspect' : 'healthy' }),
       ...counts.healthInput(() => tree.departures(service), now),
       ...counts.primaryInput(tree.hasPrimaryRecord(service)),
     };
@@ -101,6 +103,7 @@ export class InstanceCounts {
     const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
     const { nodes = [], more } = this.#state.tree.children(servicePath(service), request) ?? {};
     for (const node of nodes) {
+      if (!isInstancePath(node.path)) continue;
       counts.set(lastPathSegment(node.path), toInstanceEntry(node));
       counts.since = Math.max(counts.since, node.stat.modifyTime);
     }

@@ -42,6 +42,7 @@ import type { InstanceCounts } from './instance-counts.js';
 import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
 import { listManagedNodes, toDryRunSender } from './managed-queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
+import { listRegions } from './region-queries.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
@@ -318,6 +319,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       service === '' ? [] : [servicePath(qualifyName(root, service))],
     execute: previewDrain,
   },
+  regions: { requiredPermission: () => 'anyRole', execute: listRegions },
   hostMaintenance: {
     requiredPermission: () => 'anyRole',
     execute: (tree, { host }, { root }) => {
@@ -563,7 +565,7 @@ function viewService(
     settings: storedSettings?.settings ?? NO_SETTINGS,
     version: storedSettings?.version ?? 0,
     settingsRevision: storedSettings?.revision ?? NO_INDEX,
-    instances: node?.stat.childCount ?? 0,
+    instances: tree.regions.countLocal(servicePath(service)),
     counts: counts.getCounts(service),
     health: healthOf(service),
     subscribers: watches.subscribersOf(service),

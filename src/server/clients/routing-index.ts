@@ -4,20 +4,22 @@
  * first read, and is then kept up to date from applied events.
  */
 
-import { decodeInstances } from '../../catalog/instance-filter.js';
+import { applyFilter, decodeInstances } from '../../catalog/instance-filter.js';
 import { getEffectiveInstances, needsRouting } from '../../catalog/routing.js';
 import { InstanceList, readSettingsView, type SettingsView } from '../../catalog/service-view.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   decodeInstance,
-  isInstancePath,
+  isInstanceOrCopyPath,
   mayNeedRouting,
   servicePath,
 } from '../../codec/instance.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { RollcallError } from '../../model/errors.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
 import { CATALOG_CACHE_INSTANCES_MAX } from '../../model/limits.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
@@ -42,6 +44,17 @@ const weightsById = memoizeWeak(
   (instances: readonly Instance[]) => new Map(instances.map(({ id, weight }) => [id, weight])),
 );
 
+const getRegionLists = memoizeWeak(
+  (_: readonly Instance[]) => new Map<string | undefined, readonly Instance[]>(),
+);
+
+/** Memoized, because routing results are cached by the identity of the list. */
+function getRegionList(instances: readonly Instance[], region: string | undefined) {
+  const lists = getRegionLists(instances);
+  if (!lists.has(region)) lists.set(region, applyFilter(instances, { region }));
+  return lists.get(region)!;
+}
+
 export class RoutingIndex {
   readonly #state: State;
   /**
@@ -62,7 +75,7 @@ export class RoutingIndex {
   onApplied(events: readonly TreeEvent[]): void {
     if (this.#services.size === 0) return;
     for (const event of events) {
-      if (isInstancePath(event.path)) this.#instanceChanged(event);
+      if (isInstanceOrCopyPath(event.path)) this.#instanceChanged(event);
       else this.#serviceChanged(event);
     }
   }
@@ -87,11 +100,17 @@ export class RoutingIndex {
     const entry = this.#getOrCreateEntry(path);
     if (entry === undefined || (!entry.hasVersionPolicy && entry.toRoute.size === 0))
       return undefined;
+    const region =
+      filter?.region && this.#state.tree.regions.resolve(extractNamespaceRoot(path), filter.region);
+    if (region instanceof RollcallError) return undefined;
     const instanceList = list ?? this.#decode(path);
     this.#lists.set(path, instanceList);
     const { settings } = entry;
     return weightsById(
-      getEffectiveInstances({ instances: instanceList.instances, settings }, filter),
+      getEffectiveInstances(
+        { instances: getRegionList(instanceList.instances, region), settings },
+        filter,
+      ),
     );
   }
 
@@ -100,9 +119,7 @@ export class RoutingIndex {
     if (cachedEntry !== undefined) return cachedEntry;
     const node = this.#state.tree.get(path);
     if (node === undefined) return undefined;
-    const candidates = decodeInstances(
-      this.#listInstanceNodes(path).filter(({ data }) => mayNeedRouting(data)),
-    );
+    const candidates = decodeInstances(this.#listInstanceNodes(path).filter(mayNeedRouting));
     const settings = readSettingsView(node);
     const entry = {
       settings,
@@ -139,8 +156,7 @@ export class RoutingIndex {
     if (entry === undefined) return;
     const id = lastPathSegment(event.path);
     const list = this.#lists.get(path);
-    const needsDecoding =
-      event.type !== 'deleted' && (list !== undefined || mayNeedRouting(event.data));
+    const needsDecoding = event.type !== 'deleted' && (list !== undefined || mayNeedRouting(event));
     const instance = needsDecoding ? decodeInstance(event) : undefined;
     if (instance !== undefined && needsRouting(instance)) entry.toRoute.add(id);
     else entry.toRoute.delete(id);

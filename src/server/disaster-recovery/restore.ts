@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { openBackup } from '../../backup/backup-file.js';
 import type { BackupHeader } from '../../codec/checkpoint.js';
 import { isNodeRow } from '../../codec/checkpoint-row.js';
-import { isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
+import { isInstanceOrCopyPath, SERVICES_ROOT } from '../../codec/instance.js';
 import { readNodeKindAt } from '../../codec/node-row.js';
 import type { Clock } from '../../lib/environment.js';
 import { type ClusterEpoch, initialEpoch } from '../../model/cluster-epoch.js';
@@ -81,7 +81,7 @@ export function restoreBackup(options: RestoreOptions) {
       const context = { revision: index, term: snapshot.term, time: Math.max(time, nowMs) };
       const tree = affectedRows.load(snapshot.index);
       const digestBefore = tree.digest();
-      sessionlessServices = tree.applyRestore(context);
+      sessionlessServices = tree.applyRestore(context, head.takenMs);
       const singleMemberConfig = toSingleMemberConfiguration(
         snapshot.configuration,
         self,
@@ -214,7 +214,7 @@ const UTF8_DECODER = new TextDecoder();
 function isInstanceOrKey(key: Uint8Array): boolean {
   const path = UTF8_DECODER.decode(key.subarray(1));
   if (toClientPath(path).startsWith(`${KV_ROOT}/`)) return true;
-  return path.includes(SERVICES_ROOT) && isInstancePath(path);
+  return path.includes(SERVICES_ROOT) && isInstanceOrCopyPath(path);
 }
 
 function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {

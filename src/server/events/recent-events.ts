@@ -3,6 +3,7 @@
  * health, and leader changes) in the default namespace. After a restart, only deregistrations are
  * restored, from the replicated state; other members still have the remaining events.
  */
+
 import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { DepartureReason } from '../../model/audit-records.js';
@@ -20,6 +21,7 @@ import type { TreeEvent } from '../../model/event.js';
 import { NO_INDEX, type Revision } from '../../model/id-types.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { isWithin, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+import { endsWithCopyId } from '../../model/regions.js';
 import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departed-instances.js';
 import type { ApplyResult, State } from '../../state/state-machine.js';
 import {
@@ -250,7 +252,7 @@ function isReclaim({ cause, path }: TreeEvent): boolean {
 function isJoin(event: TreeEvent): boolean {
   const { type, path } = event;
   if (type !== 'created' && event.wasVacant !== true) return false;
-  return INSTANCE_PATH.test(path) && event.data.length > 0;
+  return INSTANCE_PATH.test(path) && !endsWithCopyId(path) && event.data.length > 0;
 }
 
 /**

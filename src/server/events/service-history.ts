@@ -102,7 +102,7 @@ export class ServiceHistories {
       versions: listVisible(minute.versions),
       earlierVersions: listVisible(minute.earlierVersions),
     }));
-    return { since: this.#since, instances: this.#state.tree.stat(path)?.childCount ?? 0, minutes };
+    return { since: this.#since, instances: this.#state.tree.regions.countLocal(path), minutes };
   }
 
   #listMinutes(path: string): (Row & { readonly time: number })[] {

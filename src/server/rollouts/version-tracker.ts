@@ -77,7 +77,7 @@ export class VersionTracker {
     this.services.set(path, service);
     // These instances joined at an unknown, earlier time.
     for (const child of tree.children(path, ALL_NODES)!.nodes)
-      service.setInstance(child, Number.NEGATIVE_INFINITY);
+      if (isInstancePath(child.path)) service.setInstance(child, Number.NEGATIVE_INFINITY);
     service.sample(this.#clock.nowMs());
   }
 }

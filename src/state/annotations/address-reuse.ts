@@ -4,6 +4,7 @@
  * that were at the endpoint while the instance responded share its process. Any other that appears
  * after it has stopped responding is another process.
  */
+
 import { decodeSpec, isInstancePath } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import type { TreeEvent } from '../../model/event.js';
@@ -13,6 +14,7 @@ import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
 import { needsEndpointHistory } from '../instance-extensions.js';
 import { ENDPOINT_SERVICES_MAX } from '../limits.js';
+import { isInstance } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 import { addressKey } from '../suspect-instances.js';
 import { EndpointIndex } from './endpoint-index.js';
@@ -26,7 +28,7 @@ const indexes = new WeakMap<TreeState, EndpointIndex>();
 export function annotateReusedAddresses(context: ApplyContext): void {
   const { state } = context;
   if (!state.extensions.hasEndpointHistories && !indexes.has(state)) return;
-  const index = indexes.get(state) ?? new EndpointIndex(state);
+  const index = indexes.get(state) ?? new EndpointIndex(state, isInstance);
   indexes.set(state, index);
   const events = context.events.filter(({ path }) => isInstancePath(path));
   const writes = events.filter(({ type }) => type !== 'healthChanged' && type !== 'overridden');

@@ -3,7 +3,7 @@
  * Building it decodes every instance, so that waits until an instance needs it.
  */
 import { lastPathSegment, parentPath } from '../../model/path.js';
-import { isInstance } from '../node-table.js';
+import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 import { addressKey } from '../suspect-instances.js';
 
@@ -17,14 +17,18 @@ export class EndpointIndex {
   readonly #keyByPath = new Map<string, string>();
   readonly #usersByKey = new Map<string, Map<string, Set<string>>>();
 
-  constructor(state: TreeState) {
+  constructor(state: TreeState, isIndexed: (node: NodeRecord) => boolean) {
     this.#state = state;
-    for (const node of state.nodes.values()) if (isInstance(node)) this.update(node.path);
+    for (const node of state.nodes.values()) if (isIndexed(node)) this.update(node.path);
   }
 
   /** Returns the key of the instance's endpoint, or undefined if the path holds no instance. */
   getKey(path: string): string | undefined {
     return this.#keyByPath.get(path);
+  }
+
+  keys(): Iterable<string> {
+    return this.#usersByKey.keys();
   }
 
   getUsers(key: string): EndpointUsers {

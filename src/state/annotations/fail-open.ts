@@ -15,7 +15,7 @@ import { hasCriticalHostCheck } from '../../model/host-checks.js';
 import { parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
 import { toTreeNode } from '../node-listing.js';
-import type { NodeRecord } from '../node-table.js';
+import { iterateInstances, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 
 const PERCENT = 100;
@@ -72,7 +72,9 @@ export function annotateFailOpen(context: ApplyContext): void {
     const servedBefore = conditions?.served;
     if (cached) for (const path of paths) cached.set(path, getCondition(path, state));
     const affectsAll = cached === undefined || conditions?.served !== servedBefore;
-    const nodes = affectsAll ? listChildren(service) : paths.map((path) => state.nodes.get(path));
+    const nodes = affectsAll
+      ? [...iterateInstances(service)]
+      : paths.map((path) => state.nodes.get(path));
     for (const node of nodes)
       if (node !== undefined)
         context.annotate(node, 'failOpen', conditions?.isServed(node.path) ? 'true' : undefined);
@@ -83,14 +85,8 @@ function readConditions(service: NodeRecord, state: TreeState): ServiceCondition
   const settings = decodeSettings(service.data);
   if (settings?.fields[FAIL_OPEN_FIELD] !== ON) return null;
   const conditions = new ServiceConditions(settings.minimumHealthy);
-  for (const { path } of listChildren(service)) conditions.set(path, getCondition(path, state));
+  for (const { path } of iterateInstances(service)) conditions.set(path, getCondition(path, state));
   return conditions;
-}
-
-function listChildren(service: NodeRecord): NodeRecord[] {
-  const children: NodeRecord[] = [];
-  service.children?.appendTo(children);
-  return children;
 }
 
 /** Returns undefined for an instance that is neither healthy nor DOWN only because of its checks. */

@@ -6,7 +6,7 @@
  * annotation, and at most one of them is `current`.
  */
 import { isSinglePrimary } from '../../codec/balancing-fields.js';
-import { decodeSpec, deriveState, isServicesRoot } from '../../codec/instance.js';
+import { decodeSpec, deriveState, isInstancePath, isServicesRoot } from '../../codec/instance.js';
 import { mayHavePrimaryTag } from '../../codec/primary-record.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import type { TreeEvent } from '../../model/event.js';
@@ -17,7 +17,7 @@ import { childPath, comparePaths, lastPathSegment, parentPath } from '../../mode
 import { type Claimant, hasPrimaryTag, type PrimaryRecord } from '../../model/primary.js';
 import type { ApplyContext, PreviousVersion } from '../apply-context.js';
 import { RESTORE_CONTEST_MS } from '../limits.js';
-import { isInstance, type NodeRecord } from '../node-table.js';
+import { isInstance, iterateInstances, type NodeRecord } from '../node-table.js';
 import { toStoredAddress } from '../suspect-instances.js';
 import {
   decideClaim,
@@ -53,7 +53,7 @@ export function updatePrimaries(context: ApplyContext): void {
     if (event.type === 'overridden') continue;
     const parent = parentPath(event.path);
     if (isServicesRoot(parent)) applySettingsChange(event, context);
-    else if (parent !== undefined && isServicesRoot(parentPath(parent))) {
+    else if (parent !== undefined && isInstancePath(event.path)) {
       const node = event.type === 'healthChanged' ? undefined : state.nodes.get(event.path);
       if (node !== undefined) applyInstanceWrite(node, context);
       reviewDuplicates(parent, event.path, context);
@@ -267,7 +267,5 @@ function observe({ path, data }: Pick<NodeRecord, 'path' | 'data'>): Observation
 }
 
 function listInstances(service: NodeRecord | undefined): readonly NodeRecord[] {
-  const instances: NodeRecord[] = [];
-  service?.children?.appendTo(instances);
-  return instances;
+  return [...iterateInstances(service)];
 }

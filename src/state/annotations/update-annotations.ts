@@ -3,7 +3,10 @@
  * rules read the entry's events instead of its command, because plain node writes can register
  * instances too. A registration replaces the annotations, so each rule restores its own.
  */
+
 import type { ApplyContext } from '../apply-context.js';
+import { annotateAddressConflicts } from '../regions/address-conflicts.js';
+import { annotateFailover } from '../regions/failover.js';
 import { annotateReusedAddresses } from './address-reuse.js';
 import { annotateFailOpen } from './fail-open.js';
 import { updateHostAnnotations } from './host-annotations.js';
@@ -21,7 +24,10 @@ const RULES: readonly ((context: ApplyContext) => void)[] = [
 export function updateAnnotations(context: ApplyContext): void {
   // This rule runs first and also without events, because a change of a host emits none itself.
   updateHostAnnotations(context);
+  if (context.events.length > 0) for (const rule of RULES) rule(context);
+  // Nor does the end of an unlisted suspect, which can end a conflict.
+  annotateAddressConflicts(context);
   if (context.events.length === 0) return;
-  for (const rule of RULES) rule(context);
+  annotateFailover(context);
   context.state.hostIndex.onEvents(context.events);
 }

@@ -5,7 +5,7 @@
  * schema (`codec/command-schemas.ts`).
  */
 
-import { servicePath } from '../../codec/instance.js';
+import { instancePath, servicePath } from '../../codec/instance.js';
 import type { CommandBody, CommandKind, Upgrade } from '../../model/command.js';
 import type { Outcome, RejectedOutcome } from '../../model/command-outcome.js';
 import { ROOT } from '../../model/path.js';
@@ -20,6 +20,7 @@ import {
   authorizeWrite,
   requireGrant,
 } from '../rbac/required-permissions.js';
+import { checkNotCopy } from '../regions/client-writes.js';
 import {
   applyAnnounceHost,
   applyDrainHost,
@@ -59,6 +60,12 @@ import {
 import { applyPromote, applyResetPrimary } from './primary.js';
 import { applySetQuota } from './quota.js';
 import { applyRemoveRule, applySetRule } from './rbac-rules.js';
+import {
+  applyAddRegion,
+  applyNameRegion,
+  applyRemoveRegion,
+  applyUpdateImports,
+} from './regions.js';
 import { applySettings, applyUpdateVersions } from './service-nodes.js';
 import {
   applyAttach,
@@ -168,6 +175,11 @@ const COMMAND_HANDLERS: {
   dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
   promote: { authorize: requireGrant('operate', serviceResource), apply: applyPromote },
   resetPrimary: { authorize: requireGrant('operate', serviceResource), apply: applyResetPrimary },
+  nameRegion: { authorize: requireLeader, apply: applyNameRegion },
+  // A link makes members connect and authenticate, so a namespace's administrator cannot add one.
+  addRegion: { authorize: requireGrant('admin', clusterResource), apply: applyAddRegion },
+  removeRegion: { authorize: requireGrant('admin', clusterResource), apply: applyRemoveRegion },
+  updateImports: { authorize: requireLeader, apply: applyUpdateImports },
   markDigest: { authorize: requireLeader, apply: applyNoop },
   skip: { authorize: allowAll, apply: applyNoop },
   cancel: { authorize: allowAll, apply: applyNoop },
@@ -181,7 +193,14 @@ const COMMAND_HANDLERS: {
 };
 
 export function applyBody(body: CommandBody, context: ApplyContext): Outcome {
-  return getHandler(body).apply(body, context);
+  return checkTarget(body) ?? getHandler(body).apply(body, context);
+}
+
+function checkTarget(body: CommandBody): RejectedOutcome | undefined {
+  if ('path' in body) return checkNotCopy(body.path);
+  return 'id' in body && 'service' in body
+    ? checkNotCopy(instancePath(body.service, body.id))
+    : undefined;
 }
 
 /**

@@ -64,6 +64,8 @@ function checkNamespaceUnused(
       'NOT_EMPTY',
       `namespace ${name} has ${sessionCount} sessions: stop its clients first`,
     );
+  if (context.state.regions.links.has(root.path))
+    return rejected('NOT_EMPTY', `namespace ${name} has links to other regions: remove them first`);
   if (recursive) return checkSubtreeSize(root);
   // Do not count an empty `/services` node: members create it automatically and never delete it.
   const services = nodes.get(qualifyPath(root.path, SERVICES_ROOT));

@@ -28,8 +28,9 @@ import { comparePaths, parentPath } from '../../model/path.js';
 import { resolveAcl } from '../acl.js';
 import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
-import type { NodeRecord } from '../node-table.js';
+import { isCopy, type NodeRecord } from '../node-table.js';
 import { countSubtree } from '../quotas.js';
+import { checkNotCopy } from '../regions/client-writes.js';
 import { checkManagedData, isCriticalManaged } from './managed-instances.js';
 
 const SUFFIX_DIGITS = 10;
@@ -42,6 +43,7 @@ export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome
   const parent = context.find(parentPath(body.path) ?? body.path);
   if (parent === undefined) return rejected('NO_PARENT', body.path);
   if (!context.hasPermission(CREATE, parent)) return rejected('DENIED', body.path);
+  if (isCopy(parent)) return checkNotCopy(parent.path)!;
   const path = body.sequential ? body.path + formatSequenceSuffix(parent.createCount) : body.path;
   const existingNode = nodes.get(path);
   if (existingNode !== undefined && !replacesSuspect(body, existingNode, context))
@@ -51,6 +53,11 @@ export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome
     return rejected('NO_CHILDREN_FOR_EPHEMERALS', path);
   const isEphemeral = body.nodeKind === 'ephemeral';
   if (isEphemeral && context.session === undefined) return rejected('NO_SESSION', path);
+  if (isEphemeral && context.state.regions.isParentOfCopies(path))
+    return rejected(
+      'INVALID_ARGUMENT',
+      `${path} holds the copies from another region, so it cannot be ephemeral`,
+    );
   const rejection =
     existingNode === undefined
       ? checkCreateQuota(path, body, context)
@@ -161,6 +168,8 @@ export function applyDeleteTree(
   const nodes = listSubtree(subtreeRoot);
   const deniedNode = nodes.find((node) => !context.hasPermission(DELETE, node.parent!));
   if (deniedNode !== undefined) return rejected('DENIED', deniedNode.path);
+  const copy = nodes.find(isCopy);
+  if (copy !== undefined) return checkNotCopy(copy.path)!;
   context.author = by ?? NO_AUTHOR;
   for (let i = nodes.length - 1; i >= 0; i--) context.delete(nodes[i]!, 'client');
   return { type: 'removed', nodes: nodes.length };

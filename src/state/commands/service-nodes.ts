@@ -20,6 +20,7 @@ import { isAllowedByAcl } from '../acl.js';
 import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import { NO_DATA } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkFailoverSettings } from '../regions/client-writes.js';
 
 /**
  * Returns a rejection if the missing nodes among `paths` cannot be created. Call it before creating
@@ -94,6 +95,9 @@ export function applySettings(
       ? checkNewServiceSettings(body, path, context)
       : checkSettingsUpdate(body, node, context);
   if (rejection !== undefined) return rejection;
+  const settings = [toSettings(node?.data), toSettings(body.data)] as const;
+  const regionRejection = checkFailoverSettings(body.service, settings, context);
+  if (regionRejection !== undefined) return regionRejection;
   context.audit('settings', body.service, body, describeChanges(node, body.data));
   if (node !== undefined) return { type: 'set', stat: context.setData(node, body.data) };
   return { type: 'set', stat: ensureService(body.service, context, body.data).stat };

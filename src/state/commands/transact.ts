@@ -24,6 +24,7 @@ import { CREATE, READ, WRITE } from '../../model/node.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkNotCopy } from '../regions/client-writes.js';
 import { applySetKey } from './key-locks.js';
 import { applyCreate, applyDelete, applySet } from './node-writes.js';
 
@@ -36,7 +37,8 @@ export function applyTransact(body: Transact, context: ApplyContext): Outcome {
   const results: TransactResult[] = [];
   context.begin();
   for (const operation of body.operations) {
-    const result = applyOperation(operation, context);
+    const rejection = operation.kind === 'check' ? undefined : checkNotCopy(operation.path);
+    const result = rejection ?? applyOperation(operation, context);
     if (result.type === 'refused') {
       context.rollBack();
       return { ...result, position: results.length };

@@ -7,7 +7,7 @@ import { decodeLocation, isInstancePath, SERVICES_ROOT } from '../../codec/insta
 import type { TreeEvent } from '../../model/event.js';
 import { toHostKey } from '../../model/hosts.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
-import { iterateChildren, type NodeTable } from '../node-table.js';
+import { iterateChildren, iterateInstances, type NodeTable } from '../node-table.js';
 
 /** An instance's host field, or else its address; and its address. Both are as by `toHostKey`. */
 type Keys = readonly [location: string, address: string];
@@ -86,7 +86,7 @@ export class HostIndex {
   #create(root: string): NamespaceIndex {
     const index = new NamespaceIndex();
     for (const service of iterateChildren(this.#nodes.get(qualifyPath(root, SERVICES_ROOT))))
-      for (const { path } of iterateChildren(service)) index.pending.add(path);
+      for (const { path } of iterateInstances(service)) index.pending.add(path);
     if (this.#nodes.get(root) !== undefined) this.#byRoot.set(root, index);
     return index;
   }

@@ -162,7 +162,11 @@ export function previewRule(state: TreeState, root: string, change: RuleChange):
   }
   return [...revokedCounts]
     .map(([service, count]) => {
-      return { service: formatServiceName(service), instances: service.childCount, leaving: count };
+      return {
+        service: formatServiceName(service),
+        instances: state.regions.countLocal(service.path),
+        leaving: count,
+      };
     })
     .sort((a, b) => (a.service < b.service ? -1 : 1));
 }

@@ -7,6 +7,7 @@ import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { ConnectionLimiter } from '../../../src/server/connection-limiter.js';
 import type { MemberApi, ServiceStatus } from '../../../src/server/member-api.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { TreeState } from '../../../src/state/state-tables.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -45,6 +46,7 @@ export function createFakeMemberContext(
         Promise.reject(new Error('the fake member cannot forward requests to other members')),
     },
     readers: { recordPoll: () => {}, waitMs: () => 250 },
+    regions: new TreeState().regions,
     clusterVersion: 1,
     revision: 0,
     access: ALLOW_ALL_AUTHORIZER,

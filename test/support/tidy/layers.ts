@@ -107,6 +107,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   client: { imports: SDK, packages: GRPC },
   'client/balancers': { imports: 'model catalog', types: 'client/api' },
   'client/health': { imports: 'model client/balancers', types: 'client/api' },
+  regions: { imports: 'model codec catalog api client', packages: 'node:' },
   'integrations/grpc': { imports: 'model catalog rpc', types: 'client', packages: '@grpc/grpc-js' },
   'integrations/http': { imports: 'model catalog', types: 'client', packages: 'undici node:' },
   'integrations/metrics': { imports: 'model', types: 'client', packages: 'prom-client' },
@@ -174,7 +175,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'commander node:',
   },
   'cli/member': {
-    imports: `${CLI} backup protocols server`,
+    imports: `${CLI} backup protocols server regions`,
     types: 'api',
     packages: 'commander pino valibot yaml node:',
   },

@@ -192,7 +192,7 @@ it.each(FILTERS)(
         const sdk = new SdkWatcher(filter, revision);
         // This watcher receives only the events that pass the server-side filter.
         const prefilteredWatcher = new SdkWatcher(filter, revision);
-        const sharedFilter = new SharedFilter(filter ?? {});
+        const sharedFilter = new SharedFilter(filter ?? {}, () => 'dc1');
         const [fastSubscriber, slow] = await Promise.all(
           [0, 1].map(() => new Subscriber(filter).load([], revision).open()),
         );

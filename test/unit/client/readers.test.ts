@@ -225,7 +225,11 @@ describe('an instance event stream', () => {
       return watchFixture.watch;
     };
     return {
-      instanceEvents: streamInstanceEvents({ time: new TestTime(), watch }, 's', { signal }),
+      instanceEvents: streamInstanceEvents(
+        { time: new TestTime(), watch, read: async () => {} },
+        's',
+        { signal },
+      ),
       watchFixtures,
     };
   };

@@ -425,6 +425,29 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     protocolData: '{}',
   },
   'a key': { table: 'key', path: '/kv/a', flags: '7', lockIndex: 2, session: asSessionId(9) },
+  'the name of the region': { table: 'regionName', region: 'east' },
+  'a link': {
+    table: 'regionLink',
+    root: '/',
+    region: 'west',
+    endpoints: ['w1:8655'],
+    clusterId: 'c1',
+    revision: 2,
+  },
+  'an import': {
+    table: 'import',
+    root: '/',
+    region: 'west',
+    service: 'search',
+    state: 'stale',
+    unconfirmedSince: 1_000,
+    error: 'denied',
+    clusterEpoch: 'c1.1',
+    revision: 2,
+    copies: 0,
+    conflicts: 0,
+    selectedSince: 0,
+  },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -681,6 +704,42 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   'the renewal of a lock session': { kind: 'renewLockSession', uuid: 's' },
   'the closing of a lock session': { kind: 'closeLockSession', uuid: 's' },
   'the acquisition of a key': acquire('/kv/a', 's'),
+  'the naming of the region': { kind: 'nameRegion', region: 'east' },
+  'the addition of a link': {
+    kind: 'addRegion',
+    region: 'west',
+    endpoints: ['w1:8655'],
+    services: ['web'],
+    actor: 'ann',
+    reason: 'failover',
+  },
+  'the removal of a link': { kind: 'removeRegion', region: 'west', actor: 'ann', reason: '' },
+  'an update of imports': {
+    kind: 'updateImports',
+    region: 'west',
+    term: 1,
+    revision: 2,
+    clusterId: 'c1',
+    updates: [
+      {
+        service: 'web',
+        state: 'current',
+        unconfirmedSince: 0,
+        error: '',
+        clusterEpoch: 'c1.1',
+        revision: 3,
+        removedIds: ['@west:a'],
+        written: [
+          {
+            id: '@west:b',
+            data: new Uint8Array([123, 125]),
+            protocolData: { protocol: 'consul', json: '{}' },
+            primary: 'current',
+          },
+        ],
+      },
+    ],
+  },
   'the expiry of a host': { kind: 'expireHost', root: STAGING, host: 'node1' },
 };
 /**

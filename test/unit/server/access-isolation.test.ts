@@ -131,6 +131,23 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
     revision: asRevision(1),
     data: new Uint8Array(),
   },
+  nameRegion: { kind: 'nameRegion', region: 'east' },
+  addRegion: {
+    kind: 'addRegion',
+    region: 'west',
+    endpoints: ['w1:8655'],
+    services: ['web'],
+    ...AUDIT_INFO,
+  },
+  removeRegion: { kind: 'removeRegion', region: 'west', ...AUDIT_INFO },
+  updateImports: {
+    kind: 'updateImports',
+    region: 'west',
+    term: 1,
+    revision: 1,
+    clusterId: 'c',
+    updates: [],
+  },
   expireHost: { kind: 'expireHost', root: '/', host: SECRET },
   expireOverride: { kind: 'expireOverride', ...INSTANCE_KEY, revision: FIRST_REVISION },
   setSettings: {
@@ -160,6 +177,7 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
 };
 
 const QUERIES: Examples<Query, 'type'> = {
+  regions: { type: 'regions', time: 0 },
   ttlClaim: { type: 'ttlClaim', ...INSTANCE_KEY },
   previewRegister: { type: 'previewRegister', body: register('web', 'a'), time: 0 },
   previewManaged: { type: 'previewManaged', body: COMMANDS.reportCheck, time: 0 },

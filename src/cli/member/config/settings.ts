@@ -14,6 +14,7 @@ import { parseDuration } from '../../../lib/duration.js';
 import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../lib/net/address.js';
 import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
 import { CONNECTIONS_MAX } from '../../../model/limits.js';
+import { validateRegionName } from '../../../model/regions.js';
 import {
   IP_RANGES_VALIDATION,
   LISTENERS,
@@ -68,6 +69,10 @@ export interface MemberOptions {
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts: readonly string[] | undefined;
   readonly checkNetworks: string | undefined;
+  /** The name of the cluster's region. Undefined keeps the name that it has. */
+  readonly region: string | undefined;
+  /** The directory with the credentials for other regions. */
+  readonly regionsDir: string | undefined;
   /** Maximum number of concurrent client connections. */
   readonly maxConnections: number;
   /** Schedule for automatic backups. Undefined disables them. */
@@ -121,6 +126,11 @@ const getProtocolSettings = ({ name: protocol, settings = [] }: ListenerDefiniti
 const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   name: stringSchema((name) => MEMBER_NAME.test(name), MEMBER_NAME_RULE),
   cluster: stringSchema(isClusterName, 'must be at most 63 lowercase letters, digits and dashes'),
+  region: stringSchema(
+    (name) => validateRegionName(name) === undefined,
+    'must be at most 32 lowercase letters, digits and inner dashes, start with a letter, and not be local, service, node, addr, query or consul',
+  ),
+  'regions-dir': DIRECTORY_SCHEMA,
   'data-dir': DIRECTORY_SCHEMA,
   'initial-members': v.pipe(
     v.custom<string | Record<string, unknown>>(
@@ -195,6 +205,8 @@ interface Settings extends PeerAuthSettings {
   readonly 'allowed-hosts': readonly string[] | undefined;
   readonly 'consul-checks': string | undefined;
   readonly 'tls-dir': string | undefined;
+  readonly region: string | undefined;
+  readonly 'regions-dir': string | undefined;
   readonly 'max-connections': number;
   /** Directory for automatic backups. Undefined disables them. */
   readonly 'backup-dir': string | undefined;
@@ -463,6 +475,8 @@ function toMemberOptions(
     isMetricsOpen: settings['open-metrics'],
     allowedHosts: settings['allowed-hosts'],
     checkNetworks: settings['consul-checks'],
+    region: settings.region,
+    regionsDir: settings['regions-dir'] && resolve(settings['regions-dir']),
     maxConnections: settings['max-connections'],
     backups: toBackupPlan(settings),
     logLevel: settings['log-level'],

@@ -57,6 +57,7 @@ const LABELS: Readonly<Record<HealthReason, string>> = {
   not_ready: 'NONE UP',
   empty: 'NONE UP',
   no_primary: 'NO PRIMARY',
+  failed_over: 'FAILOVER',
   most_missing: 'TOO FEW',
   version_shortage: 'TOO FEW',
   calls_failing: 'FAILING',

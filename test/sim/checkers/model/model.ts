@@ -13,6 +13,7 @@ import type { HostCommand } from '../../../../src/model/host-commands.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { parentPath } from '../../../../src/model/path.js';
+import type { RegionCommand } from '../../../../src/model/regions.js';
 import type { AppliedEntry } from '../history.js';
 import {
   type EntryInfo,
@@ -170,6 +171,10 @@ export class Model {
       case 'undrainHost':
       case 'removeHost':
       case 'expireHost':
+      case 'nameRegion':
+      case 'addRegion':
+      case 'removeRegion':
+      case 'updateImports':
         return observedOutcome ?? { type: 'done' };
       default:
         return this.#applyCatalogCommand(body, context, observedOutcome);
@@ -303,7 +308,8 @@ type CatalogOrSessionBody = Exclude<
       | ('setRule' | 'removeRule' | 'createNamespace' | 'removeNamespace')
       | ('refuse' | 'reviewSession' | 'forget' | 'promote' | 'resetPrimary')
       | HealthCommand['kind']
-      | HostCommand['kind'];
+      | HostCommand['kind']
+      | RegionCommand['kind'];
   }
 >;
 type SessionBody = Exclude<

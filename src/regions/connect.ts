@@ -1,0 +1,40 @@
+/**
+ * Connects to another region with the files in `DIRECTORY/REGION/`: `ca.crt`, `token`, and for a
+ * client certificate `client.crt` and `client.key`. Each is optional. Credentials are never in the log.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { connectInternal } from '../client/connect.js';
+import { DEFAULT_NAMESPACE } from '../model/namespace.js';
+import type { RemoteTarget } from './importer.js';
+import type { RemoteClient } from './remote-region.js';
+
+const FILES = ['ca.crt', 'client.crt', 'client.key', 'token'];
+
+export async function connectToRegion(
+  { region, endpoints, namespace }: RemoteTarget,
+  directory: string | undefined,
+): Promise<RemoteClient> {
+  const [ca, certificate, key, tokenBytes] =
+    directory === undefined
+      ? []
+      : await Promise.all(FILES.map((name) => readIfPresent(join(directory, region, name))));
+  const token = tokenBytes?.toString().trim() ?? '';
+  // Every option is set for which the SDK would otherwise use the member's own environment.
+  return connectInternal(endpoints, {
+    label: 'region link',
+    token: () => token,
+    tls: ca || certificate || key ? { ca, certificate, key } : false,
+    insecure: token === '',
+    namespace: namespace || DEFAULT_NAMESPACE,
+    // The addresses that remote members advertise need not be routable from here.
+    learnMembers: false,
+  });
+}
+
+function readIfPresent(path: string): Promise<Buffer | undefined> {
+  return readFile(path).catch((error) => {
+    if (error.code !== 'ENOENT') throw error;
+    return undefined;
+  });
+}
