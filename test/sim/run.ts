@@ -81,6 +81,8 @@ const LONG_SYNC_MS = 2_000;
  * and the several syncs that a write needs when it starts one of the tiny simulated log segments.
  */
 const COMMIT_WITHIN_SYNCS = 30;
+/** Long enough for instances to time out, and shorter than their suspect timeouts. */
+const RESIGNATION_PHASE_MS = 3_000;
 const OVERLOAD_PHASE_MS = 12_000;
 /**
  * Maximum time without any cluster during a replacement, and maximum delay between the starts of
@@ -191,6 +193,7 @@ class Simulation {
     await this.#bootstrap();
     await this.#runFaultPhase();
     if (this.#swarm.isReplaced) await this.#runReplacementPhase();
+    if (this.#swarm.hasResignationPhase) await this.#runResignationPhase();
     if (this.#swarm.hasSlowDiskPhase) await this.#runSlowDiskPhase();
     if (this.#swarm.hasOverloadPhase) await this.#runOverloadPhase();
     if (this.#swarm.leavesDead) this.#cluster.killMembersPermanently(this.#world.stream('dead'));
@@ -206,6 +209,17 @@ class Simulation {
     for (let i = 0; i < 40 && !this.#cluster.isConverged; i++) await this.#advance(20);
     this.#runFinalChecks(healedAtMs);
     return this.#cluster;
+  }
+
+  /**
+   * Ends the term of a stable leader, so that the last leader inherits suspects whose timeout has
+   * partly elapsed (M5). Faults alone rarely cause this: instances time out only in a long term.
+   */
+  async #runResignationPhase(): Promise<void> {
+    this.#cluster.heal();
+    await this.#waitForLeader();
+    await this.#advance(RESIGNATION_PHASE_MS);
+    for (const { member } of this.#cluster.activeMembers) member?.core.raft.resign();
   }
 
   /**

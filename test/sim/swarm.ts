@@ -32,6 +32,8 @@ export interface Swarm {
   readonly hasOverloadPhase: boolean;
   /** If true, a phase follows the faults in which all disks are slow and nothing else is wrong. */
   readonly hasSlowDiskPhase: boolean;
+  /** If true, a phase follows the faults in which a leader is stable for a while and then resigns. */
+  readonly hasResignationPhase: boolean;
   /** If true, only a majority is healed at the end, and the other members stay down. */
   readonly leavesDead: boolean;
 }
@@ -84,6 +86,7 @@ export function drawSwarm(world: World): Swarm {
     isReplaced: !changesMembers && world.stream('replaced').below(REPLACED_ONE_IN) === 0,
     hasOverloadPhase: !changesMembers && world.stream('stands still').below(OVERLOAD_ONE_IN) === 0,
     hasSlowDiskPhase: !changesMembers && world.stream('slow disks').below(SLOW_DISKS_ONE_IN) === 0,
+    hasResignationPhase: false,
     leavesDead: world.stream('dead for ever').below(2) === 0,
   };
 }
@@ -99,7 +102,13 @@ export function drawCheckSwarm(world: World): Swarm {
     ['managed', managed],
     ['outages', OUTAGES],
   ]);
-  return { ...drawSwarm(world), clients, isReplaced: false, hasOverloadPhase: false };
+  return {
+    ...drawSwarm(world),
+    clients,
+    isReplaced: false,
+    hasOverloadPhase: false,
+    hasResignationPhase: world.stream('resignation').below(RESIGNATION_ONE_IN) === 0,
+  };
 }
 
 /**
@@ -139,6 +148,7 @@ const REPLACED_ONE_IN = 10;
 const MEMBER_CHANGES_ONE_IN = 4;
 const OVERLOAD_ONE_IN = 10;
 const SLOW_DISKS_ONE_IN = 8;
+const RESIGNATION_ONE_IN = 4;
 
 /**
  * Raft timings: the tick in milliseconds, then the heartbeat interval and the minimum and maximum
