@@ -14,7 +14,7 @@ test('`calls` shows 100% for an instance whose calls all failed, and failed conn
   await caller.close();
   await expect
     .poll(() => server.calls('web'), { timeout: 10_000 })
-    .toMatchObject({ services: [{ failures: 1 }] });
+    .toMatchObject({ services: [{ failures: 1, connects: 1_000 }] });
 
   const output = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   vi.spyOn(process.stderr, 'write').mockReturnValue(true);
@@ -22,5 +22,6 @@ test('`calls` shows 100% for an instance whose calls all failed, and failed conn
   const args = ['calls', 'web', '--endpoints', cluster.members[0]!.endpoint];
   await (await createProgram(args)).parseAsync(args, { from: 'user' });
   expect(output.mock.calls.join('')).toMatch(/ 1 \(100%\).* 1000 +600 \(60%\)/);
-  expect(await server.services()).toMatchObject([{ reason: 'calls_failing' }]);
+  // Unlike `calls`, service health uses the counts from the members' periodic status messages.
+  await expect.poll(() => server.services()).toMatchObject([{ reason: 'calls_failing' }]);
 });

@@ -2,6 +2,7 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { DEFAULT_LIMITS, evaluateStep } from '../../../../src/catalog/canary-analysis.js';
 import { createProgram } from '../../../../src/cli/program.js';
+import { connect as connectClient } from '../../../../src/client/index.js';
 import {
   LOAD_REPORT_BURST,
   LOAD_REPORT_CALLS_MAX,
@@ -59,7 +60,7 @@ async function setUp() {
 }
 
 test('load reports are counted for each instance, without latency and without effect on health', async () => {
-  const { admin, open, run } = await setUp();
+  const { admin, adminToken, member, open, run } = await setUp();
   const client = open();
   expect(await client.responses.next()).toMatchObject({
     sendAllClusters: true,
@@ -78,7 +79,13 @@ test('load reports are counted for each instance, without latency and without ef
         { id: 'new', requests: 7, failures: 0 },
       ],
     });
-  expect((await admin.services()).map(({ health }) => health)).toEqual(['healthy', 'healthy']);
+  // Other members would report `healthy` in any case until the next periodic status message.
+  await using local = connectClient(member.endpoint, {
+    tls: false,
+    learnMembers: false,
+    token: adminToken,
+  });
+  expect((await local.services()).map(({ health }) => health)).toEqual(['healthy', 'healthy']);
   const output = await run('calls', 'web');
   expect(output).toMatch(/old +1005 +900 \(90%\) +- +- +-/);
   expect(output).not.toContain(' ms');
