@@ -9,9 +9,22 @@ import { CheckMonitor } from '../../../dist/health/local/check-monitor.js';
 
 const states = [];
 const messages = [];
+const descriptors = [];
+let isExhausted = false;
+const takeFreeDescriptors = () => {
+  try {
+    for (;;) descriptors.push(openSync('/dev/null'));
+  } catch (error) {
+    if (error.code !== 'EMFILE') throw error;
+  }
+};
 const monitor = new CheckMonitor({
   checks: [{ id: 'a', probe: process.argv[2], intervalMs: 50, timeoutMs: 30_000 }],
-  getEndpoint: () => undefined,
+  // Each probe calls this first. An earlier probe may free its descriptor at any time.
+  getEndpoint: () => {
+    if (isExhausted) takeFreeDescriptors();
+    return undefined;
+  },
   log: (_, text) => messages.push(text),
 });
 monitor.reportTo({
@@ -26,17 +39,10 @@ const waitUntil = async (condition) => {
   while (!condition()) await sleep(5);
 };
 await waitUntil(() => states.length === 1);
-const descriptors = [];
-// A probe that is in progress frees its descriptor later, so take them until a probe finds none.
-await waitUntil(() => {
-  try {
-    for (;;) descriptors.push(openSync('/dev/null'));
-  } catch (error) {
-    if (error.code !== 'EMFILE') throw error;
-  }
-  return messages.length >= 2;
-});
+isExhausted = true;
+await waitUntil(() => messages.length >= 2);
 await sleep(250);
+isExhausted = false;
 for (const descriptor of descriptors) closeSync(descriptor);
 await sleep(250);
 monitor.stop();
