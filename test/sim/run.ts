@@ -8,7 +8,7 @@ import { QUIET_MS_MAX } from '../../src/model/stream-liveness.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
 import { listEras, STEP_CHECKS } from './checkers/steps.js';
-import { CHECK_FLEETS, FLEETS } from './clients/index.js';
+import { CHECK_FLEETS, FLEETS, ROLLOUT_FLEETS } from './clients/index.js';
 import { clientNetOf } from './clients/net/client-net.js';
 import { createClientFaults } from './clients/net/nemesis.js';
 import { SimulatedCluster } from './cluster.js';
@@ -19,7 +19,7 @@ import { OverloadScenario } from './overload.js';
 import { Population } from './population.js';
 import type { SimMember } from './sim-member.js';
 import { StormSimulation } from './storm/simulation.js';
-import { drawCheckSwarm, drawSwarm, type Swarm } from './swarm.js';
+import { drawCheckSwarm, drawRolloutSwarm, drawSwarm, type Swarm } from './swarm.js';
 import { Trace, traceHistory } from './trace.js';
 import { World } from './world.js';
 
@@ -35,11 +35,12 @@ export interface RunResult {
 
 /**
  * Selects other clients than the default ones. `checks`: managed instances with health checks.
+ * `rollouts`: callers of split services, with enough time for a rollout to take several steps.
  * `storm`: a large fleet on members with limited CPU, with phases of its own. `lost-writes`:
  * disks that lose synced writes, with checks of their own. `operations`: deploys, faults and
  * commands, whose effects on calls are compared with a ground truth.
  */
-export type Scenario = 'checks' | 'storm' | 'lost-writes' | 'operations';
+export type Scenario = 'checks' | 'rollouts' | 'storm' | 'lost-writes' | 'operations';
 
 export interface RunOptions {
   readonly seed: number;
@@ -84,6 +85,8 @@ const COMMIT_WITHIN_SYNCS = 30;
 /** Long enough for instances to time out, and shorter than their suspect timeouts. */
 const RESIGNATION_PHASE_MS = 3_000;
 const OVERLOAD_PHASE_MS = 12_000;
+/** A rollout waits for 30 s after an instance has failed. The rest is time for its steps. */
+const ROLLOUT_PHASE_MS = 35_000;
 /**
  * Maximum time without any cluster during a replacement, and maximum delay between the starts of
  * the new members.
@@ -140,6 +143,12 @@ function summarize(
   };
 }
 
+function drawSetup(world: World, scenario: Scenario | undefined) {
+  if (scenario === 'checks') return { swarm: drawCheckSwarm(world), fleets: CHECK_FLEETS };
+  if (scenario === 'rollouts') return { swarm: drawRolloutSwarm(world), fleets: ROLLOUT_FLEETS };
+  return { swarm: drawSwarm(world), fleets: FLEETS };
+}
+
 class Simulation {
   readonly #options: RunOptions;
   readonly #swarm: Swarm;
@@ -157,9 +166,7 @@ class Simulation {
 
   constructor(options: RunOptions) {
     const world = new World(options.seed);
-    const hasChecks = options.scenario === 'checks';
-    const swarm = hasChecks ? drawCheckSwarm(world) : drawSwarm(world);
-    const fleets = hasChecks ? CHECK_FLEETS : FLEETS;
+    const { swarm, fleets } = drawSetup(world, options.scenario);
     const cluster = new SimulatedCluster(world, swarm);
     this.#options = options;
     this.#swarm = swarm;
@@ -201,6 +208,7 @@ class Simulation {
     const healedAtMs = await this.#waitForLeader();
     await this.#waitForJoins();
     await this.#advance(this.#options.healedMs);
+    if (this.#options.scenario === 'rollouts') await this.#advance(ROLLOUT_PHASE_MS);
     const programs = this.#populations.flatMap((population) => population.programs);
     for (const program of programs) program.drain();
     const holdMs = this.#swarm.clients.has('outages') ? SUSPECT_HOLD_MS : 0;

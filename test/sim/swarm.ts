@@ -111,6 +111,13 @@ export function drawCheckSwarm(world: World): Swarm {
   };
 }
 
+/** Draws the parameters of the `rollouts` scenario, in which all clients call split services. */
+export function drawRolloutSwarm(world: World): Swarm {
+  const callers = world.stream('callers').pick([1, 1, 2, 3]);
+  const clients = new Map([['sdk', { concurrent: callers, max: callers, deathPercent: 0 }]]);
+  return { ...drawSwarm(world), clients, isReplaced: false, hasOverloadPhase: false };
+}
+
 /**
  * Draws the parameters of the `storm` scenario. It has the production settings, a reliable network
  * and fast disks, so that only the load can explain a lost session.

@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 
 const SEEDS_MAX = 2 ** 31;
-const SCENARIOS = ['checks', 'storm', 'lost-writes', 'operations'];
+const SCENARIOS = ['checks', 'rollouts', 'storm', 'lost-writes', 'operations'];
 const USAGE = `npm run simulate -- [options]
 
 Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates a guarantee.
@@ -17,6 +17,8 @@ Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates 
   --jobs J      number of parallel runs (default: all cores)
   --scenario checks
                 run managed instances with health checks instead of the default clients
+  --scenario rollouts
+                run callers of services with traffic splits and rollouts
   --scenario storm
                 run reconnect storms of a large fleet against members with limited CPU
   --scenario lost-writes

@@ -9,6 +9,7 @@ import { freshSeed } from '../../tiers.mjs';
 const SEED_COUNT = 200;
 const STORM_SEED_COUNT = 60;
 const OPERATIONS_SEED_COUNT = 60;
+const ROLLOUT_SEED_COUNT = 6;
 
 test(`simulated cluster runs with ${SEED_COUNT} new random seeds violate no consistency guarantee`, {
   timeout: 30 * MINUTE_MS,
@@ -28,4 +29,11 @@ test(`calls reach servers that respond in ${OPERATIONS_SEED_COUNT} new scenarios
 }, async () => {
   const seeds = ['--first', freshSeed() + 100, '--seeds', OPERATIONS_SEED_COUNT];
   await runTool('test/tools/simulate.mjs', '--scenario', 'operations', ...seeds);
+});
+
+test(`rollouts and traffic splits keep their guarantees with ${ROLLOUT_SEED_COUNT} new random seeds`, {
+  timeout: 30 * MINUTE_MS,
+}, async () => {
+  const seeds = ['--first', freshSeed(), '--seeds', ROLLOUT_SEED_COUNT];
+  await runTool('test/tools/simulate.mjs', '--scenario', 'rollouts', ...seeds);
 });

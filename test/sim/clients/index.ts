@@ -20,3 +20,8 @@ export const CHECK_FLEETS: readonly FleetFactory[] = [
   createManagedFleet,
   (cluster) => createOutageFleet(cluster, true),
 ];
+
+/** The fleets of the `rollouts` scenario. */
+export const ROLLOUT_FLEETS: readonly FleetFactory[] = [
+  (cluster) => new SdkFleet(cluster, ['viewer']),
+];

@@ -49,13 +49,15 @@ export class SdkFleet implements Fleet {
   readonly checks: readonly StepCheck[];
   readonly fence: Fence;
   readonly #cluster: SimCluster;
+  readonly #kinds: readonly Kind[];
   readonly #holders = new PermitHolders();
   readonly #ids = new Set<string>();
   readonly responseCounts: ResponseCounts = new Map();
   readonly #users = new SplitAssignments();
   readonly #viewers: { readonly name: string; readonly viewer: DiscoveryViewer }[] = [];
 
-  constructor(cluster: SimCluster) {
+  constructor(cluster: SimCluster, kinds = WEIGHTED_KINDS) {
+    this.#kinds = kinds;
     this.#cluster = cluster;
     clientNetOf(cluster);
     this.fence = new Fence(cluster.problem);
@@ -63,7 +65,7 @@ export class SdkFleet implements Fleet {
   }
 
   create(name: string, random: SeededRandom): SdkProgram {
-    return this.createOfKind(random.pick(WEIGHTED_KINDS), name, {
+    return this.createOfKind(random.pick(this.#kinds), name, {
       random,
       pauses: drawPauses(random),
     });
