@@ -242,6 +242,7 @@ export class Agent {
       registries.push(this.#network.context.metrics);
       this.#problems.addListenClient(this.#network.context.client);
     }
+    await Promise.all([this.#catalog.regions.start(), this.#network?.catalog.regions.start()]);
     const remote = this.#network && this.#createStarters(this.#network, registries);
     for (const name of AGENT_LISTENERS) {
       if (ports[name] === undefined) continue;

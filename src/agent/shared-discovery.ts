@@ -21,15 +21,20 @@ interface Entry {
 /** The views of each client. The holders of the leases limit their number. */
 const entriesByClient = new WeakMap<Client, Map<string, Entry>>();
 
-export function leaseDiscovery(client: Client, service: string): DiscoveryLease {
+export function toViewKey(service: string, region: string | undefined): string {
+  return region ? `${service}/${region}` : service;
+}
+
+export function leaseDiscovery(client: Client, service: string, region?: string): DiscoveryLease {
+  const key = toViewKey(service, region);
   const entries = entriesByClient.get(client) ?? new Map<string, Entry>();
   entriesByClient.set(client, entries);
-  const existing = entries.get(service);
+  const existing = entries.get(key);
   const isOpen = existing !== undefined && existing.discovery.state !== 'CLOSED';
   // The Consul API and DNS need the protocol data, and may lease a view that the proxy has opened.
-  const options = { withProtocolData: true };
+  const options = { withProtocolData: true, ...(region && { filter: { region } }) };
   const entry = isOpen ? existing : createEntry(client.discover(service, options));
-  entries.set(service, entry);
+  entries.set(key, entry);
   entry.leaseCount++;
   const { discovery } = entry;
   const subscriptions: Disposable[] = [];
@@ -44,7 +49,7 @@ export function leaseDiscovery(client: Client, service: string): DiscoveryLease 
     release() {
       for (const subscription of subscriptions) subscription[Symbol.dispose]();
       if (--entry.leaseCount > 0) return;
-      if (entries.get(service) === entry) entries.delete(service);
+      if (entries.get(key) === entry) entries.delete(key);
       void discovery.close();
     },
   };

@@ -84,7 +84,7 @@ export interface ServiceImport extends ImportStatus {
 
 /** Returns the age of the oldest copies of these imports, or undefined if all are confirmed. */
 export function getUnconfirmedMs(
-  imports: readonly ImportStatus[],
+  imports: readonly Pick<ImportStatus, 'state' | 'unconfirmedSince'>[],
   now: number,
 ): number | undefined {
   const times = imports

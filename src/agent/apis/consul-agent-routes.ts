@@ -33,7 +33,11 @@ export async function createAgentRoutes(
       // A write stores no address, and no read waits for its detection.
       const address = (endpoint.verb === 'GET' ? hostAddress.peek() : undefined) ?? machine.address;
       const agent = new Agent({ ...machine, address }, request, { managedInstances: instances });
-      return endpoint.handle(request, agent, { time, probeContext: 'local' });
+      return endpoint.handle(request, agent, {
+        time,
+        probeContext: 'local',
+        localRegion: cluster.regions.localName,
+      });
     },
   }));
   const selfRoutes = Object.entries(SELF_HANDLERS).map(([path, handler]) => ({
@@ -53,6 +57,7 @@ function toSelfStatus(self: PoolMember, cluster: ClusterInfo): SelfStatus {
     self,
     version: VERSION,
     isLeader: false,
+    listRegions: async () => (await cluster.regions.findNames()) ?? [cluster.regions.localName],
     listMembers: async () => {
       const [servers = [], agents = []] = await Promise.all([
         cluster.getServers(),

@@ -1,9 +1,9 @@
 /** The cluster as Consul's routes see it on the agent: its leader, members and consistency modes. */
 
 import { extractHost } from '../../lib/net/address.js';
-import { RollcallError } from '../../model/errors.js';
 import type { CatalogDeps, ClusterAccess } from '../../protocols/consul/catalog-endpoints.js';
 import { parseConsistency, toLeaderHeaders } from '../../protocols/consul/consistency.js';
+import type { CompatRequest } from '../../protocols/http-common/compat-api.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext } from '../context.js';
 import { getClusterInfo } from './cluster-info.js';
@@ -19,23 +19,22 @@ export function createClusterAccess(
   const cluster = getClusterInfo(context, catalog);
   const options = { timeoutMs: CLUSTER_TIMEOUT_MS };
   // The SDK delivers the earlier events of all subscriptions before the response to a read.
-  const confirmLeader = (service: string | undefined) =>
-    service === undefined ? client.services(options) : client.instances(service, options);
+  const confirmLeader = async ({ pathParams: { name }, query }: CompatRequest) => {
+    await (name === undefined ? client.services(options) : client.instances(name, options));
+    const region = query.get('dc');
+    if (region && !catalog.regions.isLocal(region)) await catalog.regions.cache.read(0);
+  };
   return {
     withConsistency: (handle) => async (request, deps) => {
       const isConsistent = parseConsistency(request.query) === 'consistent';
-      if (isConsistent) await confirmLeader(request.pathParams.name);
+      if (isConsistent) await confirmLeader(request);
       const response = await handle(request, deps);
       // The leader may have been lost while a blocking query waited.
-      if (isConsistent && request.query.has('index')) await confirmLeader(request.pathParams.name);
-      const headers = { ...CURRENT_HEADERS, ...response.headers };
-      if (isConsistent && headers['x-consul-knownleader'] !== 'true')
-        throw new RollcallError(
-          'UNAVAILABLE',
-          "the agent's data is stale: retry, or omit ?consistent",
-        );
-      return { ...response, headers };
+      if (isConsistent && request.query.has('index')) await confirmLeader(request);
+      return { ...response, headers: { ...CURRENT_HEADERS, ...response.headers } };
     },
+    getLocalRegion: (_, named) => catalog.regions.getLocalName(named),
+    listRegions: () => catalog.regions.listNames(),
     getLeader: async () => {
       if (catalog.getStaleAgeMs() !== undefined) return undefined;
       const [{ leader }, members] = await Promise.all([

@@ -3,7 +3,8 @@
  * name is reported as nonexistent only if the cluster has just confirmed the list of services.
  */
 import type { Principal } from '../../api/member-fanout.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type { InRegion, ServiceState } from '../../catalog/catalog-reader.js';
+import type { RegionNames } from '../../catalog/region-lookup.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { RollcallError } from '../../model/errors.js';
 import type { DnsBackend, ResolvedName } from '../../protocols/dns/backend.js';
@@ -28,10 +29,10 @@ export class AgentDnsBackend implements DnsBackend {
     this.#listenHost = listenHost;
   }
 
-  async resolveName(name: string): Promise<ResolvedName> {
+  async resolveName(name: string, { region }: InRegion<Principal>): Promise<ResolvedName> {
     // Queries for a service that has instances cost the cluster nothing, and never wait for it.
     const knownName = parseName(name, this.#index);
-    if (knownName?.type === 'service' && this.#catalog.hasInstances(knownName.service)) {
+    if (knownName?.type === 'service' && this.#catalog.hasInstances(knownName.service, region)) {
       // `canary.web` may have become a service of its own, which takes precedence over the tag.
       if (knownName.selector !== '') void this.#refreshIndex();
       return knownName;
@@ -43,8 +44,16 @@ export class AgentDnsBackend implements DnsBackend {
     throw new RollcallError('NO_QUORUM', `the cluster cannot confirm that "${name}" is unknown`);
   }
 
-  readService(service: string, principal: Principal): Promise<ServiceState> {
+  readService(service: string, principal: InRegion<Principal>): Promise<ServiceState> {
     return this.#catalog.read(service, principal);
+  }
+
+  getLocalRegion(named: string | undefined): Promise<string> {
+    return this.#catalog.regions.getLocalName(named);
+  }
+
+  listRegions(): Promise<RegionNames> {
+    return this.#catalog.regions.listNames();
   }
 
   async listMembers(): Promise<readonly string[]> {

@@ -11,20 +11,30 @@ import type {
   CatalogReader,
   CatalogState,
   CatalogWaitOptions,
+  InRegion,
   ServiceState,
 } from '../../catalog/catalog-reader.js';
+import { toLocalCatalog, toLocalService } from '../../catalog/region-lookup.js';
 import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
 import type { Cancel } from '../../lib/environment.js';
 import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { validateName } from '../../model/path.js';
+import { REGION_LINKS_MAX } from '../../model/regions.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities } from '../local-instances.js';
+import { toViewKey } from '../shared-discovery.js';
+import { AgentRegions } from './agent-regions.js';
 import { CatalogSubscription } from './catalog-subscription.js';
 import { type Lease, Pool } from './pool.js';
 import { ServiceSubscription } from './service-subscription.js';
 import { createClosedError, type SharedView } from './shared-view.js';
 import { TokenAuthorizer } from './token-authorizer.js';
-import { CatalogViewReader, type ReaderOptions, ViewReader } from './view-reader.js';
+import {
+  CatalogViewReader,
+  type ReaderOptions,
+  type RegionScope,
+  ViewReader,
+} from './view-reader.js';
 
 const SUBSCRIPTIONS_MAX = 2_048;
 /** Each token has its own connection to the cluster. */
@@ -37,6 +47,8 @@ const NAMES_TTL_MS = 1_000;
 /** The service name under which polls of the whole catalog are reported. */
 const ALL_SERVICES = '';
 
+type Reader = InRegion<Principal>;
+
 interface ServiceNames {
   /** The same object until the names change. */
   readonly names: ReadonlySet<string>;
@@ -45,6 +57,7 @@ interface ServiceNames {
 }
 
 export class AgentCatalog implements CatalogReader<Principal> {
+  readonly regions: AgentRegions;
   readonly #context: AgentContext;
   readonly #identities: LocalIdentities;
   readonly #services: Pool<ServiceSubscription>;
@@ -62,8 +75,13 @@ export class AgentCatalog implements CatalogReader<Principal> {
     const { time, metrics } = context;
     this.#context = context;
     this.#identities = identities;
+    this.regions = new AgentRegions(context, () => this.#isOutage());
     this.#services = new Pool({ time, sizeMax: SUBSCRIPTIONS_MAX, name: 'subscriptions' });
-    this.#catalog = new Pool({ time, sizeMax: 1, name: 'catalog subscriptions' });
+    this.#catalog = new Pool({
+      time,
+      sizeMax: 1 + REGION_LINKS_MAX,
+      name: 'catalog subscriptions',
+    });
     this.#authorizers = new Pool({ time, sizeMax: TOKENS_MAX, name: 'tokens' });
     this.#stopSweeping = time.every(SWEEP_INTERVAL_MS, () => this.#sweep());
     const gauge: Gauge = new Gauge({
@@ -79,23 +97,27 @@ export class AgentCatalog implements CatalogReader<Principal> {
     });
   }
 
-  async read(service: string, principal: Principal): Promise<ServiceState> {
+  async read(service: string, principal: Reader): Promise<ServiceState> {
+    if (principal.region) await this.#checkRegion(principal.region, service);
     return this.#poll(this.#openService(service, principal), service, principal);
   }
 
   async waitForChange(
     service: string,
-    principal: Principal,
+    principal: Reader,
     wait: CatalogWaitOptions,
   ): Promise<ServiceState> {
+    if (principal.region) await this.#checkRegion(principal.region, service);
     return readOnce(this.#openService(service, principal), wait);
   }
 
-  async readAll(principal: Principal): Promise<CatalogState> {
+  async readAll(principal: Reader): Promise<CatalogState> {
+    if (principal.region) await this.#checkRegion(principal.region);
     return this.#poll(this.#openCatalog(principal), ALL_SERVICES, principal);
   }
 
-  async waitForAnyChange(principal: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
+  async waitForAnyChange(principal: Reader, wait: CatalogWaitOptions): Promise<CatalogState> {
+    if (principal.region) await this.#checkRegion(principal.region);
     return readOnce(this.#openCatalog(principal, wait.allowsEmpty), wait);
   }
 
@@ -103,29 +125,26 @@ export class AgentCatalog implements CatalogReader<Principal> {
    * Watches a service. `onChange` is called whenever the state, its staleness or the client's
    * authorization may have changed. `getState` is authorized only after `ready` has resolved.
    */
-  watch(
-    service: string,
-    principal: Principal,
-    onChange: () => void,
-  ): ViewSubscription<ServiceState> {
+  watch(service: string, principal: Reader, onChange: () => void): ViewSubscription<ServiceState> {
     return this.#openService(service, principal, onChange);
   }
 
   /** Subscribes to a service's changes. The caller must open and close the feed. */
   subscribe<Message>(
     service: string,
-    principal: Principal,
+    principal: Reader,
     options: FeedOptions<Message>,
   ): InstanceFeed<Message> {
-    const view = this.#openService(service, principal, options.onChange);
+    const { region = principal.region } = options.filter ?? {};
+    const view = this.#openService(service, { ...principal, region }, options.onChange);
     const readFirstState = (after = 0) => view.readAtLeast(after);
     return new InstanceFeed({ view, readFirstState, retainedLists: this.#retainedLists }, options);
   }
 
   /** Returns the spelling under which a service is registered, for case-insensitive protocols. */
-  async resolveServiceName(name: string): Promise<string> {
+  async resolveServiceName(name: string, principal?: Reader): Promise<string> {
     requireServiceName(name);
-    if (this.hasInstances(name)) return name;
+    if (this.hasInstances(name, principal?.region)) return name;
     const { names } = await this.readServiceNames();
     if (names.has(name)) return name;
     const lowerCaseName = name.toLowerCase();
@@ -133,8 +152,10 @@ export class AgentCatalog implements CatalogReader<Principal> {
   }
 
   /** Returns whether the service is subscribed to and has instances. */
-  hasInstances(service: string): boolean {
-    return this.#services.peek(service)?.hasInstances === true;
+  hasInstances(service: string, region?: string): boolean {
+    return (
+      this.#services.peek(toViewKey(service, this.#toViewRegion(region)))?.hasInstances === true
+    );
   }
 
   /** Returns the names of the services that the agent's token can list. Never rejects. */
@@ -159,6 +180,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   close(): void {
     this.#isClosed = true;
     this.#stopSweeping();
+    this.regions.stop();
     for (const pool of [this.#services, this.#catalog, this.#authorizers]) pool.close();
   }
 
@@ -187,6 +209,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
     if (services === undefined) {
       this.#cachedNames ??= client.cachedServices();
       for (const name of await this.#cachedNames) names.add(name);
+      for (const name of this.regions.listImportedServices()) names.add(name);
       for (const { service, hasInstances } of this.#services) if (hasInstances) names.add(service);
     } else this.#cachedNames = undefined;
     if (!isDeepStrictEqual(this.#names, names)) this.#names = names;
@@ -202,30 +225,70 @@ export class AgentCatalog implements CatalogReader<Principal> {
     let isOutage = false;
     for (const view of this.#getViews()) {
       if (view.isCurrent) return false;
-      isOutage ||= view.isDisconnected;
+      // A view of copies is also not current after its import has expired.
+      isOutage ||= view.isDisconnected && !view.region;
     }
     return isOutage;
   }
 
-  #openService(service: string, principal: Principal, onChange?: () => void) {
-    requireServiceName(service);
-    const options = this.#acquire(principal, () =>
-      this.#services.acquire(service, () =>
-        new ServiceSubscription(this.#context, service).start(),
-      ),
-    );
-    return new ViewReader<ServiceState>({ ...options, path: servicePath(service), onChange });
+  /** Rejects before a view is opened for a region that cannot be read. */
+  async #checkRegion(region: string, service?: string): Promise<void> {
+    await this.regions.getLocalName(region);
+    this.regions.check(region, service);
   }
 
-  #openCatalog(principal: Principal, allowsEmpty = false): CatalogViewReader {
+  /** The default view has all local instances, so they need no subscription of their own. */
+  #toViewRegion(region: string | undefined): string | undefined {
+    return !region || this.regions.isLocal(region) ? undefined : region;
+  }
+
+  #createScope<State extends ServiceState | CatalogState>(
+    { region }: Reader,
+    toLocal: (state: State) => State,
+    service?: string,
+  ): RegionScope<State> | undefined {
+    if (!region) return undefined;
+    if (this.regions.isLocal(region)) return { apply: toLocal };
+    return {
+      apply: (state) => {
+        const ageMs = this.regions.check(region, service);
+        return ageMs === undefined
+          ? state
+          : { ...state, staleMs: Math.max(ageMs, state.staleMs ?? 0) };
+      },
+      refresh: (state) => {
+        // A catalog may be empty because its link has just expired or been removed.
+        const isEmpty = state !== undefined && 'services' in state && state.services.size === 0;
+        return this.regions.cache.read(isEmpty ? 0 : undefined);
+      },
+    };
+  }
+
+  #openService(service: string, principal: Reader, onChange?: () => void) {
+    requireServiceName(service);
+    const viewRegion = this.#toViewRegion(principal.region);
     const options = this.#acquire(principal, () =>
-      this.#catalog.acquire('', () => new CatalogSubscription(this.#context).start()),
+      this.#services.acquire(toViewKey(service, viewRegion), () =>
+        new ServiceSubscription(this.#context, service, viewRegion).start(),
+      ),
     );
-    return new CatalogViewReader({ ...options, path: SERVICES_ROOT }, allowsEmpty);
+    const region = this.#createScope(principal, toLocalService, service);
+    return new ViewReader({ ...options, path: servicePath(service), onChange, region });
+  }
+
+  #openCatalog(principal: Reader, allowsEmpty = false): CatalogViewReader {
+    const viewRegion = this.#toViewRegion(principal.region);
+    const options = this.#acquire(principal, () =>
+      this.#catalog.acquire(viewRegion ?? '', () =>
+        new CatalogSubscription(this.#context, viewRegion).start(),
+      ),
+    );
+    const region = this.#createScope(principal, toLocalCatalog);
+    return new CatalogViewReader({ ...options, path: SERVICES_ROOT, region }, allowsEmpty);
   }
 
   #acquire<State extends object>(
-    principal: Principal,
+    principal: Reader,
     acquireView: () => Lease<SharedView<State>>,
   ): Omit<ReaderOptions<State>, 'path'> {
     if (this.#isClosed) throw createClosedError();

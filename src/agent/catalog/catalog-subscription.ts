@@ -31,8 +31,8 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   /** The time at which the state was last known to be current. Undefined while it is. */
   #currentAtMs: number | undefined;
 
-  constructor({ client, time }: Pick<AgentContext, 'client' | 'time'>) {
-    super(time, 'the list of all services');
+  constructor({ client, time }: Pick<AgentContext, 'client' | 'time'>, region?: string) {
+    super(time, 'the list of all services', region);
     this.#client = client;
   }
 
@@ -71,7 +71,11 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   async #loadFromDisk(): Promise<void> {
     const { time } = this;
     const getSnapshot = () => this.#getListForDiskCache();
-    const handle = this.#client.diskCache?.open({ service: WHOLE_CATALOG, getSnapshot });
+    const handle = this.#client.diskCache?.open({
+      service: WHOLE_CATALOG,
+      filter: { region: this.region },
+      getSnapshot,
+    });
     this.#cacheHandle = handle;
     const getUnconfirmedMs = () => this.#client.getUnconfirmedMs();
     await new Promise<void>((resolve) => {
@@ -81,7 +85,7 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     const list = await handle?.load();
     if (list === undefined || this.state !== undefined || handle !== this.#cacheHandle) return;
     this.#currentAtMs = time.nowMs() - Math.max(0, time.wallMs() - list.currentAt);
-    this.state = toState(list);
+    this.state = toState(list, this.region);
     this.notify();
   }
 
@@ -99,7 +103,7 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   }
 
   #onEvent(event: WatchEvent): void {
-    if (event.type === 'snapshot') this.#entry = toEntry(event);
+    if (event.type === 'snapshot') this.#entry = toEntry(event, this.region);
     else if (event.type === 'change') this.#entry?.apply(event.changes, event.revision);
     else if (event.type === 'live') this.#currentAtMs = undefined;
     else this.#currentAtMs ??= this.time.nowMs() - event.ageMs;
@@ -114,10 +118,13 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   }
 }
 
-function toEntry(snapshot: WatchEvent & { readonly type: 'snapshot' }): CatalogCacheEntry {
+function toEntry(
+  snapshot: WatchEvent & { readonly type: 'snapshot' },
+  region: string | undefined,
+): CatalogCacheEntry {
   const { nodes, revision, clusterEpoch = '' } = snapshot;
   const isService = (path: string | undefined) => parentPath(path ?? '') === SERVICES_ROOT;
-  const entry = new CatalogCacheEntry(clusterEpoch);
+  const entry = new CatalogCacheEntry(clusterEpoch, region);
   entry.replace({
     instances: decodeInstances(nodes.filter(({ path }) => isService(parentPath(path)))),
     services: nodes.filter(({ path }) => isService(path)),
@@ -128,9 +135,9 @@ function toEntry(snapshot: WatchEvent & { readonly type: 'snapshot' }): CatalogC
   return entry;
 }
 
-function toState(list: CachedInstanceList): CatalogState {
+function toState(list: CachedInstanceList, region: string | undefined): CatalogState {
   const { instances, revision, clusterEpoch = '', settingsByService = [] } = list;
-  const entry = new CatalogCacheEntry(clusterEpoch);
+  const entry = new CatalogCacheEntry(clusterEpoch, region);
   entry.replace({
     instances,
     services: [],

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import type { InstanceChange } from '../../catalog/instance-changes.js';
+import { toPreselectedFilter } from '../../catalog/region-view.js';
 import { ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Discovery, InstanceSet } from '../../client/index.js';
 import type { RollcallError } from '../../model/errors.js';
@@ -16,8 +17,12 @@ export class ServiceSubscription extends SharedView<ServiceState> {
   /** If true, the return of the cluster counts as a change, so that blocking queries notice it. */
   #hasServedStale = false;
 
-  constructor({ client, time }: Pick<AgentContext, 'client' | 'time'>, service: string) {
-    super(time, `the service "${service}"`);
+  constructor(
+    { client, time }: Pick<AgentContext, 'client' | 'time'>,
+    service: string,
+    region?: string,
+  ) {
+    super(time, `the service "${service}"`, region);
     this.service = service;
     this.#client = client;
   }
@@ -43,7 +48,7 @@ export class ServiceSubscription extends SharedView<ServiceState> {
   }
 
   protected subscribe(): void {
-    const lease = leaseDiscovery(this.#client, this.service);
+    const lease = leaseDiscovery(this.#client, this.service, this.region);
     this.#lease = lease;
     lease.subscribe((instanceSet) => {
       if (this.#lease === lease) this.#onUpdate(lease.discovery, instanceSet);
@@ -65,14 +70,17 @@ export class ServiceSubscription extends SharedView<ServiceState> {
     }
     this.error = error;
     // A member that has just started has no instances either, so the first list may be empty only
-    // if a quorum has confirmed it.
-    const isKnown = instances.length > 0 || state === 'CONFIRMED_EMPTY' || this.state !== undefined;
+    // if a quorum has confirmed it. Copies also disappear when their import expires or is removed.
+    const isKnown =
+      instances.length > 0 ||
+      state === 'CONFIRMED_EMPTY' ||
+      (this.state !== undefined && !this.region);
     const settings = discovery.settings ?? UNSET_SETTINGS;
     if (state !== 'PENDING' && isKnown) {
       const hasRecovered = this.#hasServedStale && state !== 'STALE';
       if (hasRecovered) this.#hasServedStale = false;
       if (hasRecovered || !isUnchanged(this.state, instanceSet, settings))
-        this.state = toNextState(this.state, instanceSet, settings);
+        this.state = toNextState(this.state, instanceSet, settings, this.region);
     }
     this.notify();
   }
@@ -94,6 +102,7 @@ function toNextState(
   previous: ServiceState | undefined,
   { instances, revision, clusterEpoch = '' }: InstanceSet,
   settings: ServiceState['settings'],
+  region: string | undefined,
 ): ServiceState {
   const isSameEpoch = previous?.clusterEpoch === clusterEpoch;
   const after = previous?.lastChangeRevision ?? 0;
@@ -108,7 +117,11 @@ function toNextState(
     revision: lastChangeRevision,
     lastChangeRevision,
     clusterEpoch,
-    since: createChangeLookup({ after, previousInstances }, { instances, lastChangeRevision }),
+    since: createChangeLookup(
+      { after, previousInstances },
+      { instances, lastChangeRevision },
+      region,
+    ),
   };
 }
 
@@ -119,13 +132,14 @@ function createChangeLookup(
     previousInstances,
   }: { readonly after: number; readonly previousInstances: ServiceState['instances'] | undefined },
   { instances, lastChangeRevision }: Pick<ServiceState, 'instances' | 'lastChangeRevision'>,
+  region: string | undefined,
 ): ServiceState['since'] {
   let changes: readonly InstanceChange[] | undefined;
   return (revision) => {
     if (revision === lastChangeRevision) return [];
     if (revision !== after || previousInstances === undefined) return undefined;
     if (changes === undefined) {
-      const view = new ServiceView();
+      const view = new ServiceView(toPreselectedFilter({ region }));
       view.replaceWith({ instances: previousInstances, revision: after });
       // An instance's own revision goes back when its override is lifted.
       changes = view

@@ -10,6 +10,8 @@ const LOAD_TIMEOUT_MS = 3_000;
 
 export abstract class SharedView<State extends object> implements PooledResource {
   readonly listeners = new Set<() => void>();
+  /** The region whose copies the view lists. Undefined for the default view. */
+  readonly region: string | undefined;
   protected readonly time: Time;
   /** The last known state. It is undefined until the cluster or the disk cache supplies one. */
   protected state: State | undefined;
@@ -23,9 +25,10 @@ export abstract class SharedView<State extends object> implements PooledResource
   #cancelTimer: Cancel | undefined;
   #hasTimedOut = false;
 
-  constructor(time: Time, subject: string) {
+  constructor(time: Time, subject: string, region: string | undefined) {
+    this.region = region;
     this.time = time;
-    this.#subject = subject;
+    this.#subject = region ? `${subject} in region ${region}` : subject;
   }
 
   /** The time since the state was last known to be current, or undefined if it is current. */

@@ -2,8 +2,9 @@
 import type { ViewSubscription } from '../../api/cache/materializer.js';
 import type { CatalogState, CatalogWaitOptions } from '../../catalog/catalog-reader.js';
 import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
-import type { Time } from '../../lib/environment.js';
+import type { Cancel, Time } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
+import { CACHE_TTL_MS } from './cached-reader.js';
 import type { Lease } from './pool.js';
 import type { SharedView } from './shared-view.js';
 import type { Grant, TokenAuthorizer } from './token-authorizer.js';
@@ -19,6 +20,15 @@ export interface ReaderOptions<State extends object> {
   /** The node that the client must be allowed to read. */
   readonly path: string;
   readonly onChange?: (() => void) | undefined;
+  /** Set if the lookup names a region. */
+  readonly region?: RegionScope<State> | undefined;
+}
+
+export interface RegionScope<State> {
+  /** Returns the view's state as the lookup reads it. Throws if the region cannot be read. */
+  apply(state: State): State;
+  /** Fetches what `apply` needs to know about imports. Never rejects. */
+  refresh?(state: State | undefined): Promise<unknown>;
 }
 
 export class ViewReader<State extends { readonly lastChangeRevision: number }>
@@ -28,6 +38,7 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
   readonly #options: ReaderOptions<State>;
   readonly #grants = new Map<string, Lease<Grant>>();
   readonly #waiters = new Set<() => void>();
+  readonly #stopRefreshing: Cancel | undefined;
   readonly #onChange = (): void => {
     for (const waiter of [...this.#waiters]) waiter();
     this.#options.onChange?.();
@@ -38,6 +49,13 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
     this.view = options.view.resource;
     this.view.restartIfEnded();
     this.view.listeners.add(this.#onChange);
+    const refresh = options.region?.refresh;
+    this.#stopRefreshing =
+      refresh &&
+      options.time.every(CACHE_TTL_MS, async () => {
+        await refresh(undefined);
+        if (this.view.listeners.has(this.#onChange)) this.#onChange();
+      });
     try {
       this.requestGrant(options.path);
     } catch (error) {
@@ -48,13 +66,20 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
 
   async ready(): Promise<void> {
     await this.#waitUntil(() => this.view.isReady);
+    const { region } = this.#options;
+    if (region?.refresh) await region.refresh(this.view.lastState);
     await this.awaitGrants();
   }
 
   getState(): State {
     const denial = this.getDenial(this.#options.path);
     if (denial !== undefined) throw denial;
-    return this.view.getState();
+    return this.getViewState();
+  }
+
+  protected getViewState(): State {
+    const state = this.view.getState();
+    return this.#options.region?.apply(state) ?? state;
   }
 
   /** Resolves when the state differs from the client's, reads fail, or the wait ends. */
@@ -83,6 +108,7 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
   }
 
   stop(): void {
+    this.#stopRefreshing?.();
     this.view.listeners.delete(this.#onChange);
     for (const { resource, release } of this.#grants.values()) {
       resource.listeners.delete(this.#onChange);
@@ -157,7 +183,7 @@ export class CatalogViewReader extends ViewReader<CatalogState> {
 
   override getState(): CatalogState {
     if (!this.#isRestricted) return super.getState();
-    const state = this.view.getState();
+    const state = this.getViewState();
     const services = new Map(
       [...state.services].filter(([name]) => this.isGranted(servicePath(name))),
     );

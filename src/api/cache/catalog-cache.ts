@@ -158,13 +158,16 @@ export class CatalogCache implements CatalogReader<Principal> {
   async resolveServiceName(name: string, reader: Reader): Promise<string> {
     const validationError = validateServiceName(name);
     if (validationError !== undefined) throw validationError;
-    const { access } = this.#context.service;
+    const { access, regions } = this.#context.service;
     const mayRead = (service: string): boolean => {
       const path = qualifyPath(resolveNamespaceRoot(reader), servicePath(service));
       const { identities } = reader;
       return access.allows(identities, 'read', path) && access.isVisibleByAcl(identities, path);
     };
-    if (mayRead(name)) {
+    // Another spelling may be the one that is imported.
+    const region =
+      reader.region && regions.resolve(resolveNamespaceRoot(reader), reader.region, name);
+    if (mayRead(name) && !(region instanceof RollcallError)) {
       const { instances } = await this.#readService(name, reader, waitUntilReady);
       if (instances.length > 0) return name;
     }

@@ -11,9 +11,6 @@ import type { ProtocolData } from '../../model/instance-extension.js';
 
 export { toCatalogId } from '../../model/instance-extension.js';
 
-/** The name of the only datacenter. Clients display it as a label. */
-export const DATACENTER = 'dc1';
-
 /** The service under which Consul lists its servers, and Rollcall its members. */
 export const SERVER_SERVICE = 'consul';
 /** Consul's server RPC port. Clients only display it and never connect to it. */

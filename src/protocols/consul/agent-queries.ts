@@ -3,13 +3,13 @@
  * were registered, regardless of routing, and the members of the cluster.
  */
 import { createHash } from 'node:crypto';
+import type { RegionNames } from '../../catalog/region-lookup.js';
 import type { Time } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import { type CheckStatus, worstStatus } from '../../model/health-check.js';
 import { hasCriticalHostCheck, isHostEntry } from '../../model/host-checks.js';
 import { getHostName } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
-import { DATACENTER } from '../consul-common/metadata.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -35,14 +35,16 @@ const HTTP_STATUS_BY_HEALTH = { passing: 200, warning: 429, critical: 503, maint
 
 type Handler = AgentEndpoint['handle'];
 
-function toAgentService(instance: Instance) {
+function toAgentService(instance: Instance, localRegion: string) {
   const { CreateIndex: _create, ModifyIndex: _modify, ...service } = toConsulService(instance);
-  return { ...service, Datacenter: DATACENTER };
+  return { ...service, Datacenter: localRegion };
 }
 
-const listServices: Handler = async ({ query }, agent, { time }) => {
+const listServices: Handler = async ({ query }, agent, { time, localRegion }) => {
   const filter = parseFilter(query, SERVICE_SELECTORS);
-  const services = (await agent.list()).filter((item) => !isHostEntry(item)).map(toAgentService);
+  const services = (await agent.list())
+    .filter((item) => !isHostEntry(item))
+    .map((item) => toAgentService(item, localRegion));
   const body = await encodeInSlices(
     serializeMap(services, filter, ({ ID }) => ID),
     time,
@@ -81,7 +83,7 @@ function toSortedObject(entries: readonly (readonly [string, unknown])[]): objec
   return Object.fromEntries(entries.toSorted(([a], [b]) => Number(a > b) - Number(a < b)));
 }
 
-const getService: Handler = async ({ pathParams, query }, agent) => {
+const getService: Handler = async ({ pathParams, query }, agent, { localRegion }) => {
   rejectFilter(query);
   if (query.get('hash'))
     throw new RollcallError(
@@ -91,7 +93,7 @@ const getService: Handler = async ({ pathParams, query }, agent) => {
   const instance = await agent.findService(pathParams.id!);
   if (instance === undefined)
     throw new RollcallError('NO_NODE', `unknown service ID: ${pathParams.id}`);
-  const service = toAgentService(instance);
+  const service = toAgentService(instance, localRegion);
   // The Java clients of kiwiproject and Orbitz reject a response without the hash.
   const hash = createHash('sha256').update(JSON.stringify(service)).digest('hex').slice(0, 16);
   const response = jsonResponse({ ...service, ContentHash: hash });
@@ -105,10 +107,10 @@ function aggregateStatus(instances: readonly Instance[]): CheckStatus | 'mainten
   return worstStatus(instances.flatMap(({ checks = [] }) => checks));
 }
 
-function toHealthEntry(instance: Instance, hostEntries: readonly Instance[]) {
+function toHealthEntry(instance: Instance, hostEntries: readonly Instance[], localRegion: string) {
   return {
     AggregatedStatus: aggregateStatus([instance, ...hostEntries]),
-    Service: toAgentService(instance),
+    Service: toAgentService(instance, localRegion),
     Checks: [...toAgentChecks(instance), ...hostEntries.flatMap(toNamedChecks)],
   };
 }
@@ -132,25 +134,25 @@ function healthResponse(
   return { ...response, status, headers: { ...response.headers, ...reason } };
 }
 
-const getHealthById: Handler = async (request, agent) => {
+const getHealthById: Handler = async (request, agent, { localRegion }) => {
   const { id } = request.pathParams;
   const instance = await agent.findService(id!);
   const hostEntries = (await agent.list()).filter(isHostEntry);
   return healthResponse(request, instance ? [instance, ...hostEntries] : [], {
     json: instance
-      ? toHealthEntry(instance, hostEntries)
+      ? toHealthEntry(instance, hostEntries, localRegion)
       : { AggregatedStatus: 'critical', Service: null, Checks: null },
     notFoundText: `ServiceId ${id} not found`,
   });
 };
 
-const getHealthByName: Handler = async (request, agent) => {
+const getHealthByName: Handler = async (request, agent, { localRegion }) => {
   const { name } = request.pathParams;
   const all = await agent.list();
   const hostEntries = all.filter(isHostEntry);
   const instances = all.filter(({ service }) => service === name);
   return healthResponse(request, instances.length > 0 ? [...instances, ...hostEntries] : [], {
-    json: instances.map((instance) => toHealthEntry(instance, hostEntries)),
+    json: instances.map((instance) => toHealthEntry(instance, hostEntries, localRegion)),
     notFoundText: `ServiceName ${name} Not Found`,
   });
 };
@@ -160,17 +162,19 @@ export interface SelfStatus {
   readonly self: PoolMember;
   listMembers(): Promise<readonly PoolMember[]>;
   getLeader(): Promise<string | undefined>;
+  /** Returns the names of the regions, starting with the local one. */
+  listRegions(): Promise<RegionNames>;
   readonly version: string;
   readonly isLeader: boolean;
 }
 
-function toMember({ name, address, port, isServer, isReachable }: PoolMember) {
+function toMember({ name, address, port, isServer, isReachable }: PoolMember, dc: string) {
   const role = isServer ? 'consul' : 'node';
   return {
     Name: name,
     Addr: address,
     Port: port,
-    Tags: { build: `${CONSUL_VERSION}:`, dc: DATACENTER, role, segment: '', vsn: '2' },
+    Tags: { build: `${CONSUL_VERSION}:`, dc, role, segment: '', vsn: '2' },
     Status: isReachable ? MEMBER_STATUS.alive : MEMBER_STATUS.failed,
     ProtocolMin: 1,
     ProtocolMax: 5,
@@ -189,21 +193,26 @@ type SelfHandler = (
 
 const listMembers: SelfHandler = async ({ query }, status) => {
   rejectFilter(query);
-  const members = await status.listMembers();
-  if (!parseBoolean(query.get('wan') ?? '')) return jsonResponse(members.map(toMember));
+  const [members, [dc]] = await Promise.all([status.listMembers(), status.listRegions()]);
+  if (!parseBoolean(query.get('wan') ?? ''))
+    return jsonResponse(members.map((member) => toMember(member, dc)));
   const servers = members.filter(({ isServer }) => isServer);
   return jsonResponse(
-    servers.map((server) => toMember({ ...server, name: `${server.name}.${DATACENTER}` })),
+    servers.map((server) => toMember({ ...server, name: `${server.name}.${dc}` }, dc)),
   );
 };
 
 const getSelf: SelfHandler = async (_request, status) => {
   const { self, version, isLeader } = status;
-  const [members, leader] = await Promise.all([status.listMembers(), status.getLeader()]);
+  const [members, leader, regions] = await Promise.all([
+    status.listMembers(),
+    status.getLeader(),
+    status.listRegions(),
+  ]);
   const revision = `rollcall-${version}`;
   return jsonResponse({
     Config: {
-      Datacenter: DATACENTER,
+      Datacenter: regions[0],
       NodeName: self.name,
       Revision: revision,
       Server: self.isServer,
@@ -211,11 +220,11 @@ const getSelf: SelfHandler = async (_request, status) => {
     },
     // Nomad logs a warning every 15 s unless it finds these.
     DebugConfig: { ConnectEnabled: false, GRPCPort: -1 },
-    Member: toMember(self),
+    Member: toMember(self, regions[0]),
     Stats: {
       build: { prerelease: '', revision, version: CONSUL_VERSION },
       consul: {
-        known_datacenters: '1',
+        known_datacenters: String(regions.length),
         leader: String(isLeader),
         leader_addr: toServerAddress(leader),
         server: String(self.isServer),
@@ -251,6 +260,7 @@ function getMemberStatus(
     self: toPoolServer(self, true),
     listMembers: () => listPool(cluster, request, deps),
     getLeader: () => cluster.getLeader(deps),
+    listRegions: () => cluster.listRegions(request, deps),
     version: self.version,
     isLeader: leader === self.name,
   };
@@ -275,7 +285,7 @@ export function agentReadRoutes(settings: AgentSettings): readonly CompatRoute[]
       verb: 'GET',
       path,
       handle: (request, deps) => {
-        // This rejects an invalid datacenter, namespace or X-Forwarded-For, as the other routes do.
+        // This rejects an invalid namespace or X-Forwarded-For, as the other routes do.
         getLocalAgent(request, deps, settings);
         return handler(request, getMemberStatus(cluster, request, deps), deps.time);
       },

@@ -58,7 +58,11 @@ export interface AgentEndpoint extends Pick<CompatRoute, 'verb' | 'path'> {
   readonly handle: (
     request: CompatRequest,
     agent: Agent,
-    deps: { readonly time: Time; readonly probeContext: ProbeContext },
+    deps: {
+      readonly time: Time;
+      readonly probeContext: ProbeContext;
+      readonly localRegion: string;
+    },
   ) => Promise<CompatResponse>;
 }
 
@@ -69,7 +73,11 @@ export function toMemberRoute(endpoint: AgentEndpoint, settings: AgentSettings):
     handle: (request, deps) => {
       const agent = getLocalAgent(request, deps, settings);
       const probeContext = { allowlist: settings.allowlist, machineAddress: agent.machine.address };
-      return endpoint.handle(request, agent, { time: deps.time, probeContext });
+      return endpoint.handle(request, agent, {
+        time: deps.time,
+        probeContext,
+        localRegion: deps.service.regions.localName,
+      });
     },
   };
 }

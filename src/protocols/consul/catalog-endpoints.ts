@@ -4,13 +4,23 @@
  * the revision in its own index header.
  */
 import type { Principal } from '../../api/member-fanout.js';
-import type { CatalogReader, CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
+import type {
+  CatalogReader,
+  CatalogState,
+  InRegion,
+  ServiceState,
+} from '../../catalog/catalog-reader.js';
+import type { RegionNames } from '../../catalog/region-lookup.js';
+import { toLocalCatalog } from '../../catalog/region-lookup.js';
 import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
-import { DATACENTER, SERVER_SERVICE } from '../consul-common/metadata.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { validateName } from '../../model/path.js';
+import { messageWithoutCode } from '../../rpc/error-conversion.js';
+import { SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
-import { toLeaderHeaders } from './consistency.js';
+import { parseConsistency, toLeaderHeaders } from './consistency.js';
+import { createNoPathError, parseDatacenter, requireLocalDatacenter } from './datacenter.js';
 import { rejectFilter } from './filter/filter.js';
 import {
   CATALOG_ENTRY_SELECTORS,
@@ -23,6 +33,7 @@ import {
 import {
   checksBody,
   type Endpoint,
+  type LocalRegion,
   nodeBody,
   nodesBody,
   serviceBody,
@@ -40,7 +51,7 @@ import {
 export interface CatalogDeps {
   readonly time: Time;
   readonly catalogCache: CatalogReader<Principal> & {
-    resolveServiceName(name: string, principal: Principal): Promise<string>;
+    resolveServiceName(name: string, principal: InRegion<Principal>): Promise<string>;
   };
 }
 
@@ -48,6 +59,9 @@ export interface CatalogDeps {
 export interface ClusterAccess<Deps> {
   /** Wraps a handler so that it applies `?consistent` and sets the leader headers. */
   withConsistency(handle: Handler<Deps>): Handler<Deps>;
+  /** `named` is the region that the request names. An agent confirms a name that differs from it. */
+  getLocalRegion(deps: Deps, named: string | undefined): Promise<string>;
+  listRegions(request: CompatRequest, deps: Deps): Promise<RegionNames>;
   /** Returns the leader's host, or undefined while there is no leader. */
   getLeader(deps: Deps): Promise<string | undefined>;
   /** Without a leader, this and `listAgents` return the last known list. */
@@ -63,30 +77,55 @@ export function jsonResponse(value: unknown): CompatResponse {
   return { headers: JSON_TYPE, body: `${JSON.stringify(value)}\n` };
 }
 
+function toReader(request: CompatRequest): InRegion<Principal> {
+  return { ...toPrincipal(request), region: parseDatacenter(request.query) };
+}
+
 async function readService(
   request: CompatRequest,
   { catalogCache }: CatalogDeps,
 ): Promise<ServiceState> {
-  const [principal, wait] = [toPrincipal(request), parseWaitOptions(request.query, Math.random())];
-  const name = await catalogCache.resolveServiceName(request.pathParams.name!, principal);
-  if (wait === undefined) return catalogCache.read(name, principal);
-  return request.longPoll((signal) =>
-    catalogCache.waitForChange(name, principal, { ...wait, signal }),
-  );
+  const [principal, wait] = [toReader(request), parseWaitOptions(request.query, Math.random())];
+  try {
+    const name = await catalogCache.resolveServiceName(request.pathParams.name!, principal);
+    if (wait === undefined) return await catalogCache.read(name, principal);
+    return await request.longPoll((signal) =>
+      catalogCache.waitForChange(name, principal, { ...wait, signal }),
+    );
+  } catch (error) {
+    throw validateName(request.pathParams.name!) ? error : toLookupError(error, principal);
+  }
+}
+
+/** An unknown region, and a service that is not imported, get the error that Consul's clients know. */
+function toLookupError(error: unknown, { region }: InRegion<Principal>): unknown {
+  return region && isRollcallError(error, 'INVALID_ARGUMENT')
+    ? createNoPathError(messageWithoutCode(error))
+    : error;
 }
 
 async function readCatalog(
   request: CompatRequest,
   { catalogCache }: CatalogDeps,
 ): Promise<CatalogState> {
-  const [principal, wait] = [toPrincipal(request), parseWaitOptions(request.query, Math.random())];
-  if (wait === undefined) return catalogCache.readAll(principal);
-  return request.longPoll((signal) =>
-    catalogCache.waitForAnyChange(principal, { ...wait, signal }),
-  );
+  const [principal, wait] = [toReader(request), parseWaitOptions(request.query, Math.random())];
+  try {
+    if (wait === undefined) return await catalogCache.readAll(principal);
+    return await request.longPoll((signal) =>
+      catalogCache.waitForAnyChange(principal, { ...wait, signal }),
+    );
+  } catch (error) {
+    throw toLookupError(error, principal);
+  }
 }
 
 type Handler<Deps> = CompatRoute<Deps>['handle'];
+
+type ListHandler<Deps> = (
+  request: CompatRequest,
+  deps: Deps,
+  localRegion: string,
+) => Promise<CompatResponse>;
 
 /**
  * Creates the handler of a list endpoint. The query is parsed first, so that an invalid one fails
@@ -95,16 +134,22 @@ type Handler<Deps> = CompatRoute<Deps>['handle'];
 function createListHandler<
   Deps extends CatalogDeps,
   State extends ServiceState | CatalogState,
-  Query,
+  Query extends object,
 >(
-  parse: (request: CompatRequest, deps: Deps) => Query,
-  read: (request: CompatRequest, deps: Deps) => Promise<State>,
+  parse: (request: CompatRequest, deps: Deps) => Omit<NoInfer<Query>, keyof LocalRegion>,
+  read: (request: CompatRequest, deps: Deps, isRemote: boolean) => Promise<State>,
   encode: (state: State, query: Query, time: Time) => Promise<Buffer>,
-): Handler<Deps> {
-  return async (request, deps) => {
-    const query = parse(request, deps);
-    const state = await read(request, deps);
+): ListHandler<Deps> {
+  return async (request, deps, localRegion) => {
+    const query = { ...parse(request, deps), localRegion } as Query;
+    const isRemote = (parseDatacenter(request.query) ?? localRegion) !== localRegion;
+    const state = await read(request, deps, isRemote);
     const { lastChangeRevision, staleMs } = state;
+    if (staleMs !== undefined && parseConsistency(request.query) === 'consistent')
+      throw new RollcallError(
+        'UNAVAILABLE',
+        `the data is stale, last confirmed ${staleMs} ms ago: retry, or omit ?consistent`,
+      );
     const headers = { 'x-consul-index': String(lastChangeRevision), ...JSON_TYPE };
     if (staleMs !== undefined)
       Object.assign(headers, toLeaderHeaders({ isKnown: false, ageMs: staleMs }));
@@ -112,14 +157,19 @@ function createListHandler<
   };
 }
 
-/** Returns the readers that add the cluster's members, or also its agents, to the catalog. */
+/** Returns the readers that add the cluster's members, or also its agents, to the local catalog. */
 function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
-  const readServices = async (request: CompatRequest, deps: Deps) =>
-    withPool(await readCatalog(request, deps), await cluster.listServers(deps));
-  const readNodes = async (request: CompatRequest, deps: Deps) =>
-    withPool(await readCatalog(request, deps), await listPool(cluster, request, deps));
-  const readInstances = async (request: CompatRequest, deps: Deps) => {
-    if (request.pathParams.name!.toLowerCase() !== SERVER_SERVICE)
+  const readServices = async (request: CompatRequest, deps: Deps, isRemote: boolean) =>
+    withPool(await readCatalog(request, deps), isRemote ? [] : await cluster.listServers(deps));
+  const readChecks = async (request: CompatRequest, deps: Deps, isRemote: boolean) =>
+    withPool(
+      await readCatalog(request, deps),
+      isRemote ? [] : await listPool(cluster, request, deps),
+    );
+  // A failover moves the traffic of a service, but no node.
+  const readNodes: typeof readChecks = async (...args) => toLocalCatalog(await readChecks(...args));
+  const readInstances = async (request: CompatRequest, deps: Deps, isRemote: boolean) => {
+    if (isRemote || request.pathParams.name!.toLowerCase() !== SERVER_SERVICE)
       return readService(request, deps);
     // Clients read each service that they can list, so this one needs no permission of its own.
     const catalog = withPool(await readCatalog(request, deps), await requireServers(cluster, deps));
@@ -129,7 +179,7 @@ function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
       settings: UNSET_SETTINGS,
     };
   };
-  return { readServices, readNodes, readInstances };
+  return { readServices, readChecks, readNodes, readInstances };
 }
 
 /** An agent that has started during an outage knows no member, which does not mean there is none. */
@@ -149,8 +199,8 @@ export async function listPool<Deps>(
 
 function createListHandlers<Deps extends CatalogDeps>(
   cluster: ClusterAccess<Deps>,
-): Readonly<Record<string, Handler<Deps>>> {
-  const { readServices, readNodes, readInstances } = createReaders(cluster);
+): Readonly<Record<string, ListHandler<Deps>>> {
+  const { readServices, readChecks, readNodes, readInstances } = createReaders(cluster);
   const select = (selectors: FieldType) => (request: CompatRequest) =>
     parseSelection(request.query, selectors);
   const selectNode =
@@ -195,16 +245,19 @@ function createListHandlers<Deps extends CatalogDeps>(
         ...parseSelection(query, CHECK_SELECTORS),
         state: pathParams.state!,
       }),
-      readNodes,
+      readChecks,
       checksBody,
     ),
   };
 }
 
-function createStatusRoute<Deps>(path: string, read: (deps: Deps) => unknown): CompatRoute<Deps> {
-  const handle: Handler<Deps> = async ({ query }, deps) => {
-    rejectFilter(query);
-    return jsonResponse(await read(deps));
+function createStatusRoute<Deps>(
+  path: string,
+  read: (request: CompatRequest, deps: Deps) => unknown,
+): CompatRoute<Deps> {
+  const handle: Handler<Deps> = async (request, deps) => {
+    rejectFilter(request.query);
+    return jsonResponse(await read(request, deps));
   };
   return { verb: 'GET', path, handle };
 }
@@ -212,18 +265,31 @@ function createStatusRoute<Deps>(path: string, read: (deps: Deps) => unknown): C
 export function createCatalogRoutes<Deps extends CatalogDeps>(
   cluster: ClusterAccess<Deps>,
 ): readonly CompatRoute<Deps>[] {
-  const getLeader = async (deps: Deps) => toServerAddress(await cluster.getLeader(deps));
-  const getPeers = async (deps: Deps) =>
-    (await requireServers(cluster, deps)).map(({ address }) => toServerAddress(address));
+  const getLocalRegion = ({ query }: CompatRequest, deps: Deps) =>
+    cluster.getLocalRegion(deps, parseDatacenter(query));
+  const requireLocal = async (request: CompatRequest, deps: Deps) => {
+    if (request.query.get('dc'))
+      requireLocalDatacenter(request.query, await getLocalRegion(request, deps));
+  };
+  const getLeader = async (request: CompatRequest, deps: Deps) => {
+    await requireLocal(request, deps);
+    return toServerAddress(await cluster.getLeader(deps));
+  };
+  const getPeers = async (request: CompatRequest, deps: Deps) => {
+    await requireLocal(request, deps);
+    return (await requireServers(cluster, deps)).map(({ address }) => toServerAddress(address));
+  };
   return [
     ...Object.entries(createListHandlers(cluster)).map(([path, handle]) => ({
       verb: 'GET' as const,
       path,
-      handle: cluster.withConsistency(handle),
+      handle: cluster.withConsistency(async (request, deps) =>
+        handle(request, deps, await getLocalRegion(request, deps)),
+      ),
     })),
     // The datacenter list and leader status endpoints are public, because Consul requires no token
     // for them and clients send none. The list of members needs a role, as in the native API.
-    { ...createStatusRoute('/v1/catalog/datacenters', () => [DATACENTER]), isPublic: true },
+    { ...createStatusRoute('/v1/catalog/datacenters', cluster.listRegions), isPublic: true },
     { ...createStatusRoute('/v1/status/leader', getLeader), isPublic: true },
     createStatusRoute('/v1/status/peers', getPeers),
     // Health checks use this route to see that an agent responds.

@@ -10,11 +10,7 @@ import type { CheckSpec } from '../../model/health-check.js';
 import { HOSTS_SERVICE, isHostEntry } from '../../model/host-checks.js';
 import { qualifyPath, resolveNamespaceRoot } from '../../model/namespace.js';
 import { isRejection } from '../../model/registration-errors.js';
-import {
-  type ConsulServiceData,
-  DATACENTER,
-  getConsulServiceData,
-} from '../consul-common/metadata.js';
+import { type ConsulServiceData, getConsulServiceData } from '../consul-common/metadata.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 import { Agent } from './agent.js';
 import { jsonResponse } from './catalog-endpoints.js';
@@ -40,10 +36,7 @@ import {
   unsupported,
 } from './request-body.js';
 
-const DATACENTER_FIELD = v.optional(
-  v.picklist(['', DATACENTER], `must be ${DATACENTER}, the only datacenter`),
-);
-const NODE_FIELDS = { ...TENANCY_FIELDS, Node: TEXT, Address: TEXT, Datacenter: DATACENTER_FIELD };
+const NODE_FIELDS = { ...TENANCY_FIELDS, Node: TEXT, Address: TEXT, Datacenter: TEXT };
 
 /** Fields that Consul computes. Clients send them back when they update what they have read. */
 const INDEX_FIELDS = { CreateIndex: integer(), ModifyIndex: integer() };
@@ -73,7 +66,7 @@ const REGISTRATION = fields({
       ...INDEX_FIELDS,
       Service: TEXT,
       ContentHash: TEXT,
-      Datacenter: DATACENTER_FIELD,
+      Datacenter: TEXT,
     }),
   ),
   Check: v.optional(CHECK),
@@ -142,9 +135,18 @@ function parseChecks({ Node, Service, Check, Checks }: Registration) {
   return { serviceId, checks: parse(entries), nodeChecks };
 }
 
+function checkDatacenter(name: string | undefined, { service }: CompatDeps): void {
+  const { localName } = service.regions;
+  if (name && name !== localName)
+    throw invalidArgument(
+      `Datacenter must be "${localName}", not "${name}": send the request to a member of that datacenter`,
+    );
+}
+
 async function register(request: CompatRequest, deps: CompatDeps) {
   const body = parseBody(REGISTRATION, await request.text());
   const { Service, Check, Checks } = body;
+  for (const part of [body, Service]) checkDatacenter(part?.Datacenter, deps);
   const agent = getNodeAgent({ name: body.Node, address: body.Address }, request, deps);
   for (const part of [body, Service, Check, ...Checks]) if (part) agent.requireNamespace(part);
   const { serviceId, checks, nodeChecks } = parseChecks(body);
@@ -194,6 +196,7 @@ function ignoreRefusal(error: unknown): void {
 async function deregister(request: CompatRequest, deps: CompatDeps) {
   const body = parseBody(DEREGISTRATION, await request.text());
   const { Node, Address, ServiceID, CheckID } = body;
+  checkDatacenter(body.Datacenter, deps);
   const agent = getNodeAgent({ name: Node, address: Address }, request, deps);
   agent.requireNamespace(body);
   await agent.waitForBarrier();

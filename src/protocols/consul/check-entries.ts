@@ -15,10 +15,14 @@ import {
   isHostEntry,
   listHostChecks,
 } from '../../model/host-checks.js';
-import { getHostName } from '../../model/hosts.js';
 import { hasPort, type Instance, isHealthy } from '../../model/instance.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
-import { type ListedInstance, toConsulServiceId, toConsulTags } from './json-entries.js';
+import {
+  type ListedInstance,
+  toConsulServiceId,
+  toConsulTags,
+  toNodeName,
+} from './json-entries.js';
 
 export interface ConsulCheck {
   readonly Node: string;
@@ -123,7 +127,7 @@ function hasWarning({ checks = [] }: { readonly checks?: readonly HostCheck[] })
 function createCheck(instance: Instance): ConsulCheck {
   const serviceId = toConsulServiceId(instance);
   return {
-    Node: getHostName(instance),
+    Node: toNodeName(instance),
     CheckID: `service:${serviceId}`,
     Name: `Service '${instance.service}' check`,
     Status: 'passing',

@@ -14,6 +14,7 @@ import { needsAuthentication } from '../http-common/compat-listener.js';
 import { createMemberBackend } from '../http-common/compat-server.js';
 import { LongPollLimiter, ResponseScheduler } from '../http-common/request-limits.js';
 import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
+import { toLocalRoute } from './datacenter.js';
 import { createTooManyKeysError } from './kv/query.js';
 import { KV_ROUTES } from './kv/routes.js';
 import { CONSUL_FORWARDED_BYTES_MAX } from './limits.js';
@@ -26,7 +27,7 @@ export const FORWARDED_ROUTES: readonly CompatRoute[] = [
   ...KV_ROUTES,
   ...CATALOG_WRITE_ROUTES,
   ...createSessionRoutes({ allowlist: new CheckAllowlist(undefined), trustedProxies: [] }),
-];
+].map(toLocalRoute);
 
 /** These errors fail the agent's call, so that it tries another member. */
 const MEMBER_ERRORS: readonly ErrorCode[] = ['NO_QUORUM', 'UNAVAILABLE', 'TIMEOUT'];

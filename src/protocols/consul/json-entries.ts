@@ -6,7 +6,8 @@ import { createHash } from 'node:crypto';
 import { parseIp } from '../../lib/net/address.js';
 import { getHostName, toHostKey } from '../../model/hosts.js';
 import type { Instance } from '../../model/instance.js';
-import { DATACENTER, getConsulServiceData } from '../consul-common/metadata.js';
+import { toOriginalId } from '../../model/regions.js';
+import { getConsulServiceData } from '../consul-common/metadata.js';
 
 /**
  * Maximum instance weight reported to Consul clients. Some of them parse weights as 32-bit
@@ -54,7 +55,18 @@ function allTags({ tags, zone }: Instance): Readonly<Record<string, string>> {
 }
 
 export function toConsulServiceId(instance: Instance): string {
-  return getConsulServiceData(instance)?.id ?? instance.id;
+  return getConsulServiceData(instance)?.id ?? toOriginalId(instance.id);
+}
+
+/**
+ * Returns the name of an instance's node. During a failover, that of a copy is NODE.REGION: clients
+ * match checks to services by node, and a local node may have the same name.
+ */
+export function toNodeName(instance: Instance): string {
+  const { region, annotations } = instance;
+  return region && annotations?.failover
+    ? `${getHostName(instance)}.${region}`
+    : getHostName(instance);
 }
 
 /** Returns the IP address of the instance's host, its own, or that of the client that registered it. */
@@ -74,15 +86,15 @@ export function toNodeMeta(instance: Instance): Readonly<Record<string, string>>
 }
 
 /** `Address` is never a host name, because Micronaut resolves it while it parses the response. */
-export function toConsulNode(instance: Instance) {
+export function toConsulNode(instance: Instance, localRegion: string) {
   const node = getConsulServiceData(instance)?.node;
-  const name = getHostName(instance);
+  const name = toNodeName(instance);
   const address = findNodeAddress(instance) ?? UNKNOWN_ADDRESS;
   return {
     ID: node?.id ?? nodeId(toHostKey(name)),
     Node: name,
     Address: address,
-    Datacenter: DATACENTER,
+    Datacenter: instance.region ?? localRegion,
     TaggedAddresses: node?.taggedAddresses ?? { lan: address, wan: address },
     Meta: toNodeMeta(instance),
   };
@@ -124,8 +136,8 @@ export function toConsulService(instance: ListedInstance) {
 /**
  * Builds one entry of /v1/catalog/service/NAME, the older endpoint that has no health information.
  */
-export function toCatalogEntry(instance: ListedInstance) {
-  const { Meta: NodeMeta, ...node } = toConsulNode(instance);
+export function toCatalogEntry(instance: ListedInstance, localRegion: string) {
+  const { Meta: NodeMeta, ...node } = toConsulNode(instance, localRegion);
   const service = toConsulService(instance);
   return {
     ...node,

@@ -41,9 +41,9 @@ const WEIGHTS = { maxWeight: 256, listsWorkers: true };
 /** The fields of an entry that depend on routing. */
 const ROUTED_FIELDS = ['Checks', 'Service.Weights', 'ServiceWeights'];
 
-function toHealthEntry(instance: ListedInstance) {
+function toHealthEntry(instance: ListedInstance, localRegion: string) {
   return {
-    Node: toConsulNode(instance),
+    Node: toConsulNode(instance, localRegion),
     Service: toConsulService(instance),
     Checks: [...toNodeChecks(instance), ...toConsulChecks(instance)],
   };
@@ -60,14 +60,32 @@ function memoizeEntries(toEntry: (instance: ListedInstance) => object) {
   };
 }
 
-const ENTRIES = { health: memoizeEntries(toHealthEntry), catalog: memoizeEntries(toCatalogEntry) };
+type Entries = Readonly<Record<Endpoint, ReturnType<typeof memoizeEntries>>>;
+
+/** By the name of the local region, which changes only if an operator renames it. */
+const entriesByRegion = new Map<string, Entries>();
+
+function getEntries({ localRegion }: LocalRegion): Entries {
+  const entries = entriesByRegion.get(localRegion) ?? {
+    health: memoizeEntries((instance) => toHealthEntry(instance, localRegion)),
+    catalog: memoizeEntries((instance) => toCatalogEntry(instance, localRegion)),
+  };
+  entriesByRegion.set(localRegion, entries);
+  return entries;
+}
+
 const getChecks = memoizeWeak((instance: ListedInstance) => [
   ...toSerfChecks(instance),
   ...toConsulChecks(instance),
 ]);
 const getCheckText = memoizeWeak((check: ConsulCheck) => JSON.stringify(check));
 
-export type Endpoint = keyof typeof ENTRIES;
+export type Endpoint = 'health' | 'catalog';
+
+export interface LocalRegion {
+  /** The datacenter of the instances that are not copies. */
+  readonly localRegion: string;
+}
 
 type Clock = Pick<Time, 'defer'>;
 type Catalog = Pick<CatalogState, 'services' | 'versionPolicies'>;
@@ -83,19 +101,19 @@ interface NodeSelection extends Selection {
   readonly machine?: string | undefined;
 }
 
-interface BodyKey extends NodeSelection {
+interface BodyKey extends NodeSelection, Partial<LocalRegion> {
   /** Identifies the endpoint and its other parameters. */
   readonly variant: readonly unknown[];
 }
 
 function getBody(
   list: object,
-  { variant, filter, nodeMeta, node, machine }: BodyKey,
+  { variant, filter, nodeMeta, node, machine, localRegion }: BodyKey,
   time: Clock,
   pieces: Iterable<string>,
 ): Promise<Buffer> {
   const isCommon = filter.key === '' && nodeMeta.length === 0 && node === undefined;
-  const key = JSON.stringify([variant, node, machine, nodeMeta]) + filter.key;
+  const key = JSON.stringify([variant, node, machine, nodeMeta, localRegion]) + filter.key;
   return (isCommon ? commonBodies : narrowedBodies).get(list, key, () =>
     encodeInSlices(pieces, time),
   );
@@ -164,7 +182,7 @@ export function* selectLazily<Item>(
   return selected;
 }
 
-type ServiceQuery = InstanceSelection & { readonly endpoint: Endpoint };
+type ServiceQuery = InstanceSelection & LocalRegion & { readonly endpoint: Endpoint };
 
 /** Returns the body for /v1/health/service/NAME or /v1/catalog/service/NAME. */
 export function serviceBody(service: Service, query: ServiceQuery, time: Clock): Promise<Buffer> {
@@ -178,7 +196,7 @@ export function serviceBody(service: Service, query: ServiceQuery, time: Clock):
  */
 function* serializeService({ instances, settings }: Service, query: ServiceQuery) {
   const { endpoint, tags, passingOnly, filter, nodeMeta } = query;
-  const { getEntry, getText } = ENTRIES[endpoint];
+  const { getEntry, getText } = getEntries(query)[endpoint];
   const hasFilter = filter.key !== '';
   const isSelected = (instance: Instance) =>
     tags.every((tag) => lowerCaseTags(instance).includes(tag)) &&
@@ -246,12 +264,12 @@ function* serializeChecks(
 }
 
 /** Returns the body for /v1/catalog/services: the names and tags of the selected instances. */
-export function servicesBody({ services }: Catalog, query: Selection, time: Clock) {
+export function servicesBody({ services }: Catalog, query: Selection & LocalRegion, time: Clock) {
   const { filter } = query;
   const isSelected = (instance: Instance) =>
     !isHostEntry(instance) &&
     hasNodeMeta(instance, query) &&
-    (filter.key === '' || filter.matches(ENTRIES.catalog.getEntry(instance)));
+    (filter.key === '' || filter.matches(getEntries(query).catalog.getEntry(instance)));
   function* serialize() {
     let separator = '';
     yield '{';
@@ -274,7 +292,11 @@ export function servicesBody({ services }: Catalog, query: Selection, time: Cloc
 }
 
 /** Returns the body for /v1/catalog/nodes, sorted by name. */
-export function nodesBody({ services }: Catalog, query: Selection, time: Clock): Promise<Buffer> {
+export function nodesBody(
+  { services }: Catalog,
+  query: Selection & LocalRegion,
+  time: Clock,
+): Promise<Buffer> {
   function* serialize() {
     const instanceByNode = new Map<string, Instance>();
     for (const instance of [...services.values()].flat()) {
@@ -285,7 +307,7 @@ export function nodesBody({ services }: Catalog, query: Selection, time: Clock):
     }
     const nodes: object[] = [];
     for (const name of [...instanceByNode.keys()].sort()) {
-      const node = toConsulNode(instanceByNode.get(name)!);
+      const node = toConsulNode(instanceByNode.get(name)!, query.localRegion);
       if (query.filter.matches(node)) nodes.push(node);
       yield* getEmptyPieces(query.filter);
     }
@@ -300,7 +322,7 @@ export function nodesBody({ services }: Catalog, query: Selection, time: Clock):
  */
 export function nodeBody(
   catalog: Catalog,
-  query: NodeSelection & { readonly format: 'map' | 'list' },
+  query: NodeSelection & LocalRegion & { readonly format: 'map' | 'list' },
   time: Clock,
 ): Promise<Buffer> {
   const { filter, format } = query;
@@ -324,7 +346,7 @@ export function nodeBody(
       ids.add(key);
       return `${JSON.stringify(key)}:${JSON.stringify(service)}`;
     };
-    yield `{"Node":${JSON.stringify(toConsulNode(instances[0]))},"Services":`;
+    yield `{"Node":${JSON.stringify(toConsulNode(instances[0], query.localRegion))},"Services":`;
     yield format === 'map' ? '{' : '[';
     yield* joinLazily(matching, serializeEntry, ',');
     yield format === 'map' ? '}}\n' : ']}\n';

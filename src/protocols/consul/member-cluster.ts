@@ -1,8 +1,10 @@
 /** The cluster as Consul's routes see it on a member. It comes from local state, without a leader. */
 import type { LocalClient } from '../../api/local-client.js';
 import { expectQueryResult } from '../../api/operation.js';
+import { listRegionNames } from '../../catalog/region-lookup.js';
 import { extractHost, parseHostPort } from '../../lib/net/address.js';
 import { type Host, toHostKey } from '../../model/hosts.js';
+import { resolveNamespaceRoot } from '../../model/namespace.js';
 import type { MemberStatus } from '../../model/peer-messages.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type AgentSettings, getLocalAgent } from './agent.js';
@@ -19,6 +21,12 @@ export function createMemberCluster(settings: AgentSettings): ClusterAccess<Comp
   return {
     withConsistency,
     listServers,
+    getLocalRegion: async ({ service }) => service.regions.localName,
+    listRegions: async (request, { service: { regions } }) =>
+      listRegionNames(
+        regions.localName,
+        regions.listLinks(resolveNamespaceRoot(toPrincipal(request))),
+      ),
     getLeader: async (deps) => {
       const { leader } = deps.service.status();
       return (await listServers(deps)).find(({ name }) => name === leader)?.address;

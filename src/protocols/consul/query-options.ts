@@ -1,13 +1,12 @@
 /**
- * Parses the query parameters of a Consul API request: namespace and datacenter, filters, and
+ * Parses the query parameters of a Consul API request: namespace, filters, and
  * blocking query options.
  */
 import type { Principal } from '../../api/member-fanout.js';
 import { parseDuration } from '../../lib/duration.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import { HTTP_WAIT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
-import { DATACENTER } from '../consul-common/metadata.js';
 import type { CompatRequest } from '../http-common/compat-api.js';
 import { type Filter, parseBoolean, parseFilter } from './filter/filter.js';
 import type { FieldType } from './filter/selectors.js';
@@ -29,12 +28,6 @@ export function toPrincipal({
   if (validationError !== undefined) throw invalidArgument(`ns: ${validationError}`);
   if (query.get('peer'))
     throw invalidArgument(`peer "${query.get('peer')}" is not supported by Rollcall: omit it`);
-  const datacenter = query.get('dc') || DATACENTER;
-  if (datacenter !== DATACENTER)
-    throw new RollcallError(
-      'UNAVAILABLE',
-      `No path to datacenter: the only datacenter is ${DATACENTER}`,
-    );
   return { identities, namespace };
 }
 

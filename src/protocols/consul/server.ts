@@ -13,6 +13,7 @@ import { agentWriteRoutes } from './agent-endpoints.js';
 import { agentReadRoutes } from './agent-queries.js';
 import { createCatalogRoutes } from './catalog-endpoints.js';
 import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
+import { toLocalRoute } from './datacenter.js';
 import { KV_ROUTES } from './kv/routes.js';
 import { createMemberCluster } from './member-cluster.js';
 import { CONSUL_PROTOCOL } from './protocol.js';
@@ -23,10 +24,8 @@ export const createConsulApi = (settings: AgentSettings): CompatApi => ({
   routes: [
     ...agentWriteRoutes(settings),
     ...agentReadRoutes(settings),
-    ...CATALOG_WRITE_ROUTES,
     ...createCatalogRoutes(createMemberCluster(settings)),
-    ...KV_ROUTES,
-    ...createSessionRoutes(settings),
+    ...[...CATALOG_WRITE_ROUTES, ...KV_ROUTES, ...createSessionRoutes(settings)].map(toLocalRoute),
   ],
 });
 

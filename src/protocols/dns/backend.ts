@@ -1,6 +1,7 @@
 /** The interface between the DNS adapter and the catalog of a member or an agent. */
 import type { Principal } from '../../api/member-fanout.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type { InRegion, ServiceState } from '../../catalog/catalog-reader.js';
+import type { RegionNames } from '../../catalog/region-lookup.js';
 import type { Instance } from '../../model/instance.js';
 import type { ParsedName } from './name-parser.js';
 
@@ -21,17 +22,20 @@ export interface DnsBackend {
    * Resolves a lowercase name that is relative to the zone. Rejects with a RollcallError if it is
    * unknown whether the name exists.
    */
-  resolveName(name: string, principal: Principal): Promise<ResolvedName>;
-  readService(service: string, principal: Principal): Promise<ServiceState>;
+  resolveName(name: string, principal: InRegion<Principal>): Promise<ResolvedName>;
+  readService(service: string, principal: InRegion<Principal>): Promise<ServiceState>;
   /**
    * Tracks the `instances` just returned to `principal`, so that a reply can be reused until they
    * change. Returns undefined if it cannot be reused.
    */
   cacheService?(
     service: string,
-    principal: Principal,
+    principal: InRegion<Principal>,
     instances: readonly Instance[],
   ): CachedService | undefined;
+  /** `named` is the region that the query names. An agent confirms a name that differs from it. */
+  getLocalRegion(named: string | undefined): Promise<string>;
+  listRegions(): Promise<RegionNames>;
   /** Returns the hosts of the reachable members. Rejects with a RollcallError if they are unknown. */
   listMembers(): Promise<readonly string[]>;
   /** Returns the hosts of the zone's name servers. */

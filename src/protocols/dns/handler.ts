@@ -8,7 +8,6 @@ import type { ProtocolContext } from '../../api/protocol-adapter.js';
 import { parseDuration } from '../../lib/duration.js';
 import type { Time } from '../../lib/environment.js';
 import { isRollcallError } from '../../model/errors.js';
-import { DATACENTER } from '../consul-common/metadata.js';
 import type { DnsBackend } from './backend.js';
 import {
   type DnsClient,
@@ -65,7 +64,7 @@ export class DnsHandler {
     this.#zone = new Zone({
       backend,
       zone: (settings.zone ?? DEFAULT_ZONE).toLowerCase(),
-      consulDatacenter: enabledProtocols.includes('consul') ? DATACENTER : undefined,
+      servesConsul: enabledProtocols.includes('consul'),
       ttl: Math.round((parseDuration(settings.ttl ?? '') ?? DEFAULT_TTL_MS) / 1_000),
     });
   }

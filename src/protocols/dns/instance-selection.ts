@@ -41,6 +41,11 @@ export function selectEndpoints(
   return effectiveEndpoints(filterBySelector(instances, selector, versions), versions, format);
 }
 
+/** Returns whether the selector stands for one instance, and so never fails over to another region. */
+export function isSingleWriter(selector: string): boolean {
+  return selector === PRIMARY_ROLE || selector === 'first';
+}
+
 /**
  * Returns the instances that match the selector label of a DNS name. "primary" selects by role, as
  * the SDK does. "first" selects one healthy instance, never one that has timed out, because clients
@@ -51,9 +56,7 @@ function filterBySelector(
   selector: string,
   versions: VersionPolicy | undefined,
 ): readonly Instance[] {
-  // These names stand for a single writer, so they never follow a failover to another region.
-  const instances =
-    selector === PRIMARY_ROLE || selector === 'first' ? withoutFailover(listed) : listed;
+  const instances = isSingleWriter(selector) ? withoutFailover(listed) : listed;
   if (selector === '') return instances;
   if (selector === PRIMARY_ROLE) return selectByRole(instances, PRIMARY_ROLE);
   const tagged = instances.filter((instance) => hasTag(instance, selector));

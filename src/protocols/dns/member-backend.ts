@@ -3,12 +3,14 @@
 import type { CatalogCache, ServiceNamesSubscription } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
 import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
+import type { InRegion, ServiceState } from '../../catalog/catalog-reader.js';
+import { listRegionNames, type RegionNames } from '../../catalog/region-lookup.js';
 import { servicePath } from '../../codec/instance.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { extractHost } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
+import { resolveNamespaceRoot } from '../../model/namespace.js';
 import type { CachedService, DnsBackend, ResolvedName } from './backend.js';
 import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { parseName } from './name-parser.js';
@@ -79,16 +81,26 @@ export class MemberDnsBackend implements DnsBackend {
     return this.#resolve(name, principal);
   }
 
-  readService(service: string, principal: Principal): Promise<ServiceState> {
+  readService(service: string, principal: InRegion<Principal>): Promise<ServiceState> {
     return this.#catalogCache.read(service, { ...principal, namespace: this.#namespace });
   }
 
   cacheService(
     service: string,
-    principal: Principal,
+    principal: InRegion<Principal>,
     instances: readonly Instance[],
   ): CachedService | undefined {
     return this.#serviceCache.add(service, { ...principal, namespace: this.#namespace }, instances);
+  }
+
+  async getLocalRegion(): Promise<string> {
+    return this.#context.service.regions.localName;
+  }
+
+  async listRegions(): Promise<RegionNames> {
+    const { regions } = this.#context.service;
+    const root = resolveNamespaceRoot({ identities: [], namespace: this.#namespace });
+    return listRegionNames(regions.localName, regions.listLinks(root));
   }
 
   async listMembers(): Promise<readonly string[]> {

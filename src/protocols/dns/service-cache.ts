@@ -6,6 +6,7 @@
 
 import type { CatalogCache } from '../../api/cache/catalog-cache.js';
 import type { Principal } from '../../api/member-fanout.js';
+import type { InRegion } from '../../catalog/catalog-reader.js';
 import type { Instance } from '../../model/instance.js';
 import type { AccessChecker } from '../../server/member-api.js';
 import type { CachedService } from './backend.js';
@@ -26,12 +27,17 @@ export class DnsServiceCache {
    * Caches a service, given the `instances` just returned to `principal`. Returns undefined if
    * visibility differs between clients, or if `instances` is already stale.
    */
-  add(service: string, principal: Principal, instances: Instances): CachedService | undefined {
+  add(
+    service: string,
+    principal: InRegion<Principal>,
+    instances: Instances,
+  ): CachedService | undefined {
     if (this.#access.dependsOnAddress) return undefined;
-    const existingEntry = this.#entries.get(service);
+    const key = `${service}/${principal.region ?? ''}`;
+    const existingEntry = this.#entries.get(key);
     if (existingEntry?.instances === instances) return existingEntry;
     existingEntry?.stop();
-    this.#entries.delete(service);
+    this.#entries.delete(key);
     const entry = new CacheEntry(
       this.#access,
       this.#catalogCache.watch(service, principal, () => {}),
@@ -39,17 +45,17 @@ export class DnsServiceCache {
     // Do not cache the service if the new subscription has different instances than the caller
     // read, for example because it has not finished loading.
     if (entry.instances !== instances) return void entry.stop();
-    this.#entries.set(service, entry);
+    this.#entries.set(key, entry);
     return entry;
   }
 
   /** Evicts the services that have not been queried since the last sweep. */
   sweep(): void {
-    for (const [service, entry] of this.#entries) {
+    for (const [key, entry] of this.#entries) {
       if (entry.wasUsed) entry.wasUsed = false;
       else {
         entry.stop();
-        this.#entries.delete(service);
+        this.#entries.delete(key);
       }
     }
   }

@@ -1,52 +1,66 @@
 /**
- * Finds the zone of a DNS name. Consul's zone has several forms of a name, in which the datacenter
- * is optional. Pure.
+ * Finds the zone of a DNS name, and the region that it names, if any. Pure.
  *
  * ```
  * web.service.consul    web.service.dc1.consul    _web._tcp.consul    0a000001.addr.dc1.consul
+ * web.query.consul      web.west.region.ZONE
  * ```
  */
 
 export interface ZoneNames {
   /** The lowercase name of the configured zone. */
   readonly zone: string;
-  /** Consul's only datacenter. If set, the zone `consul` is served as well. */
-  readonly consulDatacenter?: string | undefined;
+  /** If true, the zone `consul` is served as well. */
+  readonly servesConsul: boolean;
 }
 
 export interface LocatedName {
   readonly zone: string;
-  /** The domain that contains the address names which SRV records use as targets. */
-  readonly addressDomain: string;
+  /** The label in the position of a region. It is not validated. */
+  readonly region?: string | undefined;
   /** The input of `parseName`. Undefined if the zone has no name of this form. */
   readonly relativeName: string | undefined;
 }
 
 export const CONSUL_ZONE = 'consul';
-const SERVICE_LABEL = 'service';
+/** Every service is also a prepared query, because its ordinary lookup fails over. */
+const LABELED_NAME = /^(?:(.*)\.)?(?:service|query)$/;
+const REGIONAL_NAME = /^(.+)\.([^.]+)\.region$/;
+const REGIONAL_PARENT = /^(?:[^.]+\.)?region$/;
 /** The names that need no `service` label: SRV names (RFC 2782), address names, and the apex. */
 const UNLABELED_NAME = /^(?:_.*\._[^.]+|_tcp|_udp|(?:[^.]+\.)?addr|)$/;
 
 /** Returns undefined if the lowercase name is in no zone. */
 export function locateName(
   name: string,
-  { zone, consulDatacenter }: ZoneNames,
-): LocatedName | 'unknownDatacenter' | undefined {
-  const relativeName = removeSuffix(name, zone);
-  if (relativeName !== undefined) return { zone, addressDomain: zone, relativeName };
-  const consulName = removeSuffix(name, CONSUL_ZONE);
-  if (consulDatacenter === undefined || consulName === undefined) return undefined;
-  return locateConsulName(consulName, consulDatacenter);
+  { zone, servesConsul }: ZoneNames,
+): LocatedName | undefined {
+  const nativeName = removeSuffix(name, zone);
+  if (nativeName !== undefined) {
+    const [, relativeName = nativeName, region] = REGIONAL_NAME.exec(nativeName) ?? [];
+    return { zone, relativeName, region };
+  }
+  const consulName = servesConsul ? removeSuffix(name, CONSUL_ZONE) : undefined;
+  if (consulName === undefined) return undefined;
+  const relativeName = parseConsulName(consulName);
+  if (relativeName !== undefined) return { zone: CONSUL_ZONE, relativeName };
+  const region = consulName.split('.').at(-1)!;
+  return {
+    zone: CONSUL_ZONE,
+    region,
+    relativeName: parseConsulName(removeSuffix(consulName, region)!),
+  };
 }
 
-function locateConsulName(name: string, datacenter: string): LocatedName | 'unknownDatacenter' {
-  const domains = { zone: CONSUL_ZONE, addressDomain: `${datacenter}.${CONSUL_ZONE}` };
-  const localName = removeSuffix(name, datacenter) ?? name;
-  const relativeName = removeSuffix(localName, SERVICE_LABEL);
-  if (relativeName !== undefined) return { ...domains, relativeName };
-  if (UNLABELED_NAME.test(localName)) return { ...domains, relativeName: localName };
-  if (name.split('.').at(-2) === SERVICE_LABEL) return 'unknownDatacenter';
-  return { ...domains, relativeName: undefined };
+function parseConsulName(name: string): string | undefined {
+  const match = LABELED_NAME.exec(name);
+  if (match !== null) return match[1] ?? '';
+  return UNLABELED_NAME.test(name) ? name : undefined;
+}
+
+/** Returns whether names in regions lie below this one. NXDOMAIN would deny them all (RFC 8020). */
+export function isParentOfRegions({ zone, relativeName = '' }: LocatedName): boolean {
+  return zone !== CONSUL_ZONE && REGIONAL_PARENT.test(relativeName);
 }
 
 /** Returns the labels before `suffix`, or undefined if the name does not end with it. */

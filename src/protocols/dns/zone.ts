@@ -4,14 +4,18 @@
  */
 
 import type { ServiceState } from '../../catalog/catalog-reader.js';
+import { route } from '../../catalog/routing.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { getFailoverPolicy } from '../../codec/balancing-fields.js';
 import type { IpAddress } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
+import { validateRegionName } from '../../model/regions.js';
 import { SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { DnsBackend } from './backend.js';
 import type { DnsClient } from './client-limiter.js';
 import {
   type Endpoint,
+  isSingleWriter,
   parseHostAddresses,
   selectEndpoints,
   toSrvTargets,
@@ -35,7 +39,13 @@ import {
   type ResourceRecord,
   writeReply,
 } from './wire/record-encoder.js';
-import { CONSUL_ZONE, type LocatedName, locateName, type ZoneNames } from './zone-names.js';
+import {
+  CONSUL_ZONE,
+  isParentOfRegions,
+  type LocatedName,
+  locateName,
+  type ZoneNames,
+} from './zone-names.js';
 
 export interface ZoneOptions extends ZoneNames {
   readonly backend: DnsBackend;
@@ -43,7 +53,11 @@ export interface ZoneOptions extends ZoneNames {
   readonly ttl: number;
 }
 
-interface QueryContext extends Pick<LocatedName, 'zone' | 'addressDomain'> {
+interface QueryContext extends Pick<LocatedName, 'zone' | 'region'> {
+  /** The domain that contains the address names which SRV records use as targets. */
+  readonly addressDomain: string;
+  /** True if the question names a region other than the local one. */
+  readonly isRemote: boolean;
   readonly question: DnsQuestion;
   /** Maximum size of the whole response message. */
   readonly bytesMax: number;
@@ -91,32 +105,61 @@ export class Zone {
     client: DnsClient,
     bytesMax: number,
   ): Promise<Reply | Rcode> {
-    const { principal } = client;
     const { name } = question;
     const { backend } = this.#options;
     const locatedName = locateName(name, this.#options);
     if (locatedName === undefined) return RCODE.refused;
-    // Consul responds like this, so that clients do not take the service for empty.
-    if (locatedName === 'unknownDatacenter') return RCODE.failed;
-    const { zone, addressDomain, relativeName } = locatedName;
-    const context = { question, zone, addressDomain, bytesMax };
-    if (relativeName === undefined) return this.#write(context, this.#nxdomain(zone));
-    if (zone === CONSUL_ZONE && SERVER_NAMES.includes(relativeName)) {
+    const { zone, region, relativeName } = locatedName;
+    const local = zone === CONSUL_ZONE || region ? await backend.getLocalRegion(region) : undefined;
+    const addressDomain = zone === CONSUL_ZONE ? `${region ?? local}.${zone}` : zone;
+    const isRemote = region !== undefined && region !== local;
+    const context = { question, zone, region, isRemote, addressDomain, bytesMax };
+    const isUnknownLabel =
+      isRemote && name === `${region}.${zone}` && !(await backend.listRegions()).includes(region);
+    if (relativeName === undefined || isUnknownLabel)
+      return this.#write(context, this.#nxdomain(zone));
+    if (isRemote && validateRegionName(region) !== undefined) return RCODE.failed;
+    if (!isRemote && zone === CONSUL_ZONE && SERVER_NAMES.includes(relativeName)) {
       const hosts = await backend.listMembers();
       const members = hosts.map((address) => ({ address, port: SERVER_PORT, weight: 1 }));
       return this.#write(context, this.#instanceContent(members, context));
     }
-    const parsedName = await backend.resolveName(relativeName, principal);
+    const parsedName = await backend.resolveName(relativeName, { ...client.principal, region });
     if (parsedName === 'denied') return RCODE.refused;
-    if (parsedName === 'absent') return this.#write(context, this.#nxdomain(zone));
-    if (parsedName.type !== 'service')
-      return this.#write(context, this.#staticContent(parsedName, context));
-    const serviceState = await backend.readService(parsedName.service, principal);
-    const { instances } = serviceState;
-    const reply = this.#serviceReply(serviceState, parsedName.selector, context);
-    const service = backend.cacheService?.(parsedName.service, principal, instances);
+    if (parsedName === 'absent') {
+      // The service is not imported, which does not mean that its region has no instances.
+      if (isRemote) return RCODE.failed;
+      return this.#write(
+        context,
+        isParentOfRegions(locatedName) ? this.#successContent([], zone) : this.#nxdomain(zone),
+      );
+    }
+    if (parsedName.type === 'service') return this.#resolveService(parsedName, client, context);
+    return this.#write(context, this.#staticContent(parsedName, context));
+  }
+
+  async #resolveService(
+    { service: name, selector }: ParsedName & { readonly type: 'service' },
+    client: DnsClient,
+    context: QueryContext,
+  ): Promise<Reply | Rcode> {
+    const { backend } = this.#options;
+    const { question, region, bytesMax } = context;
+    const principal = { ...client.principal, region };
+    const state = await backend.readService(name, principal);
+    const reply = this.#serviceReply(state, selector, context);
+    const sources = reply.rcode === RCODE.noName ? listSourceRegions(state, selector, context) : [];
+    // A region that cannot be reached may have instances. That can change while the list does not,
+    // so such a reply is not cached.
+    for (const source of sources) {
+      const { staleMs } = await backend.readService(name, { ...principal, region: source });
+      if (staleMs !== undefined) return RCODE.failed;
+    }
+    if (sources.length > 0) return reply;
+    const { instances } = state;
+    const service = backend.cacheService?.(name, principal, instances);
     if (service !== undefined)
-      client.cachedReplies.set(`${name} ${question.type} ${bytesMax}`, {
+      client.cachedReplies.set(`${question.name} ${question.type} ${bytesMax}`, {
         service,
         instances,
         reply,
@@ -243,6 +286,19 @@ export class Zone {
   #nxdomain(zone: string): ReplyContent {
     return { ...this.#successContent([], zone), rcode: RCODE.noName };
   }
+}
+
+/** Returns the regions that must be current before a lookup is reported to have no instances. */
+function listSourceRegions(
+  { instances, settings }: ServiceState,
+  selector: string,
+  { region, isRemote }: QueryContext,
+): readonly string[] {
+  if (region !== undefined) return isRemote ? [region] : [];
+  const policy = getFailoverPolicy(settings.fields);
+  if (policy === undefined || isSingleWriter(selector)) return [];
+  const [endpoint] = route(instances).endpoints;
+  return endpoint === undefined ? policy.regions : [endpoint.region ?? []].flat();
 }
 
 function toAddressRecords(

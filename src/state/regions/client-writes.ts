@@ -1,4 +1,6 @@
 /** The rules that regions add to the writes of clients. */
+
+import { checkImported } from '../../catalog/region-lookup.js';
 import {
   getFailoverPolicy,
   REGION_MINIMUM_FIELD,
@@ -43,7 +45,7 @@ export function checkFailoverSettings(
     );
   const error = names
     .filter((name) => name !== localName)
-    .map((name) => regions.checkImported(root, name, toClientName(service)))
+    .map((name) => checkImported(regions.toLookup(root, name, toClientName(service))))
     .find(Boolean);
   return error === undefined ? undefined : rejected('INVALID_ARGUMENT', error);
 }

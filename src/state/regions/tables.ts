@@ -1,14 +1,14 @@
 /** The tables of regions: the cluster's name, its links, and the services that they import. */
+
+import { listRegionNames, type RegionLookup, resolveRegion } from '../../catalog/region-lookup.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import type { ImportRow, RegionLinkRow, RegionNameRow } from '../../codec/regions.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import type { RollcallError } from '../../model/errors.js';
 import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
 import { compareNames, lastPathSegment } from '../../model/path.js';
 import {
-  ALL_REGIONS,
   type Copy,
   DEFAULT_REGION,
-  LOCAL_REGION,
   type RegionLink,
   type RegionReader,
   toCopyId,
@@ -171,27 +171,15 @@ export class RegionTables implements RegionReader {
   }
 
   resolve(root: string, region: string, service?: string): string | RollcallError {
-    if (region === LOCAL_REGION || region === this.localName) return LOCAL_REGION;
-    if (region === ALL_REGIONS) return region;
-    const problem = this.checkImported(root, region, service);
-    if (problem !== undefined) return invalidArgument(problem);
-    const rows =
-      service === undefined
-        ? this.listImports(root, region)
-        : [this.getImport(root, region, service)!];
-    if (rows.some(({ state }) => state === 'current' || state === 'stale')) return region;
-    const reason = rows[0]?.state === 'expired' ? 'have expired' : 'have not been loaded yet';
-    const text = `the copies${service ? ` of ${service}` : ''} from region ${region} ${reason}: check the link with \`rollcall regions\``;
-    return new RollcallError('NO_INSTANCE', text);
+    return resolveRegion(this.toLookup(root, region, service));
   }
 
-  /** Returns an error message unless the namespace has a link to the region that imports the service. */
-  checkImported(root: string, region: string, service?: string): string | undefined {
-    if (this.links.get(root, region) === undefined) {
-      const known = [this.localName, ...this.links.at(root).map((link) => link.region)];
-      return `unknown region ${JSON.stringify(region.slice(0, 80))}: use one of ${known.join(', ')}, or add it with \`rollcall regions add\``;
-    }
-    if (service === undefined || this.getImport(root, region, service)) return undefined;
-    return `${service} is not imported from region ${region}: add it to the services of the link with \`rollcall regions add\``;
+  toLookup(root: string, region: string, service?: string): RegionLookup {
+    const names = listRegionNames(this.localName, this.links.at(root));
+    const imports =
+      service === undefined
+        ? this.listImports(root, region)
+        : [this.getImport(root, region, service) ?? []].flat();
+    return { names, region, service, imports };
   }
 }

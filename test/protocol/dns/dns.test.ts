@@ -76,7 +76,13 @@ test("Consul's zone has the members, and the services without a port", async () 
 
 test("Consul's names resolve with and without the datacenter and the label service", async () => {
   const registration = await client.register('api', { port: 81, address: '10.0.3.1' });
-  for (const name of ['api.service', 'api.service.dc1', '0a000301.addr', '0a000301.addr.dc1'])
+  for (const name of [
+    'api.service',
+    'api.query',
+    'api.service.dc1',
+    '0a000301.addr',
+    '0a000301.addr.dc1',
+  ])
     expect(recordData(await query(`${name}.consul`, 'A')), name).toEqual(['10.0.3.1']);
   const target = '0a000301.addr.dc1.consul';
   for (const name of ['_api._tcp', '_api._tcp.dc1', '_api._tcp.service', '_api._tcp.service.dc1'])
@@ -84,7 +90,7 @@ test("Consul's names resolve with and without the datacenter and the label servi
       answers: [{ data: { port: 81, target } }],
       additionals: [{ name: target, data: '10.0.3.1' }],
     });
-  for (const name of ['api', 'api.dc1', 'api.query'])
+  for (const name of ['api', 'api.dc1', 'api.node', 'none.query'])
     expect(await query(`${name}.consul`, 'A'), name).toMatchObject({
       rcode: 'NXDOMAIN',
       authorities: [{ type: 'SOA', name: 'consul' }],

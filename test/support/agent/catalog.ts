@@ -20,7 +20,7 @@ export async function startAgentCatalog(
       host: 'host1',
       address: '10.0.0.1',
       servicesDir: undefined,
-      dataDir: '',
+      dataDir: '/nonexistent',
       sessionTimeoutMs: 30_000,
       allowsLocalRegistration: false,
       stickyHeader: 'x-user',

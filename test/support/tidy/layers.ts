@@ -122,9 +122,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: '@grpc/grpc-js @hono/node-server node:',
   },
   'agent/catalog': {
-    imports: 'model codec catalog api client/discovery agent/*',
+    imports: 'model codec catalog lib/fs api client/discovery agent/*',
     types: 'client',
-    packages: 'prom-client node:',
+    packages: 'prom-client valibot node:',
   },
   'agent/registry': {
     imports:
@@ -149,7 +149,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/apis': {
     imports:
-      'model codec catalog gen rpc lib/fs api server/* protocols client/registration agent/*',
+      'model codec catalog gen rpc lib/fs api server/* protocols client/registration agent/catalog agent/*',
     types: 'client agent',
     packages: 'hono prom-client valibot node:',
   },

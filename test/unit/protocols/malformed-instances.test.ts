@@ -118,7 +118,7 @@ test('Consul responses keep their field types when a service has a malformed ins
       settings: { ...readSettingsView(undefined), fields: toSplitFields(SPLIT) },
     };
     const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
-    const query = { ...selection, endpoint: 'health', state: 'any' } as const;
+    const query = { ...selection, localRegion: 'dc1', endpoint: 'health', state: 'any' } as const;
     const entries = await parse(serviceBody(set, query, systemTime));
     expect(entries[0].Checks[1].Status).toBe('passing');
     for (const { Service } of entries) {

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { Registry as MetricsRegistry } from 'prom-client';
 import { getClusterInfo } from '../../../../src/agent/apis/cluster-info.js';
 import { createAgentRoutes } from '../../../../src/agent/apis/consul-agent-routes.js';
+import { AgentRegions } from '../../../../src/agent/catalog/agent-regions.js';
 import { parseYamlFile } from '../../../../src/agent/config/yaml-format.js';
 import type { AgentContext, FixedPort } from '../../../../src/agent/context.js';
 import { Call, type CallHandler } from '../../../../src/agent/proxy/call.js';
@@ -64,7 +65,10 @@ export class SimAgent {
       routes: await createAgentRoutes(
         this.#context,
         registry.instances,
-        getClusterInfo(this.#context, { getStaleAgeMs: () => undefined }),
+        getClusterInfo(this.#context, {
+          getStaleAgeMs: () => undefined,
+          regions: new AgentRegions(this.#context, () => false),
+        }),
       ),
       deps: undefined,
       identify: async (token) => (token === undefined ? [] : [registry.identities.identify(token)]),

@@ -51,7 +51,7 @@ type Service = ReturnType<typeof toService>;
 
 function encodeHealth(service: Service, query = '') {
   const selection = parseInstanceSelection(new URLSearchParams(query), HEALTH_ENTRY_SELECTORS);
-  return serviceBody(service, { ...selection, endpoint: 'health' }, systemTime);
+  return serviceBody(service, { ...selection, endpoint: 'health', localRegion: 'dc1' }, systemTime);
 }
 
 const listHealth = async (service: Service, query = ''): Promise<HealthEntry[]> =>
