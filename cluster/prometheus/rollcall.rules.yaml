@@ -176,6 +176,41 @@ groups:
           first_step: "Run `rollcall why {{ $labels.service }}` to see the claims to the primary role."
           runbook: docs/operations/runbook.md#rollcallservicenoprimary
 
+      - alert: RollcallServiceFailedOver
+        expr: |
+          max by (cluster, remote_namespace, service) (
+            rollcall_region_failover{job="rollcall"}
+            unless ignoring (service, remote_region, remote_namespace) rollcall:partitioned
+          )
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.service }} has failed over to another region"
+          description: >-
+            For two minutes, the callers of {{ $labels.service }} have been sent to another region.
+          hurts_users: "Yes: calls are slower, and the other region carries the load of both."
+          act_now: "Yes, unless the region was evacuated on purpose: restore the local instances."
+          first_step: "Run `rollcall why {{ $labels.service }}` to see the rule that selected the region."
+          runbook: docs/operations/runbook.md#rollcallservicefailedover
+
+      - alert: RollcallRegionLinkDown
+        expr: |
+          max by (cluster, remote_namespace, remote_region) (
+            rollcall_region_link_up{job="rollcall"}
+            unless ignoring (remote_region, remote_namespace) rollcall:partitioned
+          ) == 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The copies from region {{ $labels.remote_region }} are not current"
+          description: >-
+            For five minutes, a leader of {{ $labels.remote_region }} has not confirmed every imported
+            service. Stale copies are only a last resort, and are removed after an hour.
+          hurts_users: "Not yet, unless a service runs only in that region."
+          act_now: "No, but services cannot rely on that region until the link is restored."
+          first_step: "Run `rollcall regions` to see the error."
+          runbook: docs/operations/runbook.md#rollcallregionlinkdown
+
       - alert: RollcallServiceVersionShortage
         # The range bridges a more severe reason that is too brief for its own alert. This alert
         # pages because its reason takes precedence over calls_failing.

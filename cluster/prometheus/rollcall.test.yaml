@@ -147,6 +147,25 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceNoPrimary", alertstate="firing", service="db", severity="page"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallServicePrimaryConflict", alertstate="firing", service="cache", severity="ticket"}', value: 1 }
 
+  - name: RollcallServiceFailedOver and RollcallRegionLinkDown fire, but not for a brief change or a partitioned member
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_region_failover{job="rollcall", instance="r1", service="web", remote_region="west"}', values: '1x40' }
+      - { series: 'rollcall_region_failover{job="rollcall", instance="r1", service="api", remote_region="west"}', values: '1x4 stale' }
+      - { series: 'rollcall_region_failover{job="rollcall", instance="r2", service="db", remote_region="west"}', values: '1x40' }
+      - { series: 'rollcall_region_link_up{job="rollcall", instance="r1", remote_region="west"}', values: '0x4 1x35' }
+      - { series: 'rollcall_region_link_up{job="rollcall", instance="r1", remote_region="south"}', values: '0x40' }
+      - { series: 'rollcall_region_link_up{job="rollcall", instance="r2", remote_region="south"}', values: '1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '-1x40' }
+    promql_expr_test:
+      - { eval_time: 1m30s, expr: 'ALERTS{alertstate="firing", alertname=~".*(FailedOver|LinkDown)"}' }
+      - eval_time: 7m
+        expr: ALERTS{alertstate="firing", alertname=~".*(FailedOver|LinkDown)"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceFailedOver", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallRegionLinkDown", alertstate="firing", remote_region="south", severity="ticket"}', value: 1 }
+
   - name: RollcallServiceVersionShortage fires although a more severe reason interrupts it, but not for a brief shortage
     interval: 15s
     input_series:

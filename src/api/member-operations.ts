@@ -278,6 +278,8 @@ function estimateEventSize(event: ClusterEvent): number {
     return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * event.leader.length;
   if (event.type === 'primary')
     return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * (event.service + event.id).length;
+  if (event.type === 'region')
+    return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * (event.service + event.region).length;
   if (event.type === 'health') {
     const text = event.service + event.id + event.check + event.output;
     return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * text.length;
@@ -300,6 +302,7 @@ function toEventMessage(
     return { time, log: { level, event: name, text } };
   }
   if (event.type === 'health') return { time, health: event };
+  if (event.type === 'region') return { time, region: event };
   if (event.type === 'primary') return { time, primary: event };
   if (event.type !== 'leader')
     return { time, bulkChange: toBulkChangeMessage(event, getMemberName) };

@@ -19,16 +19,21 @@ const filteredBatchCache = new WeakMap<EventBatch, Map<string, EventBatch | unde
 export class SharedFilter {
   readonly #filter: InstanceFilter;
   readonly #filterKey: string;
+  /** True if the filter names only a region, which needs no decoding. */
+  readonly #isRegionOnly: boolean;
   readonly #getLocalRegion: () => string;
 
   constructor(filter: InstanceFilter, getLocalRegion: () => string) {
     this.#getLocalRegion = getLocalRegion;
     this.#filter = filter;
     this.#filterKey = toFilterKey(filter);
+    this.#isRegionOnly = this.#filterKey === toFilterKey({ region: filter.region });
   }
 
   nodes(nodes: readonly TreeNode[]): readonly TreeNode[] {
-    return nodes.filter((node) => this.#isInRegion(node) && passesFilter(node, this.#filter));
+    return nodes.filter(
+      (node) => this.#isInRegion(node) && (this.#isRegionOnly || passesFilter(node, this.#filter)),
+    );
   }
 
   /**
@@ -59,6 +64,7 @@ export class SharedFilter {
 
   #isRelevant(event: TreeEvent): boolean {
     if (!this.#isInRegion(event)) return false;
+    if (this.#isRegionOnly) return true;
     if (event.type === 'created') return passesFilter(event, this.#filter);
     if (event.type !== 'deleted') return true;
     // For a deletion, match only on zone and tags. When an operator deregisters an instance, the

@@ -14,6 +14,7 @@ import {
 } from '../format/member-health.js';
 import { type FailureOutcome, isRollcallError, RollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
+import { LOCAL_ONLY } from '../model/regions.js';
 import { compareRollouts, type ServiceRollout } from '../model/rollout.js';
 import { compareHealth } from '../model/service-health.js';
 import { wallMs } from './command-deps.js';
@@ -248,7 +249,7 @@ export async function readRecentEvents(client: api.Client, since: number) {
   ]);
   // Use the member's local state, since there may be no quorum.
   const readInstances = async (service: string) =>
-    (await client.instances(service, { consistency: 'session' })).instances;
+    (await client.instances(service, { ...LOCAL_ONLY, consistency: 'session' })).instances;
   return {
     events: await annotateSurvivors(readInstances, mergeEvents({ members, auditEntries, since })),
     unreachableMembers,
@@ -268,8 +269,9 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
   return auditEntries;
 }
 
-/** Both lists are missing without a quorum or read permission. */
+/** All fields are missing without a quorum or read permission. */
 export interface ServicesStatus {
+  readonly regions?: api.Regions | undefined;
   /** The unhealthy services, worst first. */
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
@@ -280,8 +282,13 @@ export async function readServicesStatus(
   client: api.Client,
   hasQuorum: boolean,
 ): Promise<ServicesStatus> {
-  const services = hasQuorum ? await client.services().catch(() => undefined) : undefined;
+  if (!hasQuorum) return {};
+  const [services, regions] = await Promise.all([
+    client.services().catch(() => undefined),
+    client.admin.regions().catch(() => undefined),
+  ]);
   return {
+    regions,
     unhealthy: services?.filter(({ health }) => health !== 'healthy').sort(compareHealth),
     rollouts: services
       ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))

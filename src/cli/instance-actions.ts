@@ -4,11 +4,13 @@
  *
  * Invariant: nothing is changed until every name has been resolved.
  */
+
 import { describeRemedy } from '../catalog/capacity-guard.js';
 import type { Client, DrainImpact, OverrideView } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { count } from '../format/units.js';
 import { groupBy } from '../lib/collections/group-by.js';
+import { LOCAL_ONLY } from '../model/regions.js';
 import { Failure, rethrowWithHint, UsageError } from './errors.js';
 import { instanceNotFoundError } from './hints/not-found.js';
 import { describeInstanceName, type InstanceName } from './option-parsers.js';
@@ -50,7 +52,7 @@ export async function isRegistered(
   client: Client,
   { service, id }: InstanceName,
 ): Promise<boolean> {
-  const { instances } = await client.instances(service);
+  const { instances } = await client.instances(service, LOCAL_ONLY);
   return instances.some((instance) => instance.id === id);
 }
 

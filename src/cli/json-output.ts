@@ -2,11 +2,13 @@
  * The objects that `-o json` prints, with exactly these fields in this order. Scripts depend on
  * them, so fields may be added but never renamed or removed.
  */
+
 import type * as api from '../client/index.js';
 import { describeEvent, getEventKind, type TimelineEvent } from '../format/cluster-events.js';
 import { getHostName } from '../model/hosts.js';
 import { pickRegistrationFields } from '../model/instance.js';
 import type { NodeStat } from '../model/node.js';
+import { getLinkState, getUnconfirmedMs } from '../model/regions.js';
 
 const MEMBER_FIELDS = [
   'id',
@@ -50,6 +52,7 @@ export function toInstanceJson(instance: api.Instance) {
   return {
     ...json,
     host: getHostName(instance),
+    ...(instance.region && { region: instance.region }),
     ...(suspect && { suspect }),
     ...toHealthJson(instance),
   };
@@ -174,6 +177,7 @@ function getEventDetails(event: TimelineEvent): object {
     const { members, event: name, count, until } = event;
     return { members, event: name, count, until: toIsoTime(until) };
   }
+  if (event.type === 'region') return pick(event, 'revision', 'region', 'service', 'change');
   if (event.type === 'primary') return pick(event, 'revision', 'service', 'id', 'status');
   if (event.type === 'health') {
     const { id, check, firstTime } = event;
@@ -201,4 +205,18 @@ function getEventDetails(event: TimelineEvent): object {
     survivorAttributes,
   };
   return { until: toIsoTime(until), ...bulkChangeFields };
+}
+
+export function toRegionsJson({ local, links, time }: api.Regions): object {
+  const toImportJson = (row: api.ServiceImport) => ({
+    ...pick(row, 'service', 'state', 'error', 'copies', 'conflicts'),
+    ageMs: getUnconfirmedMs([row], time) ?? 0,
+    failedOverTime: row.selectedSince === 0 ? null : toIsoTime(row.selectedSince),
+  });
+  const toLinkJson = (link: api.RegionLink) => ({
+    ...pick(link, 'region', 'endpoints', 'clusterId'),
+    state: getLinkState(link),
+    imports: link.imports.map(toImportJson),
+  });
+  return { local, links: links.map(toLinkJson) };
 }

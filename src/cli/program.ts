@@ -43,6 +43,7 @@ const COMMAND_GROUPS: Readonly<
     services: async () => (await import('./commands/services.js')).addServices,
     instances: async () => (await import('./commands/instances.js')).addInstances,
     hosts: async () => (await import('./commands/hosts.js')).addHosts,
+    regions: async () => (await import('./commands/regions.js')).addRegions,
     calls: async () => (await import('./commands/calls.js')).addCalls,
     watch: async () => (await import('./commands/watch/command.js')).addWatch,
     why: async () => (await import('./commands/why.js')).addWhy,

@@ -29,6 +29,7 @@ import { countSuspectsIfNoneHealthy } from '../format/traffic-split.js';
 import { count } from '../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
+import { LOCAL_ONLY } from '../model/regions.js';
 import type { Split, Version } from '../model/split.js';
 import { getCommandDeps } from './command-deps.js';
 import { Failure } from './errors.js';
@@ -118,7 +119,7 @@ export async function readServiceSnapshot(
 ): Promise<ServiceSnapshot> {
   const [settings, { instances }, suspects] = await Promise.all([
     requireSettings(client, service),
-    client.instances(service),
+    client.instances(service, LOCAL_ONLY),
     client.admin.suspects(service),
   ]);
   return { service, settings, instances, suspects };
@@ -196,7 +197,7 @@ export function checkNoOtherRollout(
 export async function readCurrentVersion(client: Client, service: string): Promise<Version> {
   const policy = parseVersionPolicy(await readSettings(client, service));
   const { tag } = policy?.approved ?? policy?.split ?? { tag: 'version' };
-  const { endpoints } = route((await client.instances(service)).instances, policy);
+  const { endpoints } = route((await client.instances(service, LOCAL_ONLY)).instances, policy);
   const values = [...new Set(endpoints.map((instance) => getTagValue(instance, tag)))];
   if (values.length === 1) return { tag, value: values[0]! };
   throw new Failure(

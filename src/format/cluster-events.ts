@@ -5,22 +5,24 @@
  */
 
 import { unreachable } from '../lib/assert.js';
-import type {
-  AttributeName,
-  BulkChangeEvent,
-  ClusterEvent,
-  CommonAttribute,
-  HealthChangeEvent,
-  LeaderEvent,
-  LogLineEvent,
-  PrimaryChangeEvent,
+import {
+  type AttributeName,
+  type BulkChangeEvent,
+  type ClusterEvent,
+  type CommonAttribute,
+  getHealthEventKey,
+  type HealthChangeEvent,
+  type LeaderEvent,
+  type LogLineEvent,
+  type PrimaryChangeEvent,
+  type RegionChangeEvent,
 } from '../model/cluster-events.js';
-import { getHealthEventKey } from '../model/cluster-events.js';
 import type { Instance } from '../model/instance.js';
 import type { AuditView, MemberEvents } from '../rpc/response-views.js';
 import { describeSession } from './addresses-and-ids.js';
 import { toOneLine } from './instance-health.js';
 import { describePrimaryStatus } from './primary-status.js';
+import { describeRegionEvent } from './regions.js';
 import { count, describeDuration } from './units.js';
 
 /** The start of a member's process. */
@@ -64,7 +66,7 @@ export interface AnnotatedLeaderEvent extends LeaderEvent {
 export type TimelineEvent =
   | AnnotatedBulkChange
   | HealthChangeEvent
-  | PrimaryChangeEvent
+  | DecisionEvent
   | AnnotatedLeaderEvent
   | MergedLogEvent
   | StartEvent
@@ -89,7 +91,7 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
   const timeline = [
     ...mergeBulkChanges(members),
     ...mergeHealthEvents(members),
-    ...mergePrimaryEvents(members),
+    ...mergeDecisions(members),
     ...mergeLeaderEvents(members, since),
     ...logEvents,
     ...starts,
@@ -164,17 +166,19 @@ function mergeHealthEvents(members: readonly MemberEvents[]): HealthChangeEvent[
   return distinct.reverse();
 }
 
-/** Deduplicates the decisions about primaries that several members report. */
-function mergePrimaryEvents(members: readonly MemberEvents[]): PrimaryChangeEvent[] {
+type DecisionEvent = PrimaryChangeEvent | RegionChangeEvent;
+
+/** Deduplicates the decisions about primaries and regions that several members report. */
+function mergeDecisions(members: readonly MemberEvents[]): DecisionEvent[] {
   const reports = members.flatMap(({ events }) =>
-    events.filter((event) => event.type === 'primary'),
+    events.filter((event) => event.type === 'primary' || event.type === 'region'),
   );
-  const byKey = new Map(reports.map((event) => [getPrimaryEventKey(event), event]));
-  return [...byKey.values()];
+  return [...new Map(reports.map((event) => [getDecisionKey(event), event])).values()];
 }
 
-export function getPrimaryEventKey({ revision, service, id }: PrimaryChangeEvent): string {
-  return `primary ${revision} ${service}/${id}`;
+export function getDecisionKey(event: DecisionEvent): string {
+  const { type, revision, service } = event;
+  return `${type} ${revision} ${service}/${type === 'primary' ? event.id : event.region}`;
 }
 
 type ReportedBulkChange = { readonly bulkChange: BulkChangeEvent };
@@ -332,6 +336,8 @@ export function describeEvent(event: TimelineEvent): string {
       return describeLeader(event);
     case 'health':
       return describeHealthEvent(event);
+    case 'region':
+      return describeRegionEvent(event);
     case 'primary':
       return `${event.service}/${event.id} ${describePrimaryStatus(event.status)}`;
     case 'joined':

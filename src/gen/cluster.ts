@@ -289,6 +289,7 @@ export interface AuditEntry {
   /**
    * The audited action, one of:
    * - Hosts: hostDrain, hostUndrain, hostDrainExpired, hostRemove.
+   * - Regions: regionAdd, regionRemove.
    * - Instances, sessions and settings: drain, deregister, undrain, overrideExpired, revoke,
    * settings, quota, promote, resetPrimary.
    * - Membership: memberAdd, memberPromote, memberDemote, memberRemove, memberMove (address
@@ -428,8 +429,19 @@ export interface ClusterEvent {
   readonly log: LogEvent | undefined;
   readonly health: HealthChangeEvent | undefined;
   readonly primary: PrimaryChangeEvent | undefined;
+  readonly region: RegionChangeEvent | undefined;
   /** Name of the oneof field that is set. */
-  readonly kind?: 'bulkChange' | 'leader' | 'log' | 'health' | 'primary';
+  readonly kind?: 'bulkChange' | 'leader' | 'log' | 'health' | 'primary' | 'region';
+}
+
+/** The start or the end of a service's failover to a region, or a change of a link's state. */
+export interface RegionChangeEvent {
+  readonly revision: number;
+  readonly region: string;
+  /** Empty for a change of the link. */
+  readonly service: string;
+  /** For a service: failover or failback. For a link: pending, current, stale or expired. */
+  readonly change: string;
 }
 
 export interface EventsResponse {

@@ -152,6 +152,7 @@ export interface Messages {
   QuotasRequest: tree.QuotasRequest;
   QuotasResponse: tree.QuotasResponse;
   RefusedRegistration: catalog.RefusedRegistration;
+  RegionChangeEvent: cluster.RegionChangeEvent;
   RegionLink: catalog.RegionLink;
   RegionsRequest: catalog.RegionsRequest;
   RegionsResponse: catalog.RegionsResponse;

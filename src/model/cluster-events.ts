@@ -8,6 +8,7 @@ import type { CheckStatus } from './health-check.js';
 import type { Revision } from './id-types.js';
 import type { LogLine } from './log-buffer.js';
 import type { PrimaryStatus } from './primary.js';
+import type { ImportState } from './regions.js';
 
 /**
  * The kind of a bulk instance change:
@@ -111,6 +112,18 @@ export interface PrimaryChangeEvent {
   readonly status: PrimaryStatus;
 }
 
+/** The start or the end of a service's failover to a region, or a change of a link's state. */
+export interface RegionChangeEvent {
+  readonly type: 'region';
+  /** In Unix milliseconds by the leader's clock. */
+  readonly time: number;
+  readonly revision: Revision;
+  readonly region: string;
+  /** Empty for a change of the link. */
+  readonly service: string;
+  readonly change: 'failover' | 'failback' | ImportState;
+}
+
 /** A warning or error from this member's log. */
 export interface LogLineEvent extends LogLine {
   readonly type: 'log';
@@ -141,6 +154,7 @@ export type ClusterEvent =
   | BulkChangeEvent
   | HealthChangeEvent
   | PrimaryChangeEvent
+  | RegionChangeEvent
   | LeaderEvent
   | LogLineEvent;
 

@@ -12,6 +12,8 @@ import type { PrimaryStatus } from './primary.js';
 export const DEFAULT_REGION = 'dc1';
 /** In a lookup, selects the cluster's own instances, whatever the name of its region. */
 export const LOCAL_REGION = 'local';
+/** The options of a lookup by a command that acts on the cluster's own instances, or counts them. */
+export const LOCAL_ONLY = { filter: { region: LOCAL_REGION } } as const;
 /** In a lookup, selects the local instances and all copies. */
 export const ALL_REGIONS = '*';
 
@@ -91,6 +93,12 @@ export function getUnconfirmedMs(
     .filter(({ state, unconfirmedSince }) => state !== 'pending' && unconfirmedSince > 0)
     .map(({ unconfirmedSince }) => unconfirmedSince);
   return times.length === 0 ? undefined : Math.max(0, Math.round(now - Math.min(...times)));
+}
+
+/** Returns the worst state among the imports of a link. */
+export function getLinkState({ imports }: Pick<RegionLink, 'imports'>): ImportState {
+  const worstFirst = ['expired', 'stale', 'pending'] as const;
+  return worstFirst.find((worst) => imports.some(({ state }) => state === worst)) ?? 'current';
 }
 
 /** A namespace's link to the namespace of the same name in another region. */

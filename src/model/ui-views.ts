@@ -9,6 +9,7 @@ import type { HealthCheck } from './health-check.js';
 import type { Host, HostState } from './hosts.js';
 import type { DisplayState, Instance } from './instance.js';
 import type { PrimaryStatus } from './primary.js';
+import type { ImportState } from './regions.js';
 import type { ServiceHealth } from './service-health.js';
 import type { ServiceSettings } from './settings.js';
 import type { CallerProtocol } from './subscribers.js';
@@ -280,6 +281,7 @@ export interface CallerRow {
  * `links=true`.
  */
 export interface ServicePageView extends WithViewMetadata {
+  readonly regions?: RegionsPanel;
   readonly service: ServiceRow;
   /** Present if the query has `graphs=true`. */
   readonly graphs?: ServiceGraphs;
@@ -411,6 +413,7 @@ export interface MemberRow {
 }
 
 export interface ClusterView extends WithViewMetadata {
+  readonly regions?: RegionsPanel;
   readonly members: readonly MemberRow[];
   readonly failureTolerance: string;
   /** Which tokens expire soon, and what to do. Absent if the viewer may see none. */
@@ -463,4 +466,17 @@ export interface Views {
   readonly events: EventsView;
   readonly cluster: ClusterView;
   readonly find: SearchView;
+}
+
+/** The links of a namespace, or those that import one service. */
+export interface RegionsPanel {
+  readonly summary: string;
+  readonly links: readonly {
+    readonly region: string;
+    readonly state: ImportState;
+    readonly copies: number;
+    /** The services whose calls go to the region. */
+    readonly failedOver: readonly string[];
+    readonly issues: readonly string[];
+  }[];
 }

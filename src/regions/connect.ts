@@ -1,6 +1,6 @@
 /**
- * Connects to another region with the files in `DIRECTORY/REGION/`: `ca.crt`, `token`, and for a
- * client certificate `client.crt` and `client.key`. Each is optional. Credentials are never in the log.
+ * Connects to another region with the files `REGION.ca.crt`, `REGION.token`, `REGION.client.crt` and
+ * `REGION.client.key` of a directory. Each is optional. Credentials are never in the log.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ export async function connectToRegion(
   const [ca, certificate, key, tokenBytes] =
     directory === undefined
       ? []
-      : await Promise.all(FILES.map((name) => readIfPresent(join(directory, region, name))));
+      : await Promise.all(FILES.map((name) => readIfPresent(join(directory, `${region}.${name}`))));
   const token = tokenBytes?.toString().trim() ?? '';
   // Every option is set for which the SDK would otherwise use the member's own environment.
   return connectInternal(endpoints, {

@@ -5,6 +5,7 @@ import type {
   ClusterEvent,
   CommonAttribute,
   LogLineEvent,
+  RegionChangeEvent,
 } from '../model/cluster-events.js';
 import type { CheckStatus } from '../model/health-check.js';
 import { asRevision } from '../model/id-types.js';
@@ -21,6 +22,7 @@ export function decodeClusterEvent({
   log,
   health,
   primary,
+  region,
 }: wire.ClusterEvent): ClusterEvent[] {
   if (log !== undefined) {
     const { event, text } = log;
@@ -35,6 +37,11 @@ export function decodeClusterEvent({
     const { service, id } = primary;
     const status = primary.status as PrimaryStatus;
     return [{ type: 'primary', time, revision: asRevision(primary.revision), service, id, status }];
+  }
+  if (region !== undefined) {
+    const subject = { region: region.region, service: region.service };
+    const change = region.change as RegionChangeEvent['change'];
+    return [{ type: 'region', time, revision: asRevision(region.revision), ...subject, change }];
   }
   return bulkChange === undefined ? [] : [decodeBulkChangeEvent(time, bulkChange)];
 }

@@ -209,6 +209,8 @@ export const SERVICE_HISTORY_SAMPLES_MAX = 8;
 export const HEALTH_EVENTS_MAX = 100;
 /** Maximum number of changes of primaries that a member retains: those of some dozen failovers. */
 export const PRIMARY_EVENTS_MAX = 100;
+/** Maximum number of recent failovers and changes of region links that a member retains. */
+export const REGION_EVENTS_MAX = 1_000;
 /**
  * Maximum number of deregistered instances for which a member remembers the event in which they
  * left (about 100 bytes each). At least the most recent half of this number is always retained.

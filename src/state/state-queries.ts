@@ -168,7 +168,7 @@ export class TreeView {
     this.members = new ServiceMembers(state);
   }
 
-  get regions(): RegionReader & Pick<TreeState['regions'], 'countLocal'> {
+  get regions(): RegionReader & Pick<TreeState['regions'], 'countLocal' | 'importWriteCount'> {
     return this.state.regions;
   }
 

@@ -11,6 +11,7 @@ import { describeSession, formatAddress } from '../../format/addresses-and-ids.j
 import { count } from '../../format/units.js';
 import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
+import { LOCAL_ONLY } from '../../model/regions.js';
 import type { Command } from '../command-helpers.js';
 import { getOptions } from '../help.js';
 import { toIsoTime } from '../json-output.js';
@@ -417,7 +418,7 @@ async function listInstanceNames(client: Client, { word }: Completion): Promise<
 }
 
 async function listInstanceIds(client: Client, service: string): Promise<Candidate[]> {
-  const { instances: registeredInstances } = await client.instances(service);
+  const { instances: registeredInstances } = await client.instances(service, LOCAL_ONLY);
   return registeredInstances.map((instance) => ({
     value: instance.id,
     description: `${formatAddress(instance)} ${instance.state}`,

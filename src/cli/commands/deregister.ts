@@ -11,6 +11,7 @@ import type { Client, OverrideView } from '../../client/index.js';
 import { count, describeUntil } from '../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
 import { validateName } from '../../model/path.js';
+import { LOCAL_ONLY } from '../../model/regions.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
@@ -101,7 +102,7 @@ async function deregisterSuspects(
     );
   checkReason(options);
   const [{ instances }, suspectRecords] = await Promise.all([
-    client.instances(service),
+    client.instances(service, LOCAL_ONLY),
     client.admin.suspects(service),
   ]);
   // Collect suspects (timed-out instances) from both the catalog and the suspect table: those
@@ -286,7 +287,7 @@ async function runUndrain(
 
 /** Returns the host whose drain covers a registered instance. */
 async function findDrainedHost(client: Client, name: InstanceName): Promise<string | undefined> {
-  const { instances } = await client.instances(name.service);
+  const { instances } = await client.instances(name.service, LOCAL_ONLY);
   return instances.find(({ id }) => id === name.id)?.annotations?.drainedHost;
 }
 

@@ -3,14 +3,17 @@
  * they joined.
  */
 
+import { withoutFailover } from '../../catalog/region-view.js';
 import { getNamedSide } from '../../catalog/traffic-split.js';
 import { getPool, getTier, parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, Instance } from '../../client/index.js';
 import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
+import { describeLinkState } from '../../format/regions.js';
 import { count } from '../../format/units.js';
 import { getInactiveStatus, getPoolShares } from '../../format/version-policy.js';
 import { getHostName } from '../../model/hosts.js';
+import { ALL_REGIONS } from '../../model/regions.js';
 import type { VersionPolicy } from '../../model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
@@ -103,11 +106,16 @@ export function addInstances(program: Command): void {
   program
     .child('instances', 'list the instances of a service, in the order in which they joined')
     .argument('<service>', 'name of the service', parseName)
+    .option(
+      '--region <name>',
+      'list the copies from this region, or "*" for all regions (default: local)',
+    )
     .output('wide', 'name')
     .quickAction(listInstances)
     .examples([
       ['web', 'a table'],
       ['web -o wide', 'with host, tags, named ports, order, revision, URL and full check output'],
+      ['web --region west', 'the copies from another region'],
       ['web -o name', 'only IDs, for scripts'],
       ['web -o json', 'one JSON array'],
     ]);
@@ -116,24 +124,50 @@ export function addInstances(program: Command): void {
 export async function listInstances(
   client: Client,
   service: string,
-  { output }: Pick<Flags, 'output'>,
+  { output, region }: Pick<Flags, 'output'> & { readonly region?: string },
 ): Promise<void> {
-  const [{ instances }, settings, suspects] = await Promise.all([
-    client.instances(service),
+  const [{ instances: listed }, settings, suspects] = await Promise.all([
+    client.instances(service, region ? { filter: { region } } : {}),
     readSettings(client, service),
     client.admin.suspects(service),
   ]);
-  if (instances.length + suspects.length === 0) await warnIfUnknownService(client, service);
-  const policy = parseVersionPolicy(settings);
+  const instances = withoutFailover(listed);
+  if (listed.length + suspects.length === 0) await warnIfUnknownService(client, service);
+  const policy = instances.some((instance) => instance.region)
+    ? undefined
+    : parseVersionPolicy(settings);
   const listing = policy === undefined ? LISTING : withUsersColumn(policy, instances);
   await printRows(
     instances,
     output,
     withHealthColumn(withPrimaryColumn(listing, instances), instances, output),
   );
+  const failover = listed[0]?.annotations?.failover;
+  if (failover)
+    note(
+      printable(
+        `${service} has failed over to region ${failover}; see \`rollcall instances ${service} --region ${failover}\``,
+      ),
+    );
+  if (region) await noteUnconfirmedCopies(client, service, region);
   const unservedSuspects = suspects.filter(({ served }) => !served);
   if (unservedSuspects.length === 0) return;
   const whyCommand = `rollcall why ${service}/${unservedSuspects[0]!.instance.id}`;
   const summary = `${count(unservedSuspects.length, 'suspect')} tracked but not served`;
   note(printable(`${service}: ${summary}; see \`${whyCommand}\``));
+}
+
+async function noteUnconfirmedCopies(
+  client: Client,
+  service: string,
+  region: string,
+): Promise<void> {
+  const { links, time } = await client.admin.regions();
+  for (const link of links.filter((link) => region === link.region || region === ALL_REGIONS)) {
+    const imports = link.imports.filter(
+      (row) => row.service === service && row.unconfirmedSince > 0,
+    );
+    if (imports.length > 0)
+      note(`the copies from ${link.region} are ${describeLinkState({ imports }, time)}`);
+  }
 }

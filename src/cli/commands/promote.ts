@@ -8,6 +8,7 @@ import type { Client, Instance } from '../../client/index.js';
 import { isSinglePrimary, SINGLE_PRIMARY_FIELD } from '../../codec/balancing-fields.js';
 import { isRollcallError } from '../../model/errors.js';
 import { hasPrimaryTag } from '../../model/primary.js';
+import { LOCAL_ONLY } from '../../model/regions.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { explainServicePrimary } from '../explain-primary.js';
@@ -71,7 +72,7 @@ async function readPromotable(client: Client, name: InstanceName): Promise<reado
   const { service, id } = name;
   const title = describeInstanceName(name);
   const [{ instances }, { settings }] = await Promise.all([
-    client.instances(service),
+    client.instances(service, LOCAL_ONLY),
     client.admin.service(service),
   ]);
   const instance = instances.find((other) => other.id === id);
@@ -94,7 +95,7 @@ async function readPromotable(client: Client, name: InstanceName): Promise<reado
 
 async function reset(client: Client, service: string, options: PromoteOptions): Promise<void> {
   if (options.dryRun) {
-    const { instances } = await client.instances(service);
+    const { instances } = await client.instances(service, LOCAL_ONLY);
     const names = instances.filter(({ tags }) => hasPrimaryTag(tags)).map(describeInstanceName);
     const claims = `instances with the tag: ${names.join(', ') || 'none'}`;
     return printText(`any primary record of ${service} would be removed; ${claims}`);
@@ -112,7 +113,7 @@ async function reset(client: Client, service: string, options: PromoteOptions): 
 
 /** Prints the claims as they are after the command, which another change may have followed. */
 async function printClaims(client: Client, service: string): Promise<void> {
-  const { instances } = await client.instances(service);
+  const { instances } = await client.instances(service, LOCAL_ONLY);
   for (const line of explainServicePrimary(instances)) printText(line);
   const primary = instances.find(isPrimary);
   if (primary !== undefined && !isRoutable(primary))

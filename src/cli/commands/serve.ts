@@ -49,7 +49,7 @@ export function addMemberFlags(command: Command): Command {
     )
     .option(
       '--regions-dir <dir>',
-      'directory with REGION/ca.crt and REGION/token for other regions',
+      'directory with REGION.ca.crt and REGION.token for other regions',
     )
     .option('--data-dir <dir>', 'data directory of this member; it must survive restarts')
     .option(

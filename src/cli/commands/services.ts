@@ -17,6 +17,8 @@ import {
   isManagedField,
   OFF,
   ON,
+  REGION_MINIMUM_FIELD,
+  REGIONS_FIELD,
   SUSPECT_TIMEOUT_FIELD,
 } from '../../codec/balancing-fields.js';
 import { REQUIRE_ROLLOUT_FIELD } from '../../codec/version-fields.js';
@@ -38,10 +40,12 @@ import {
 import { INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { LOCAL_ONLY } from '../../model/regions.js';
 import { callEachMember, countUp, warnIfIncomplete } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { UsageError } from '../errors.js';
+import { explainRegions } from '../explain-regions.js';
 import { serviceNotFoundError, warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
 import { pick, toOverrideJson, toServiceSummaryJson, withIsoTime } from '../json-output.js';
@@ -185,6 +189,15 @@ function addSet(group: Command): void {
       parseCount,
     )
     .option(
+      '--regions <list>',
+      'regions that may receive the calls, in order of preference; "" turns failover off',
+    )
+    .option(
+      '--region-minimum <instances>',
+      'healthy instances that a region needs to be preferred; default: 1',
+      parsePositiveInteger,
+    )
+    .option(
       '--field <key=value>',
       'a load balancing setting, or x-… for a custom field, repeatable',
       parseField,
@@ -200,6 +213,7 @@ function addSet(group: Command): void {
       ['web --fail-open on', 'keep serving when a shared database makes all checks fail'],
       ['web --require-rollout', 'a new version gets no traffic until `rollcall rollout start`'],
       ['web --expect 10', 'with nine UP, `rollcall status` reports one as missing'],
+      ['web --regions east,west --region-minimum 2', 'with fewer than two UP, call west'],
       ['web --field breaker.openMs=1000 --field x-owner=ann', 'applies to all callers'],
       ['web --policy p2c --if-version 3', 'only if the settings are still at version 3'],
     ]);
@@ -219,11 +233,13 @@ async function runSet(client: api.Client, service: string, given: SetOptions): P
     field,
     unset,
     options.requireRollout,
+    options.regions,
+    options.regionMinimum,
   ];
   if (flags.every((flag) => flag === undefined)) {
     throw new UsageError(
       'nothing to set',
-      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --fail-open, --require-rollout, --expect, --field or --unset',
+      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --fail-open, --require-rollout, --expect, --regions, --region-minimum, --field or --unset',
     );
   }
   const currentService = await client.admin.service(service);
@@ -239,6 +255,8 @@ async function runSet(client: api.Client, service: string, given: SetOptions): P
       changeResult.after,
       false,
     );
+    if (options.regions || options.regionMinimum)
+      for (const line of await explainRegions(client, service)) printText(line);
   }
   if (options.expect) warnIfNamespaceUnmonitored();
   const undoCommand =
@@ -319,7 +337,7 @@ async function showService(client: api.Client, service: string, output: Output):
 async function fetchServiceOverview(client: api.Client, service: string) {
   const [details, { instances }, overrides, departures] = await Promise.all([
     client.admin.service(service),
-    client.instances(service),
+    client.instances(service, LOCAL_ONLY),
     client.admin.overrides({ service }),
     client.admin.departures(service),
   ]);
@@ -441,6 +459,9 @@ interface SettingsFlags {
   readonly requireRollout?: string | true;
   /** Expected number of UP instances. 0 removes the setting. */
   readonly expect?: number;
+  /** A comma-separated list. An empty one turns failover off. */
+  readonly regions?: string;
+  readonly regionMinimum?: number;
   readonly field?: Readonly<Record<string, string>>;
   readonly unset?: readonly string[];
 }
@@ -453,6 +474,10 @@ export function applySettingsFlags(currentSettings: Settings, flags: SettingsFla
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
+  if (flags.regions === '')
+    for (const name of [REGIONS_FIELD, REGION_MINIMUM_FIELD]) delete fields[name];
+  else if (flags.regions !== undefined) fields[REGIONS_FIELD] = flags.regions;
+  if (flags.regionMinimum !== undefined) fields[REGION_MINIMUM_FIELD] = String(flags.regionMinimum);
   if (flags.failOpen === OFF) delete fields[FAIL_OPEN_FIELD];
   else if (flags.failOpen === ON) fields[FAIL_OPEN_FIELD] = ON;
   if (flags.requireRollout === OFF) delete fields[REQUIRE_ROLLOUT_FIELD];
@@ -478,6 +503,7 @@ export function formatUndoCommand(service: string, flags: SettingsFlags): string
     ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT_FIELD}`]),
     ...(failOpen === ON ? [`--fail-open ${OFF}`] : []),
     ...((flags.requireRollout ?? OFF) === OFF ? [] : [`--require-rollout ${OFF}`]),
+    ...(flags.regions ? ['--regions ""'] : []),
     ...(expect ? ['--expect 0'] : []),
     ...Object.keys(field ?? {}).map((key) => `--unset ${key}`),
   ];

@@ -1,6 +1,7 @@
 /**
  * `rollcall wait SERVICE`: exits with 0 as soon as the condition is met, or with 124 on timeout.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
@@ -8,6 +9,7 @@ import { getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeDuration } from '../../format/units.js';
 import { RollcallError } from '../../model/errors.js';
 import { isHealthy } from '../../model/instance.js';
+import { LOCAL_REGION } from '../../model/regions.js';
 import { type Command, withClient } from '../command-helpers.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';
@@ -52,7 +54,9 @@ export function addWait(program: Command): void {
 async function runWait(command: Command, service: string, flags: WaitFlags): Promise<void> {
   const goal = parseGoal(flags);
   await withClient(command, async (client) => {
-    await using discovery = client.discover(service, { filter: flags.tag && { tags: flags.tag } });
+    await using discovery = client.discover(service, {
+      filter: { tags: flags.tag, region: LOCAL_REGION },
+    });
     const goalReached = waitForGoal(discovery, goal, flags.timeout);
     using _progress = discovery.subscribe(createProgressPrinter(service, goal));
     if (await goalReached) return;

@@ -40,6 +40,7 @@ import { getHostName } from '../../model/hosts.js';
 import { hasPort, isHealthy } from '../../model/instance.js';
 import { toClientExtension } from '../../model/instance-extension.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
+import { getCopyRegion, LOCAL_ONLY } from '../../model/regions.js';
 import type { VersionPolicy } from '../../model/split.js';
 import { callEachMember } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
@@ -68,6 +69,7 @@ import {
   explainPrimary,
   explainServicePrimary,
 } from '../explain-primary.js';
+import { explainCopy, explainRegions } from '../explain-regions.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { explainServiceVersions, explainVersion } from '../explain-versions.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
@@ -119,7 +121,7 @@ function parseTarget(text: string): InstanceName | string {
 
 async function explainService(client: Client, service: string, output: Output): Promise<void> {
   const [{ instances }, departures] = await Promise.all([
-    client.instances(service),
+    client.instances(service, LOCAL_ONLY),
     client.admin.departures(service),
   ]);
   const suspects = instances.filter(({ suspect }) => suspect).length;
@@ -130,7 +132,9 @@ async function explainService(client: Client, service: string, output: Output): 
     departures,
   };
   const agentLines = await explainServiceAgents(client, service, listDeparted(serviceState));
-  const isEmpty = instances.length + departures.length + agentLines.length === 0;
+  const regionLines = await explainRegions(client, service);
+  const isEmpty =
+    instances.length + departures.length + agentLines.length + regionLines.length === 0;
   if (isEmpty && !(await client.admin.service(service)).exists) {
     // The cluster does not learn the service of an invalid container or service file.
     const { message, hint } = await serviceNotFoundError(client, service);
@@ -141,6 +145,7 @@ async function explainService(client: Client, service: string, output: Output): 
   const versions = parseVersionPolicy(await readSettings(client, service));
   const lines = [
     ...describeDeparted(serviceState, wallMs()),
+    ...regionLines,
     ...agentLines,
     ...explainServiceHealth(instances),
     ...explainServiceVersions(instances, versions),
@@ -152,11 +157,13 @@ async function explainService(client: Client, service: string, output: Output): 
 }
 
 async function explainInstance(client: Client, name: InstanceName, output: Output): Promise<void> {
+  if (getCopyRegion(name.id) !== undefined) return explainCopy(client, name, output);
   const details = await fetchInstanceDetails(client, name);
   if (!isKnown(details)) throw await createUnknownInstanceError(client, details);
   const now = wallMs();
-  if (isDataFormat(output)) await printObject(toWhyJson(details, now), output);
-  else for (const line of describeWhy(details, now)) printText(line);
+  if (isDataFormat(output)) return printObject(toWhyJson(details, now), output);
+  const regionLines = await explainRegions(client, name.service);
+  for (const line of [...describeWhy(details, now), ...regionLines]) printText(line);
 }
 
 async function createUnknownInstanceError(client: Client, details: InstanceDetails): Promise<Exit> {
@@ -664,7 +671,7 @@ async function readInstanceNode(
 ): Promise<{ readonly node?: TreeNode; readonly instances: readonly Instance[] }> {
   const node = await client.get(instancePath(service, id));
   if (node === undefined) return { instances: [] };
-  const { instances } = await client.instances(service);
+  const { instances } = await client.instances(service, LOCAL_ONLY);
   const {
     checks = [],
     maintenance = [],
@@ -691,7 +698,7 @@ async function readSuspect(
   if (suspectRecord === undefined) return undefined;
   const [settings, { instances }] = await Promise.all([
     readSettings(client, service),
-    client.instances(service),
+    client.instances(service, LOCAL_ONLY),
   ]);
   return { suspectRecord, service: { service, settings, instances, suspects } };
 }

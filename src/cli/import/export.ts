@@ -4,7 +4,7 @@
  */
 
 import type { Client, TreeNode } from '../../client/index.js';
-import { isInstancePath } from '../../codec/instance.js';
+import { isCopyPath, isInstancePath } from '../../codec/instance.js';
 import { isRollcallError } from '../../model/errors.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import { EXIT, Exit } from '../errors.js';
@@ -24,12 +24,15 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
   const stats = new ImportStats();
   let exportedCount = 0;
   let checkedCount = 0;
+  let copyCount = 0;
   let pageCursor: string | undefined;
   do {
     const listOptions = { recursive: true, withData: true, after: pageCursor };
-    const { nodes, next } = await withPathHint(client, rootPath, () =>
+    const { nodes: listed, next } = await withPathHint(client, rootPath, () =>
       client.list(rootPath, listOptions),
     );
+    const nodes = listed.filter(({ path }) => !isCopyPath(path));
+    copyCount += listed.length - nodes.length;
     const checkedPaths = await findCheckedInstances(client, nodes);
     const otherNodes = nodes.filter(({ path }) => !checkedPaths.has(path));
     checkedCount += nodes.length - otherNodes.length;
@@ -46,8 +49,11 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
   const ephemeralSuffix =
     stats.ephemerals > 0 ? `, ${stats.ephemerals} ephemeral not exported` : '';
   const checkedSuffix = checkedCount > 0 ? `, ${checkedCount} with health checks not exported` : '';
+  const copySuffix = copyCount > 0 ? `, ${copyCount} from other regions not exported` : '';
   const skippedSuffix = stats.skipped > 0 ? `, ${stats.skipped} skipped` : '';
-  note(`exported ${exportedCount} nodes${ephemeralSuffix}${checkedSuffix}${skippedSuffix}`);
+  note(
+    `exported ${exportedCount} nodes${ephemeralSuffix}${checkedSuffix}${copySuffix}${skippedSuffix}`,
+  );
   if (stats.skipped > 0) throw new Exit(EXIT.failure);
 }
 

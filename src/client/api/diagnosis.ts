@@ -19,6 +19,7 @@ export type {
   LeaderEvent,
   LogLineEvent,
   PrimaryChangeEvent,
+  RegionChangeEvent,
 } from '../../model/cluster-events.js';
 export type {
   LargeNode,

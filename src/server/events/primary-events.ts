@@ -1,10 +1,12 @@
 /** Bounded history of recent decisions about claims to the primary role, in the default namespace. */
+
 import type { PrimaryChangeEvent } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { InstanceHealth } from '../../model/health-check.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import type { PrimaryStatus } from '../../model/primary.js';
+import { endsWithCopyId } from '../../model/regions.js';
 import { PRIMARY_EVENTS_MAX } from '../limits.js';
 
 export class PrimaryEvents {
@@ -27,7 +29,7 @@ export class PrimaryEvents {
       if (status === undefined) this.#statusByPath.delete(path);
       if (status === undefined || status === this.#statusByPath.get(path)) continue;
       this.#statusByPath.set(path, status);
-      if (extractNamespaceRoot(path) !== ROOT) continue;
+      if (extractNamespaceRoot(path) !== ROOT || endsWithCopyId(path)) continue;
       const instance = { service: lastPathSegment(parentPath(path)!), id: lastPathSegment(path) };
       this.#events.push({ type: 'primary', time, revision: event.revision, ...instance, status });
       if (this.#events.length > PRIMARY_EVENTS_MAX) this.#events.shift();

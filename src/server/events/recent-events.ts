@@ -36,6 +36,7 @@ import {
 } from '../limits.js';
 import { HealthEvents } from './health-events.js';
 import { PrimaryEvents } from './primary-events.js';
+import { RegionEvents } from './region-events.js';
 import { ServiceHistories } from './service-history.js';
 
 export class RecentEvents {
@@ -58,6 +59,7 @@ export class RecentEvents {
   readonly #latest = new Map<BulkChangeKind, BulkChange>();
   readonly #healthEvents = new HealthEvents();
   readonly #primaryEvents = new PrimaryEvents();
+  readonly #regionEvents = new RegionEvents();
   readonly #leaders = new Fifo<LeaderEvent>();
   /** The highest revision processed so far, whether applied or backfilled. */
   #seenRevision: Revision = NO_INDEX;
@@ -82,6 +84,7 @@ export class RecentEvents {
         this.#add('joined', this.#toJoinChange(event, time));
     }
     this.#primaryEvents.onEvents(events, time);
+    this.#regionEvents.onApplied(this.#state.tree, time);
     if (departures !== undefined)
       for (const departure of departures) this.#recordDeparture(departure);
   }
@@ -112,6 +115,7 @@ export class RecentEvents {
     this.#latest.clear();
     this.#healthEvents.reset(tree.instanceHealth());
     this.#primaryEvents.reset(tree.instanceHealth());
+    this.#regionEvents.reset(tree);
     this.#seenRevision = tree.revision;
   }
 
@@ -143,6 +147,7 @@ export class RecentEvents {
       ...bulkChanges.map(({ event }) => event),
       ...this.#healthEvents.since(from),
       ...this.#primaryEvents.since(from),
+      ...this.#regionEvents.since(from),
       ...[...this.#leaders].filter(({ time }) => time >= from),
     ];
     return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };

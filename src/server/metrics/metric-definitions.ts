@@ -6,6 +6,7 @@
  */
 
 import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../model/limits.js';
+import { getLinkState } from '../../model/regions.js';
 import { compareRollouts } from '../../model/rollout.js';
 import { compareHealth } from '../../model/service-health.js';
 import type { CustomMetric, Sample } from './custom-collector.js';
@@ -223,6 +224,31 @@ const LABELLED: MetricTable = {
     help: 'Always 1. One series for each rollout in progress, with its phase: running, waiting, paused or held.',
     values: ({ rollouts }) => rolloutSamples(rollouts),
   },
+  region_link_up: linkGauge(
+    '1 if every import from another region is current, otherwise 0.',
+    (link) => Number(getLinkState(link) === 'current'),
+  ),
+  region_link_age_seconds: linkGauge(
+    'Age of the oldest copies from another region, or 0 while they are confirmed.',
+    ({ ageMs }) => ageMs / 1_000,
+  ),
+  region_copies: linkGauge('Instances that are imported from another region.', ({ imports }) =>
+    imports.reduce((sum, { copies }) => sum + copies, 0),
+  ),
+  region_address_conflicts: linkGauge(
+    'Copies that are DOWN because a local instance has their address and port.',
+    ({ imports }) => imports.reduce((sum, { conflicts }) => sum + conflicts, 0),
+  ),
+  region_failover: {
+    type: 'gauge',
+    help: 'Always 1. One series for each service that has failed over to another region.',
+    values: ({ links }) =>
+      links.flatMap((link) =>
+        link.imports
+          .filter(({ selectedSince }) => selectedSince > 0)
+          .map(({ service }) => ({ value: 1, labels: { ...toLinkLabels(link), service } })),
+      ),
+  },
   service_expected_instances: {
     type: 'gauge',
     help: 'Expected number of instances, for services whose settings specify one.',
@@ -393,4 +419,19 @@ export function limitServiceLabels<Count extends ServiceCount>(counts: readonly 
   return counts.map((count) =>
     retainedNames.has(count.service) ? count : { ...count, service: OTHER_SERVICES_LABEL },
   );
+}
+
+type Link = ScrapeSnapshot['links'][number];
+
+/** Scrape configurations often add `region` and `namespace` to every series, so those names are avoided. */
+function toLinkLabels({ region, namespace }: Link) {
+  return { remote_region: region, remote_namespace: namespace };
+}
+
+function linkGauge(help: string, read: (link: Link) => number): MetricDefinition {
+  return {
+    type: 'gauge',
+    help,
+    values: ({ links }) => links.map((link) => ({ value: read(link), labels: toLinkLabels(link) })),
+  };
 }

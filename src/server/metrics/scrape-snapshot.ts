@@ -10,9 +10,10 @@ import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { HOSTS_SERVICE } from '../../model/host-checks.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
-import { extractNamespaceRoot } from '../../model/namespace.js';
+import { DEFAULT_NAMESPACE, extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+import { getUnconfirmedMs, type RegionLink } from '../../model/regions.js';
 import type { ServiceRollout } from '../../model/rollout.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { CallerCounts } from '../../model/subscribers.js';
@@ -57,6 +58,8 @@ export interface ScrapeSnapshot {
   readonly health: readonly NamedHealth[];
   /** The rollouts in progress in the default namespace. */
   readonly rollouts: readonly ServiceRollout[];
+  /** The region links of all namespaces. `ageMs` is 0 while confirmations arrive. */
+  readonly links: readonly (RegionLink & { readonly namespace: string; readonly ageMs: number })[];
   readonly departures: readonly DepartureCount[];
   readonly callers: CallerCounts;
   /** Call statistics that callers have reported to this member. */
@@ -189,6 +192,7 @@ export function createSnapshotReader(
       departures: core.parts.recentEvents.departures.list(
         counts.instances.map(({ service }) => service),
       ),
+      links: readLinks(tree, clock.wallMs()),
       calls: readCallStats(core.parts.clients.calls),
       callers: member.countCallers(),
       failureTolerance: computeFailureTolerance(member),
@@ -337,4 +341,13 @@ async function countChecks(tree: Tree, yieldToEventLoop: () => Promise<unknown>)
     if (++instanceCount % INSTANCES_COUNTED_AT_ONCE_MAX === 0) await yieldToEventLoop();
   }
   return statusesByService;
+}
+
+function readLinks({ regions }: Tree, now: number): ScrapeSnapshot['links'] {
+  return regions.listRoots().flatMap((root) =>
+    regions.listLinks(root).map((link) => {
+      const namespace = toNamespaceName(root) || DEFAULT_NAMESPACE;
+      return { ...link, namespace, ageMs: getUnconfirmedMs(link.imports, now) ?? 0 };
+    }),
+  );
 }

@@ -81,7 +81,13 @@ export function applyAddRegion(body: AddRegion, context: ApplyContext): Outcome 
       service,
       unconfirmedSince: time,
     };
-    regions.imports.set({ ...row, error: '', revision });
+    // The new link must confirm every import. That write also pins the remote cluster.
+    regions.imports.set({
+      ...row,
+      unconfirmedSince: row.unconfirmedSince || time,
+      error: '',
+      revision,
+    });
     const node = state.nodes.get(toServicePath(row));
     if (node !== undefined) resetSelection(node);
   }

@@ -29,6 +29,7 @@ export class RegionRows<Row extends RegionLinkRow | ImportRow> {
   readonly #tracker: DirtyTracker;
   readonly #getPath: (row: Row) => string;
   readonly #byPath = new Map<string, Map<string, RetainedRow<Row>>>();
+  writeCount = 0;
 
   constructor(tracker: DirtyTracker, getPath: (row: Row) => string) {
     this.#tracker = tracker;
@@ -72,6 +73,7 @@ export class RegionRows<Row extends RegionLinkRow | ImportRow> {
   }
 
   remove(row: Row): void {
+    this.writeCount++;
     const path = this.#getPath(row);
     const records = this.#byPath.get(path);
     const record = records?.get(row.region);
@@ -112,6 +114,11 @@ export class RegionTables implements RegionReader {
 
   get localName(): string {
     return this.name.get()?.region ?? DEFAULT_REGION;
+  }
+
+  /** Increases with every change of an import. It is not replicated. */
+  get importWriteCount(): number {
+    return this.imports.writeCount;
   }
 
   listRoots(): readonly string[] {

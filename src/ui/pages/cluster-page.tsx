@@ -1,9 +1,11 @@
 /** The Cluster page: member health, failure tolerance and client sessions. */
+
 import type { ClusterView, MemberRow } from '../../model/ui-views.js';
 import { confirmRevokeSession } from '../components/actions.js';
 import { Command, formatCommand } from '../components/cli-command.js';
 import { ActionButton } from '../components/confirm-dialog.js';
 import { Stat } from '../components/health-display.js';
+import { RegionsCard } from '../components/regions-card.js';
 import { Icon } from '../components/status-icons.js';
 import { Age } from '../components/time-display.js';
 import { useView } from '../data/view-feed.js';
@@ -30,6 +32,7 @@ export function ClusterPage() {
         ))}
       </ul>
       {unhealthyMembers.length > 0 && <RecoveryHelp view={view} />}
+      {view.regions && <RegionsCard regions={view.regions} />}
       {view.tokenWarning !== undefined && (
         <section class="card help">
           <h2>Expiring tokens</h2>

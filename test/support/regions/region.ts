@@ -1,8 +1,12 @@
 /** A region for the current test: one member in this process, with every listener and its own clock. */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
+import { writeBackup } from '../../../src/backup/backup-file.js';
+import { commandDepsStorage, getCommandDeps } from '../../../src/cli/command-deps.js';
+import { createProgram } from '../../../src/cli/program.js';
 import { type Client, connect, type InstanceSpec } from '../../../src/client/index.js';
 import { REGION_STALE_MS } from '../../../src/model/regions.js';
 import { startClientPort } from '../../../src/protocols/client-port.js';
@@ -13,6 +17,7 @@ import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connectToRegion } from '../../../src/regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../../src/regions/importer.js';
+import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
 import { freePorts } from '../network/ports.js';
 import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
@@ -99,6 +104,33 @@ export class TestRegion {
     await this.time.advanceUntil(this.member.close());
   }
 
+  async saveBackup(): Promise<void> {
+    await writeBackup(join(this.directory, 'backup'), this.member.service.backup());
+  }
+
+  /** Replaces the cluster with its last backup. */
+  async restore(): Promise<void> {
+    await this.stop();
+    const [file, out] = [join(this.directory, 'backup'), join(this.directory, 'restored')];
+    await restoreBackup({ file, out, replaces: 'rollcall', actor: 'test', clock: this.time });
+    await this.boot('restored');
+  }
+
+  /** Runs a command line, without the word `rollcall`. Returns all of its output, and any error. */
+  async run(line: string): Promise<string> {
+    const args = [...line.split(' '), '--endpoints', this.listeners.grpc];
+    const output: string[] = [];
+    const deps = {
+      ...getCommandDeps(),
+      write: (_: string, text: string) => void output.push(text),
+    };
+    const program = await createProgram(args);
+    await commandDepsStorage
+      .run(deps, () => program.parseAsync(args, { from: 'user' }))
+      .catch((error: Error) => output.push(`error: ${error.message}`));
+    return output.join('');
+  }
+
   /** Registers a static instance at an endpoint that no other has. */
   async add(service: string, id: string, fields: Partial<InstanceSpec> = {}): Promise<void> {
     const target = { address: '127.0.0.1', port: ++lastPort, ...fields };
@@ -122,7 +154,10 @@ export class TestRegion {
     await this.client.admin.addRegion(remote.name, { endpoints: [wan.address], services });
     await this.time.advance(1_000);
     for (const service of services)
-      await poll(() => this.getImport(remote, service)).toMatchObject({ state: 'current' });
+      await poll(() => this.getImport(remote, service)).toMatchObject({
+        state: 'current',
+        unconfirmedSince: 0,
+      });
     return wan;
   }
 

@@ -40,6 +40,7 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
   followers: [{ name: 'r2', lag: 5 }],
   instances: [{ service: 'web', state: 'UP', count: 2 }],
   checks: [{ service: 'web', status: 'passing', count: 2 }],
+  links: [],
   rollouts: [{ service: 'web', version: 'version=8', weight: 5, phase: 'held', reason: '' }],
   health: [
     { service: 'api', health: 'healthy', reason: 'ok' },

@@ -16,6 +16,7 @@ import {
   isFollowingLeader,
   type MemberView,
 } from '../../../format/member-health.js';
+import { findLinkIssues } from '../../../format/regions.js';
 import { describeHealth } from '../../../format/service-health.js';
 import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
@@ -129,6 +130,7 @@ const CLUSTER_CHECKS = [
   checkQuorum,
   checkServices,
   checkRollouts,
+  checkLinks,
   checkPorts,
   checkClocks,
   checkVersions,
@@ -188,7 +190,23 @@ function checkRollouts({ rollouts = [] }: ClusterDiagnostics): Finding[] {
     }));
 }
 
+function checkLinks({ regions }: ClusterDiagnostics): Finding[] {
+  return (regions?.links ?? []).flatMap((link) =>
+    findLinkIssues(link, regions!.time).map(({ message, hint }) => {
+      return {
+        check: 'services',
+        level: 'warning',
+        subject: `region ${link.region}`,
+        message,
+        hint,
+      };
+    }),
+  );
+}
+
 function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
+  if (reason === 'failed_over')
+    return `\`rollcall why ${service}\` shows the region, and the rule that selected it`;
   if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
   if (reason === 'no_primary' || reason === 'primary_conflict')
     return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them`;

@@ -21,7 +21,8 @@ Consul: copies all services with their health. It uses the variables of Consul's
 CONSUL_HTTP_SSL, CONSUL_CACERT, CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY. consul:// alone means CONSUL_HTTP_ADDR.
 
 Rollcall: the source's credentials are ROLLCALL_SOURCE_TOKEN, ROLLCALL_SOURCE_CA, ROLLCALL_SOURCE_CERT and
-ROLLCALL_SOURCE_KEY. Those of the mirror's own cluster are never sent to a source.
+ROLLCALL_SOURCE_KEY. Those of the mirror's own cluster are never sent to a source. Use it only to replace a cluster:
+to connect regions, see \`rollcall regions\`.
 
 Kubernetes: copies the pods behind all Services as NAME.NAMESPACE or, if the URL ends in /NAMESPACE, those of one
 namespace as NAME. In a pod it authenticates as the pod's service account, which needs the get, list and watch verbs
@@ -68,7 +69,7 @@ export function addMirror(program: Command): void {
       ['consul://10.0.0.1:8500 --as consul', 'all services in Consul'],
       ['kubernetes://kubernetes.default.svc:443/shop --as k8s', 'in a pod'],
       ['kubernetes://127.0.0.1:8001/shop --as k8s', 'through kubectl proxy'],
-      ['rollcall://10.1.0.1:8655 --as east', 'another cluster'],
+      ['rollcall://10.1.0.1:8655 --as old', 'a cluster that this one replaces'],
     ])
     .addHelpText('after', HELP);
   command

@@ -4,13 +4,12 @@
  */
 
 import type { Client, WatchEvent } from '../../../client/index.js';
-import { decodeInstance, instancePath, SERVICES_ROOT } from '../../../codec/instance.js';
+import { decodeInstance, instancePath, isInstancePath } from '../../../codec/instance.js';
 import { MIRROR_CONCURRENT_WRITES_MAX } from '../../../model/client-limits.js';
 import type { CheckReport } from '../../../model/health-check.js';
 import type { Instance, InstanceSpec } from '../../../model/instance.js';
 import type { ProtocolData } from '../../../model/instance-extension.js';
 import type { TreeNode } from '../../../model/node.js';
-import { parentPath } from '../../../model/path.js';
 
 /** An instance to copy. Its `state` already reflects its checks, which only explain it. */
 export interface SourceInstance extends InstanceSpec {
@@ -128,8 +127,7 @@ export class CatalogReplica {
   }
 
   #set(node: TreeNode): void {
-    const service = parentPath(node.path);
-    if (service === undefined || parentPath(service) !== SERVICES_ROOT) return;
+    if (!isInstancePath(node.path)) return;
     const instance = decodeInstance(node);
     if (instance === undefined) this.instances.delete(node.path);
     else this.instances.set(node.path, instance);

@@ -1,4 +1,5 @@
 /** Watches a rollout until it ends, and records the results of its `--verify` command. */
+
 import { isRolloutFinished, parseRollout, withRollout } from '../../../catalog/rollout.js';
 import { isCapacity } from '../../../catalog/routing.js';
 import { isNewVersion } from '../../../catalog/traffic-split.js';
@@ -7,6 +8,7 @@ import { describeRollout } from '../../../format/instance-counts.js';
 import type { Time } from '../../../lib/environment.js';
 import { sleep } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
+import { LOCAL_ONLY } from '../../../model/regions.js';
 import type { Rollout } from '../../../model/rollout.js';
 import { readSettings } from '../../service-settings.js';
 import { StepVerifier, type Verify } from './step-verification.js';
@@ -60,7 +62,7 @@ async function verifyStep(
 ): Promise<void> {
   if (rollout.verification === undefined)
     await verifier.start(rollout, async () => {
-      const { instances } = await client.instances(service);
+      const { instances } = await client.instances(service, LOCAL_ONLY);
       return instances.filter((it) => isCapacity(it) && isNewVersion(it, rollout.split));
     });
   const verification = verifier.resultFor(rollout);

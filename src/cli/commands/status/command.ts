@@ -22,9 +22,16 @@ import {
   type MemberView,
   PEER_AUTH_HINT,
 } from '../../../format/member-health.js';
+import {
+  describeLinkState,
+  describeServiceNames,
+  findLinkIssues,
+  listFailedOver,
+} from '../../../format/regions.js';
 import { tokenWarning } from '../../../format/token-expiry-warning.js';
 import { describeDuration } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
+import { DEFAULT_REGION, type Regions } from '../../../model/regions.js';
 import {
   readClusterStatus,
   readServicesStatus,
@@ -33,7 +40,7 @@ import {
 import { wallMs } from '../../command-deps.js';
 import type { Command } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
-import { toMemberJson, toServiceSummaryJson } from '../../json-output.js';
+import { toMemberJson, toRegionsJson, toServiceSummaryJson } from '../../json-output.js';
 import { isDataFormat, type Output } from '../../option-parsers.js';
 import {
   note,
@@ -113,7 +120,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 /** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  { unhealthy, rollouts }: ServicesStatus,
+  { unhealthy, rollouts, regions }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -130,12 +137,13 @@ export function toStatusJson(
     members,
     unhealthy: rows,
     rollouts: rollouts ?? null,
+    regions: regions ? toRegionsJson(regions) : null,
   };
 }
 
 function printStatus(
   { reference, members }: ClusterStatus,
-  { unhealthy = [], rollouts = [] }: ServicesStatus,
+  { unhealthy = [], rollouts = [], regions }: ServicesStatus,
   isWide: boolean,
 ): void {
   printLine(`quorum      ${describeQuorum({ reference, members })}`);
@@ -146,6 +154,7 @@ function printStatus(
     const text = rollouts[i]?.phase === 'held' ? paint('yellow', line) : line;
     printLine(`${i === 0 ? 'rollouts' : '        '}    ${text}`);
   }
+  if (regions !== undefined) printRegions(regions);
   printLine(`version     ${describeVersion(reference, members)}`);
   if (isWide) printFields(formatDetails(reference));
   printLine('');
@@ -155,6 +164,20 @@ function printStatus(
     ...(isWide ? USAGE_COLUMNS : []),
   ];
   printTable(columns, members, isWide);
+}
+
+function printRegions({ local, links, time }: Regions): void {
+  if (local !== DEFAULT_REGION || links.length > 0) printLine(`region      ${local}`);
+  for (const [i, link] of links.entries()) {
+    const failedOver = describeServiceNames(listFailedOver(link));
+    const line = printable(
+      `${link.region} is ${describeLinkState(link, time)}${failedOver && `; it receives the calls to ${failedOver}`}`,
+    );
+    const hasIssues = findLinkIssues(link, time).length > 0;
+    printLine(
+      `${i === 0 ? 'links' : '     '}       ${hasIssues ? paint('yellow', `${line}; see \`rollcall regions\``) : line}`,
+    );
+  }
 }
 
 function describeQuorum({ reference, members }: ClusterStatus): string {

@@ -26,6 +26,7 @@ import { isAbsentRole, quorumSize } from '../../../model/membership.js';
 import type { ClusterView, HealthIssue, MemberRow } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
+import { buildRegionsPanel } from './region-views.js';
 
 export async function getClusterStatus(source: ViewDataSource): Promise<ClusterStatus | undefined> {
   const [memberList, localStatus, peerResults] = await Promise.all([
@@ -180,6 +181,7 @@ export async function buildClusterView(
     }),
     members: clusterStatus?.members.map((row) => toMemberRow(row, clusterStatus)) ?? [],
     failureTolerance: describeFailureTolerance(clusterStatus),
+    ...(await buildRegionsPanel(source)),
     sessions,
     accessNotice: sessionPage === undefined ? 'Sessions are shown only to cluster operators.' : '',
     totalSessions: localStatus?.sessions ?? 0,

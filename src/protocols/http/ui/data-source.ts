@@ -18,6 +18,7 @@ import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import { NO_INDEX } from '../../../model/id-types.js';
+import { LOCAL_REGION } from '../../../model/regions.js';
 import type { Method, Outgoing } from '../../../rpc/message-types.js';
 import { toPlainMessage } from '../../../rpc/protobuf-schema.js';
 import { services } from '../../../rpc/service-definitions.js';
@@ -86,18 +87,27 @@ export class ViewDataSource {
    * Returns a service's state from the catalog cache, which stays current while it is in use, so
    * that ten thousand instances are not reread for each view.
    */
-  getServiceState(service: string): Promise<ServiceState> {
+  getServiceState(service: string, region = this.#localView): Promise<ServiceState> {
     // A long poll with no wait avoids being recorded as a polling reader that draining instances
     // must wait for.
-    return this.#deps.catalogCache.waitForChange(service, this.viewer.principal, {
-      after: -1,
-      waitMs: 0,
-    });
+    return this.#deps.catalogCache.waitForChange(
+      service,
+      { ...this.viewer.principal, region },
+      {
+        after: -1,
+        waitMs: 0,
+      },
+    );
+  }
+
+  /** Without links the default view has only local instances, and other protocols share it. */
+  get #localView(): string {
+    return this.service.regions.listRoots().length === 0 ? '' : LOCAL_REGION;
   }
 
   /** Returns the instances of all services that the user may read, like `getServiceState`. */
   getCatalog(): Promise<CatalogState> {
-    const { principal } = this.viewer;
+    const principal = { ...this.viewer.principal, region: this.#localView };
     return this.#deps.catalogCache.waitForAnyChange(principal, { after: -1, waitMs: 0 });
   }
 

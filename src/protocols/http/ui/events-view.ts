@@ -4,8 +4,8 @@ import {
   annotateSurvivors,
   describeAuditSubject,
   describeEvent,
+  getDecisionKey,
   getEventKind,
-  getPrimaryEventKey,
   mergeEvents,
   type TimelineEvent,
   withChanges,
@@ -125,7 +125,7 @@ function getEventKey(event: TimelineEvent): string {
     return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
   if (type === 'health') return `health ${event.firstTime} ${getHealthEventKey(event)}`;
-  if (type === 'primary') return getPrimaryEventKey(event);
+  if (type === 'primary' || type === 'region') return getDecisionKey(event);
   if (type === 'log') return `log ${time} ${event.event}`;
   return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
 }
@@ -147,6 +147,7 @@ function getEventRoute(event: TimelineEvent): string {
     return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
   }
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
+  if (event.type === 'region') return event.service ? toServiceRoute(event.service) : 'cluster';
   if (event.type === 'health' || event.type === 'primary') return toServiceRoute(event.service);
   const services = event.commonAttributes.filter(({ name }) => name === 'service');
   const isSingleService = services.length === 1 && services[0]!.count === event.sample;

@@ -1,4 +1,5 @@
 /** Builds the web UI's overview: current problems, when they began, and recent changes. */
+
 import { compareHealth } from '../../../model/service-health.js';
 import type { HealthIssue, OverviewView, ServiceRow } from '../../../model/ui-views.js';
 import {
@@ -11,6 +12,7 @@ import { describeFailureTolerance, findMemberIssues, getClusterStatus } from './
 import type { ViewDataSource } from './data-source.js';
 import { RECENT_WINDOW_MS } from './departed-instances.js';
 import { getEventsSince, toEventRow } from './events-view.js';
+import { findRegionIssues } from './region-views.js';
 import { listAllServices, sumCounts, toHealthIssue } from './service-list-view.js';
 
 const LINES_MAX = 50;
@@ -38,7 +40,11 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
   const serviceIssues = unhealthyServices.map((row) =>
     toHealthIssue({ ...row, since: failingSinceByService.get(row.name) ?? row.since }),
   );
-  const issues = sortBySeverity(memberIssues, [...serviceIssues, ...slowServiceIssues]);
+  const issues = sortBySeverity(memberIssues, [
+    ...serviceIssues,
+    ...slowServiceIssues,
+    ...(await findRegionIssues(source)),
+  ]);
   return {
     issues: issues.slice(0, LINES_MAX),
     totalIssues: issues.length,

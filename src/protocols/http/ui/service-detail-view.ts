@@ -22,6 +22,7 @@ import { buildCallers } from './callers-view.js';
 import type { ViewDataSource } from './data-source.js';
 import { listDepartures } from './departed-instances.js';
 import { parseCount, type Query } from './query-params.js';
+import { buildRegionsPanel } from './region-views.js';
 import { buildServiceGraphs } from './service-graphs.js';
 import { toServiceRow } from './service-list-view.js';
 import { buildSplitView } from './split-view.js';
@@ -70,6 +71,7 @@ export async function buildServiceView(
       graphs: await buildServiceGraphs(source, row, serviceState.instances),
     }),
     ...callers,
+    ...(await buildRegionsPanel(source, name)),
     settings: { policy, minimumHealthy, fields, revision: service.settingsRevision },
     ...(split && { split }),
   };

@@ -34,7 +34,8 @@ export async function buildServiceGraphs(
     history.minutes.flatMap(({ rolloutSteps }) => rolloutSteps.map(({ revision }) => revision)),
   );
   const serviceEvents = events.filter((event) => {
-    if (event.type === 'health' || event.type === 'primary') return event.service === name;
+    if (event.type === 'health' || event.type === 'primary' || event.type === 'region')
+      return event.service === name;
     if (event.type !== 'audit') return false;
     const { action, subject, revision } = event.entry;
     if (action === 'settings') return subject === name && !rolloutRevisions.has(revision);

@@ -86,6 +86,7 @@ function getCauseLink(row: ServiceRow): Pick<HealthIssue, 'cause' | 'causeText'>
   const { name, reason, instances, expected, up, suspect, lost } = row;
   if (
     reason === 'calls_failing' ||
+    reason === 'failed_over' ||
     reason === 'no_primary' ||
     reason === 'primary_conflict' ||
     reason === 'version_shortage'

@@ -18,6 +18,9 @@ import { CallersTab } from './callers-tab.js';
 import { InstanceTable, NoInstancesNotice, selectedIds } from './instance-table.js';
 
 const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
+const RegionsCard = lazy(
+  async () => (await import('../../components/regions-card.js')).RegionsCard,
+);
 const SplitPanel = lazy(async () => (await import('./split-panel.js')).SplitPanel);
 const SettingsForm = lazy(async () => (await import('./settings-form.js')).SettingsForm);
 
@@ -54,6 +57,7 @@ export function ServicePage({ name }: { readonly name: string }) {
           {formatHealth(service)} {service.since > 0 && <Since at={service.since} />}
         </p>
       </div>
+      {view.regions && <RegionsCard regions={view.regions} />}
       {(service.calls || view.callsUnreachableMembers.length > 0) && (
         <section class="card">
           <h2 class="visually-hidden">Calls</h2>

@@ -1,0 +1,85 @@
+/** Explains which region receives the calls to a service, and the state of a copy. */
+
+import { selectRegion } from '../catalog/region-selection.js';
+import { parseVersionPolicy } from '../catalog/version-policy.js';
+import type { Client } from '../client/index.js';
+import { getFailoverPolicy } from '../codec/balancing-fields.js';
+import { describeLinkState, describeSelection, findLinkIssues } from '../format/regions.js';
+import { asSentence } from '../format/sentence-case.js';
+import { describeAgo } from '../format/units.js';
+import { getDisplayState } from '../model/instance.js';
+import { ALL_REGIONS, getCopyRegion, type Regions, toOriginalId } from '../model/regions.js';
+import { Failure } from './errors.js';
+import { toInstanceJson } from './json-output.js';
+import { type InstanceName, isDataFormat, type Output } from './option-parsers.js';
+import { printObject, printText } from './output.js';
+import { readSettings } from './service-settings.js';
+
+/** Returns nothing for a service that is not imported from any region. */
+export async function explainRegions(client: Client, service: string): Promise<string[]> {
+  const regions = await client.admin.regions();
+  const links = regions.links
+    .map((link) => ({ ...link, imports: link.imports.filter((row) => row.service === service) }))
+    .filter(({ imports }) => imports.length > 0);
+  if (links.length === 0) return [];
+  const issues = links.flatMap((link) =>
+    findLinkIssues(link, regions.time).map(({ message }) =>
+      asSentence(`region ${link.region}: ${message}`),
+    ),
+  );
+  return [await explainSelection(client, service, { ...regions, links }), ...issues];
+}
+
+async function explainSelection(
+  client: Client,
+  service: string,
+  { local, links, time }: Regions,
+): Promise<string> {
+  const settings = await readSettings(client, service);
+  const policy = getFailoverPolicy(settings.fields);
+  if (policy === undefined) {
+    const sources = links
+      .map((link) => `${link.region} (${describeLinkState(link, time)})`)
+      .join(', ');
+    const names = [local, ...links.map(({ region }) => region)].join();
+    return `${service} is imported from ${sources}, but failover is off: \`rollcall services set ${service} --regions ${names}\` turns it on.`;
+  }
+  // A read does not say which suspects were restored, and those count as healthy. A watch does.
+  await using view = await client
+    .discover(service, { filter: { region: ALL_REGIONS } })
+    .ready({ min: 0 });
+  const selection = selectRegion(view.instances, {
+    ...policy,
+    local,
+    versions: parseVersionPolicy(settings),
+  });
+  const since = links.find(({ region }) => region === selection.region)?.imports[0]?.selectedSince;
+  const result =
+    selection.region === local
+      ? `Calls to ${service} stay in region ${local}`
+      : `${service} failed over to region ${selection.region} ${describeAgo(since || time, time)}`;
+  return `${result}: ${describeSelection(selection, policy.minimum)}.`;
+}
+
+export async function explainCopy(
+  client: Client,
+  { service, id }: InstanceName,
+  output: Output,
+): Promise<void> {
+  const region = getCopyRegion(id);
+  const { instances } = await client.instances(service, { filter: { region } });
+  const copy = instances.find((instance) => instance.id === id);
+  const hint = `for its history, run \`rollcall why ${service}/${toOriginalId(id)}\` in region ${region}`;
+  if (copy === undefined) throw new Failure(`there is no copy ${service}/${id}`, hint);
+  const explanation = [
+    `${service}/${id} is a copy from region ${region}, and is ${getDisplayState(copy)} at ${copy.url}.`,
+    ...(await explainRegions(client, service)),
+    asSentence(hint),
+  ];
+  if (isDataFormat(output))
+    await printObject(
+      { service, id, registered: true, instance: toInstanceJson(copy), explanation, hint },
+      output,
+    );
+  else for (const line of explanation) printText(line);
+}

@@ -1,0 +1,67 @@
+/** What the CLI, the metrics and the web UI report about regions. */
+import { expect, test } from 'vitest';
+import { poll, startPair, TestRegion } from '../../support/regions/region.js';
+
+const get = async ({ listeners }: TestRegion, path: string) =>
+  (await fetch(`http://${listeners.http}${path}`)).text();
+
+test('a link is added, used and removed with the CLI', async () => {
+  const [east, west] = await Promise.all([TestRegion.start('east'), TestRegion.start('west')]);
+  await west.add('web', 'w1');
+  await east.add('web', 'e1');
+  const from = `--from ${west.listeners.grpc} --services web`;
+  expect(await east.run(`regions add east ${from}`)).toContain("east is this cluster's own region");
+  expect(await east.run(`regions add south ${from}`)).toMatch(/error: .*is region west, not south/);
+  expect(await east.run('regions remove south')).toContain('south removed with 0 copies');
+  expect(await east.run(`regions add west ${from}`)).toContain('web: 1 copy');
+  expect(await east.run('why web')).toContain('failover is off');
+  expect(await east.run('services set web --region-minimum 2')).toContain('has no effect');
+  expect(await east.run('services set web --regions west')).toContain("lack this cluster's own");
+  expect(await east.run('services set web --regions east,west --region-minimum 2')).toContain(
+    'Calls to web stay in region east: no region has 2 healthy endpoints',
+  );
+  expect(await east.run('regions remove west')).toContain('it must stay imported');
+  await east.run('services set web --regions=');
+  expect(await east.run('regions remove west')).toContain('west removed with 1 copy');
+  expect(await east.list('*')).toEqual(['e1']);
+});
+
+test('a failover and a stale link show everywhere, and copies are no local capacity', async () => {
+  const { east, west, wan } = await startPair();
+  await east.remove('web', 'e1');
+  expect(await east.run('wait web --timeout 300ms')).toMatch(/error: web: 0 of 1 UP/);
+  expect(await east.run('regions')).toMatch(/west +current +1 +web +web/);
+  expect(await east.run('status')).toContain('west is current; it receives the calls to web');
+  expect(await east.run('why web')).toMatch(
+    /failed over to region west .*first region with at least 1 healthy endpoint \(east 0, west 1\)/,
+  );
+  expect(await east.run('why web/@west:w1')).toContain('is a copy from region west, and is UP');
+  expect(await east.run('instances web -o name')).not.toContain('w1');
+  expect(await get(east, '/metrics')).toMatch(
+    /region_failover{remote_region="west".*service="web"} 1/,
+  );
+  expect(await get(east, `/ui/views/service?name=web`)).toContain('Calls go to region west');
+  wan.cut();
+  await east.advanceUntilStale(west);
+  for (const command of ['regions', 'status', 'why web', 'doctor', 'instances web --region west'])
+    expect(await east.run(command), command).toMatch(/stale, last confirmed \S+ ago/);
+  expect(await east.run('events')).toMatch(
+    /web failed over to region west.*the link to region west is stale/s,
+  );
+  await poll(() => get(east, '/metrics')).toMatch(/region_link_up{remote_region="west".*} 0/);
+  for (const view of ['overview', 'cluster'])
+    expect(await get(east, `/ui/views/${view}`)).toContain('import of web is stale');
+});
+
+test('a copy at the address of a local instance is not routed, and `doctor` reports it', async () => {
+  const { east, west } = await startPair([], []);
+  await east.add('db', 'e1', { port: 80 });
+  await west.add('web', 'w1', { port: 80 });
+  await poll(() => east.getImport(west)).toMatchObject({ conflicts: 1, selectedSince: 0 });
+  expect(await east.run('doctor')).toContain('has the address and port of 1 copy of web');
+  expect((await east.client.instances('db')).instances).toMatchObject([{ state: 'UP' }]);
+  await east.remove('db', 'e1');
+  expect((await east.client.instances('web')).instances).toMatchObject([
+    { id: '@west:w1', state: 'UP' },
+  ]);
+});
