@@ -293,6 +293,14 @@ export class StreamActivity {
     this.staleAtMs = Math.min(this.staleAtMs, nowMs + FAILOVER_MS);
   }
 
+  /**
+   * Limits the age that a member reports to that of this client's own data. A member that has just
+   * started has never had a confirmation, and reports an infinite age.
+   */
+  limitAgeMs(reportedMs: number, nowMs: number): number {
+    return Math.min(reportedMs, Math.round(nowMs - this.confirmedAtMs) + CONFIRMATION_MS_MAX);
+  }
+
   /** Returns the age of the last leader confirmation if it is stale, otherwise undefined. */
   getStaleAgeMs(nowMs: number): number | undefined {
     return nowMs >= this.staleAtMs ? Math.round(nowMs - this.confirmedAtMs) : undefined;

@@ -266,7 +266,9 @@ export class WatchSet implements WatchConnection {
   }
 
   markStale(ageMs: number): void {
-    for (const watch of this.#getAllWatches()) watch.markStale(ageMs);
+    const { time, activity } = this.#options;
+    const liveAgeMs = activity.limitAgeMs(ageMs, time.nowMs());
+    for (const watch of this.#getAllWatches()) watch.markStale(watch.isLive ? liveAgeMs : ageMs);
   }
 
   /** Handles the end of the stream. All running watches must be restarted on the next one. */
