@@ -43,7 +43,8 @@ export function subscribe(context: GrpcContext, call: Call): RollcallError | und
 
 class Subscription extends AttachedCall {
   readonly #call: Call;
-  readonly #feed: InstanceFeed<Buffer>;
+  /** Undefined if the cache has rejected the request, as it does for an unknown region. */
+  readonly #feed: InstanceFeed<Buffer> | undefined;
   /** Revision of the unsent `live` message, which tells the client that it is no longer stale. */
   #liveRevision: number | undefined;
   #isBookmarkDue = false;
@@ -52,9 +53,19 @@ class Subscription extends AttachedCall {
   constructor(context: GrpcContext, call: Call, filter: InstanceFilter | undefined) {
     super(context, call);
     this.#call = call;
+    try {
+      this.#feed = this.#subscribe(call, filter);
+      this.attachment.submit([{ ...WATCH, path: servicePath(call.request.service) }]);
+    } catch (error) {
+      this.#failWith(error);
+    }
+  }
+
+  #subscribe(call: Call, filter: InstanceFilter | undefined): InstanceFeed<Buffer> {
+    const { context } = this;
     const { service, afterRevision: revision, appliesSplits } = call.request;
     const clusterEpoch = context.epochInterceptor.getClientEpoch(call);
-    this.#feed = context.catalogCache.subscribe(service, getPrincipal(call), {
+    return context.catalogCache.subscribe(service, getPrincipal(call), {
       filter,
       appliesRouting: !appliesSplits,
       resumeFrom: revision === 0 ? undefined : { clusterEpoch, revision },
@@ -68,7 +79,6 @@ class Subscription extends AttachedCall {
         write: (bytes) => this.writer.write(bytes),
       },
     });
-    this.attachment.submit([{ ...WATCH, path: servicePath(service) }]);
   }
 
   deliver(batch: readonly Delivery[]): void {
@@ -95,13 +105,13 @@ class Subscription extends AttachedCall {
   protected override close(reason: 'peerClosed' | 'local'): boolean {
     if (!super.close(reason)) return false;
     this.context.writeBatcher.remove(this.#call);
-    this.#feed.close();
+    this.#feed?.close();
     return true;
   }
 
   /** Opens the feed once the watch has been admitted. */
   #open(): void {
-    this.#feed.open().then(
+    this.#feed?.open().then(
       () => this.#flush(),
       (error: unknown) => this.#failWith(error),
     );
@@ -123,7 +133,7 @@ class Subscription extends AttachedCall {
   #flush(): void {
     this.#hasFlushedChanges = false;
     try {
-      const state = this.#feed.flush();
+      const state = this.#feed?.flush();
       if (state !== undefined) this.#sendProgress(state.revision);
     } catch (error) {
       this.#failWith(error);
@@ -141,7 +151,7 @@ class Subscription extends AttachedCall {
   }
 
   #failWith(error: unknown): void {
-    this.#feed.close();
+    this.#feed?.close();
     this.fail(isRollcallError(error) ? error : this.context.onFault(error));
   }
 }
