@@ -1,6 +1,9 @@
 /** Decides to which instances the connections of a fixed port may stay open. Pure. */
+
+import { withoutFailover } from '../../catalog/region-view.js';
 import { selectByRole } from '../../catalog/roles.js';
 import type { Instance } from '../../client/index.js';
+import { PRIMARY_ROLE } from '../../model/primary.js';
 
 export class Selection {
   readonly role: string | undefined;
@@ -10,7 +13,9 @@ export class Selection {
     this.role = role;
   }
 
-  update(instances: readonly Instance[]): void {
+  update(listed: readonly Instance[]): void {
+    // During a failover, the list also has the primary of another region.
+    const instances = this.role === PRIMARY_ROLE ? withoutFailover(listed) : listed;
     this.#allowedKeys = new Set(selectByRole(instances, this.role).map(getKey));
   }
 

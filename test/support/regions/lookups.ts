@@ -14,7 +14,7 @@ export async function startAgent(
 ): Promise<Agent> {
   const settings = {
     host: 'host1',
-    address: '127.0.0.1',
+    address: '127.0.0.99',
     servicesDir,
     dataDir: `${directory}/agent`,
     sessionTimeoutMs: 60_000,
@@ -34,9 +34,7 @@ export async function startAgent(
 
 export async function openLookups(region: TestRegion, server: (typeof SERVERS)[number]) {
   return createLookups(
-    server === 'a member'
-      ? { ...region.listeners, xds: region.listeners.grpc }
-      : (await startAgent(region)).addresses,
+    server === 'a member' ? region.listeners : (await startAgent(region)).addresses,
   );
 }
 

@@ -14,6 +14,7 @@ import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startXdsServer } from '../../../src/protocols/xds/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connectToRegion } from '../../../src/regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../../src/regions/importer.js';
@@ -32,6 +33,7 @@ const ADAPTERS = {
   eureka: startEurekaServer,
   zookeeper: startZooKeeperServer,
   dns: startDnsServer,
+  xds: startXdsServer,
 };
 
 export const poll = <T>(read: () => T) =>

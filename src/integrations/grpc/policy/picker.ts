@@ -169,12 +169,13 @@ export class RollcallPicker implements experimental.Picker {
 
   /**
    * Returns any ready connection, except to an instance that is still registered but must not
-   * receive traffic.
+   * receive traffic. Only a pick may choose another region, because some callers must stay local.
    */
   #findConnectedLeaf(): Leaf | undefined {
     const { instances } = this.config.view;
     const unroutableIds = new Set(instances.map(({ id }) => id));
-    for (const { id } of route(instances).endpoints) unroutableIds.delete(id);
+    for (const { id, region } of route(instances).endpoints)
+      if (region === undefined) unroutableIds.delete(id);
     return [...this.#leaves].find(
       ([id, leaf]) => !unroutableIds.has(id) && this.#isConnected(leaf),
     )?.[1];
