@@ -17,7 +17,7 @@ export interface InstanceLoad {
 /**
  * Assigns the calls to the versions of the service's current traffic split, because the client
  * knows nothing of it. The version of an instance that has left is unknown, so its calls go into a
- * second report, without a split, like those of a third version.
+ * second report, without a split, like those of a third version or of another region.
  */
 export function toServiceReports(
   service: string,
@@ -31,7 +31,7 @@ export function toServiceReports(
   if (split === undefined) return [{ service, instances: rows }];
   const isNewById = new Map(
     instances
-      .filter((instance) => getNamedSide(instance, split) !== undefined)
+      .filter((instance) => !instance.region && getNamedSide(instance, split) !== undefined)
       .map((instance) => [instance.id, isNewVersion(instance, split)]),
   );
   const registeredRows = rows

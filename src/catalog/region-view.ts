@@ -26,13 +26,18 @@ export function viewInRegion(instance: Instance, region: string | undefined): In
   return withFailover(instance, undefined);
 }
 
+/** Memoized, because streams detect a changed instance by its identity. */
+const toLocalInstances = memoizeWeak(
+  (instance: Instance) => viewInRegion(instance, LOCAL_REGION) ?? [],
+);
+
 /**
  * Returns a list as it would be without failover: the local instances, or the region that the
  * lookup named. Primaries and everything that counts local capacity use it.
  */
 export const withoutFailover = memoizeWeak((instances: readonly Instance[]): readonly Instance[] =>
   instances.some(({ annotations }) => annotations?.failover)
-    ? instances.flatMap((instance) => viewInRegion(instance, LOCAL_REGION) ?? [])
+    ? instances.flatMap(toLocalInstances)
     : instances,
 );
 

@@ -33,6 +33,8 @@ export class ServiceSubscription extends SharedView<ServiceState> {
 
   get staleMs(): number | undefined {
     const state = this.#lease?.discovery.state;
+    // The previous copies are served until a quorum has confirmed that there are none.
+    if (state === 'LIVE' && this.region && this.#lease!.discovery.instances.length === 0) return 0;
     if (state === 'LIVE' || state === 'CONFIRMED_EMPTY') return undefined;
     return Math.round(this.#lease?.discovery.ageMs ?? 0);
   }

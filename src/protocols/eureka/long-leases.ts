@@ -70,6 +70,8 @@ async function renewSessions(
   });
   for (const instance of [...services.values()].flat()) {
     if (signal.aborted) return;
+    // The lease of a copy is renewed in its own region.
+    if (instance.region !== undefined) continue;
     const { renewUntil = 0 } = getEurekaMetadata(instance.extension);
     if (time.wallMs() >= renewUntil + RENEWAL_INTERVAL_MS) continue;
     try {

@@ -1,9 +1,9 @@
 /**
  * Sets `enabled: false` in the data that ZooKeeper clients read for instances that must not receive
  * traffic, because clients such as Curator honor no other signal. This covers instances drained by
- * an operator, those with a critical check or in maintenance, and those that `catalog/routing.ts`
- * excludes. The stored data is not modified. The instance's own session reads it unchanged, because
- * it may register again with the data that it reads.
+ * an operator, those with a critical check or in maintenance, those outside the selected region, and
+ * those that `catalog/routing.ts` excludes. The stored data is not modified. The instance's own
+ * session reads it unchanged, because it may register again with the data that it reads.
  *
  * One watch on the catalog finds the services in which routing can disable an instance: those with
  * a traffic split, an instance of weight 0, or an instance restored from a backup. Only those
@@ -12,12 +12,14 @@
 
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
+import { isInSelectedRegion } from '../../catalog/region-view.js';
 import { readSettingsView } from '../../catalog/service-view.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   decodeInstance,
   deriveState,
-  isInstancePath,
+  isCopyPath,
+  isInstanceOrCopyPath,
   SERVICES_ROOT,
 } from '../../codec/instance.js';
 import { parseObject } from '../../codec/untrusted-json.js';
@@ -26,7 +28,8 @@ import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { asRevision, type Revision, type SessionId } from '../../model/id-types.js';
 import { isHealthy } from '../../model/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../model/node.js';
-import { parentPath } from '../../model/path.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
+import { getCopyRegion } from '../../model/regions.js';
 import type { Attachment, Delivery, WatchScope } from '../../server/member-api.js';
 import type { QueryResult } from '../../server/read-query-types.js';
 import { isConditional, ServiceRouting } from './service-routing.js';
@@ -114,14 +117,16 @@ export class CuratorEnabledFlag implements CallSink {
     if (result.type !== 'node' || result.node === undefined) return result;
     const { node } = result;
     const health = node.extension?.health;
-    if (service === undefined && node.override === undefined && health === undefined) return result;
+    const isSelected = isNodeInSelectedRegion(path, node);
+    if (isSelected && service === undefined && node.override === undefined && health === undefined)
+      return result;
     const minRevision = Math.max(minModifyRevision, health?.revision ?? 0);
     const adjustedNode = { ...node, stat: withMinRevision(node.stat, minRevision) };
     if (node.stat.owner === session) return { ...result, node: adjustedNode };
     if (node.override !== undefined)
       return { ...result, node: markDrained(adjustedNode, node.override) };
     const isFailing = !isHealthy({ state: deriveState('UP', health) });
-    const isDisabled = isFailing || service?.routing.isDisabled(path);
+    const isDisabled = isFailing || !isSelected || service?.routing.isDisabled(path);
     return { ...result, node: isDisabled ? markDisabled(adjustedNode) : adjustedNode };
   }
 
@@ -253,8 +258,16 @@ function listChanges(update: Update): (readonly [string, TreeNode | undefined])[
   return events.map((event) => [event.path, event.type === 'deleted' ? undefined : event]);
 }
 
+function isNodeInSelectedRegion(path: string, { extension }: TreeNode): boolean {
+  const region = isCopyPath(path) ? getCopyRegion(lastPathSegment(path)) : undefined;
+  return isInSelectedRegion({
+    annotations: extension?.health.annotations ?? {},
+    ...(region && { region }),
+  });
+}
+
 function needsRouting(node: TreeNode): boolean {
-  if (!isInstancePath(node.path)) return false;
+  if (!isInstanceOrCopyPath(node.path)) return false;
   const { buffer, byteOffset, length } = node.data;
   const text = Buffer.from(buffer, byteOffset, length).toString('latin1');
   const instance = MAY_BE_CONDITIONAL.test(text) ? decodeInstance(node) : undefined;

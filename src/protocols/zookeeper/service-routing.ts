@@ -5,6 +5,7 @@
  * Performs no I/O.
  */
 
+import { isInSelectedRegion } from '../../catalog/region-view.js';
 import {
   effectiveInstances,
   type Routable,
@@ -71,13 +72,14 @@ export class ServiceRouting {
     this.#groupByPath.delete(path);
     this.#dirtyPaths.add(path);
     if (instance === undefined || !isCandidate(instance)) return;
-    const { id, port, state, weight, tags, suspect, restored } = instance;
+    const { id, port, state, weight, tags, suspect, restored, region } = instance;
     const routable = {
       id,
       port,
       state,
       weight,
       tags,
+      ...(region && { region }),
       ...(suspect && restored && { suspect, restored }),
     };
     const group = this.#groupFor(routable);
@@ -122,7 +124,7 @@ export class ServiceRouting {
 
   #groupFor(sample: Routable): Group {
     const pool = getPool(sample, this.#versions);
-    const key = `${pool} ${sample.weight > 0} ${sample.restored}`;
+    const key = `${pool} ${sample.weight > 0} ${sample.restored} ${sample.region}`;
     const group = this.#groups.get(key) ?? { key, sample, instances: new Map(), isDisabled: false };
     this.#groups.set(key, group);
     return group;
@@ -135,5 +137,5 @@ export class ServiceRouting {
  */
 function isCandidate(instance: Routable): boolean {
   if (instance.suspect === true && instance.restored !== true) return false;
-  return route([instance]).endpoints.length > 0;
+  return isInSelectedRegion(instance) && route([instance]).endpoints.length > 0;
 }

@@ -22,10 +22,12 @@ import {
   vi,
 } from 'vitest';
 import { AgentProcess } from '../../support/agent/process.js';
+import { serveHttp } from '../../support/agent/proxy.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
 import { describeSecured, startDocsMembers } from '../../support/docs/cluster.js';
 import { recordMeasurement } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
+import { startPair } from '../../support/regions/region.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { COMPILE_TIMEOUT_MS, Program, removeDir } from '../../support/system/languages.js';
 import { Process } from '../../support/system/processes.js';
@@ -265,4 +267,28 @@ describeSecured('Envoy', async () => {
     startEnvoy(JSON.stringify(config));
     await poll(() => call('web')).toBe('a');
   });
+});
+
+test('Envoy follows a failover to another region and back without a failed call', async () => {
+  const { east, west } = await startPair([], []);
+  for (const region of [east, west])
+    await region.add('web', 'a', {
+      port: await serveHttp((_, response) => response.end(region.name)),
+    });
+  const [port = 0] = await freePorts(1);
+  const args = `xds bootstrap --envoy 127.0.0.1:${port} --server ${east.listeners.xds}`;
+  startEnvoy(
+    (await new Process(args.split(' '), { ROLLCALL_ENDPOINTS: east.listeners.grpc }).ended).out,
+  );
+  await poll(() => request(port, 'web')).toBe('east');
+  for (const [next, previous] of [
+    ['west', 'east'],
+    ['east', 'west'],
+  ]) {
+    const written = east.set('web', { regions: `${next},${previous}` });
+    let result = previous;
+    while (result === previous) result = await request(port, 'web');
+    expect(result).toBe(next);
+    await written;
+  }
 });

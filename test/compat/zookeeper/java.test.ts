@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { until } from '../../support/fault-injection/drill.js';
+import { startPair } from '../../support/regions/region.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { Program } from '../../support/system/languages.js';
 import { Processes } from '../../support/system/processes.js';
@@ -97,6 +98,28 @@ test(
     await until(() => sdkDiscovery.instances.length === 0, 'the Curator instance is deregistered');
     await curatorWatcher.until(/^\{\}$/, before);
     recordResult('Curator', 'service discovery', true);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "Curator's cache parses copies from another region, and follows a failover and a failback",
+  async (context) => {
+    skipIfMissing(context, skipReason);
+    const { east } = await startPair();
+    const curator = new Program(
+      [...java('CuratorDiscovery'), east.listeners.zookeeper, 'web'],
+      process.cwd(),
+    );
+    onTestFinished(() => curator.kill());
+    for (const isLocal of [true, false, true]) {
+      const before = curator.lines.length;
+      await east.set('web', { regions: isLocal ? 'east,west' : 'west,east' });
+      await curator.until(
+        new RegExp(`^\\{@west:w1=\\S+ ${!isLocal} \\S+, e1=\\S+ ${isLocal} `),
+        before,
+      );
+    }
   },
   TIMEOUT_MS,
 );

@@ -95,6 +95,16 @@ describe.each(SERVERS)('Consul on %s', (server) => {
     expect((await consul('kv/a?dc=east', {})).body).toBe(true);
   });
 
+  test('a blocking query returns an empty list when a reachable region loses its last instance', async () => {
+    const { east, west } = await startPair();
+    const { consul, dns } = await openLookups(east, server);
+    const path = 'health/service/web?dc=west';
+    const blocked = consul(`${path}&index=${(await consul(path)).headers['x-consul-index']}`);
+    await west.remove('web', 'w1');
+    expect(await blocked).toMatchObject({ status: 200, body: [] });
+    expect(await dns('web.service.west.consul')).toBe('NXDOMAIN');
+  });
+
   test('blocking queries fail, and do not return empty lists, when their link is removed', async () => {
     const { east } = await startTwins();
     await east.set('web', { regions: 'east' });

@@ -13,6 +13,7 @@ import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { hashId, withRetired } from '../../../src/catalog/version-policy.js';
 import { FAIL_OPEN_FIELD, ON, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { REQUIRE_ROLLOUT_FIELD } from '../../../src/codec/version-fields.js';
+import { type ImportStatus, REGION_STALE_MS } from '../../../src/model/regions.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
@@ -21,11 +22,14 @@ import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startXdsServer } from '../../../src/protocols/xds/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
+import { connectToRegion } from '../../../src/regions/connect.js';
+import { startImporter } from '../../../src/regions/importer.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
 import { connect } from '../client/connect.js';
 import { freePorts } from '../network/ports.js';
 import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
+import { startWan } from '../regions/wan.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 import { FastForwardClock } from '../time/fast-forward-clock.js';
 import type { Endpoint, Listeners, Reader, View } from './readers.js';
@@ -86,7 +90,7 @@ async function cleanUp(): Promise<void> {
  * Starts a cluster whose members share one fake clock. The `at` property of the result holds the
  * listener addresses of the first member.
  */
-async function startCluster(name: string, size = 1) {
+async function startCluster(name: string, size = 1, region?: string) {
   const time = new FastForwardClock();
   const initialMembers = (await freePorts(size)).map((port, i) => ({
     name: `${name}${i}`,
@@ -102,6 +106,15 @@ async function startCluster(name: string, size = 1) {
       httpAddress: '127.0.0.1:3',
       logger: NOOP_LOGGER,
       time,
+      tasks: region
+        ? [
+            (context) =>
+              startImporter(context, {
+                region,
+                connect: (target) => connectToRegion(target, directory),
+              }),
+          ]
+        : [],
       protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
     });
   const members = await Promise.all(initialMembers.map(start));
@@ -202,8 +215,14 @@ async function applySituations(
     Object.assign(fields, toVersionFields(situation));
     if (situation.failOpen) fields[FAIL_OPEN_FIELD] = ON;
     await client.admin.setService(service, { minimumHealthy, fields });
+    const regionMinimum = String(situation.regionMinimum ?? 1);
+    for (const regions of situation.regions ?? [])
+      await client.admin.setService(service, {
+        minimumHealthy,
+        fields: { ...fields, regions, regionMinimum },
+      });
     for (const [id, update] of Object.entries(updates))
-      await register(listeners, situation, id, update);
+      if (!situation.remote?.includes(id)) await register(listeners, situation, id, update);
     for (const [id, steps] of Object.entries(situation.managed ?? {}))
       for (const step of steps)
         await putToConsul(
@@ -296,6 +315,35 @@ type ClusterSetup = (
   situations: readonly Situation[],
 ) => Promise<{ at: Listeners; time: FastForwardClock }>;
 
+async function setUpRegions(situations: readonly Situation[]): ReturnType<ClusterSetup> {
+  const { cluster } = situations[0]!;
+  const west = await startCluster(`${cluster}-west`, 1, 'west');
+  const { at, time, service } = await startCluster(`${cluster}-east`, 1, 'east');
+  const wan = await startWan(() => west.at.grpc);
+  cleanups.push(wan.close);
+  await west.time.advance(1_000);
+  for (const row of situations)
+    for (const id of row.remote!) await register(west.at, row, id, row.updates?.[id]);
+  await registerAll(at, situations);
+  await using client = connect(at.grpc);
+  await client.admin.addRegion('west', {
+    endpoints: [wan.address],
+    services: situations.map(serviceNameFor),
+  });
+  const waitForImports = (isReady: (status: ImportStatus) => boolean) =>
+    vi.waitUntil(() => service.regions.listLinks('/')[0]!.imports.every(isReady), POLL_OPTIONS);
+  await time.advance(1_000);
+  await waitForImports(({ state }) => state === 'current');
+  const readAt = await openStreams(at, situations);
+  await applySituations(at, situations);
+  if (cluster === 'cut') {
+    wan.close();
+    await waitForImports(({ unconfirmedSince }) => unconfirmedSince > 0);
+  }
+  await time.advance(Math.max(REGION_STALE_MS, 2 * SHORT_TTL_MS) + 1_000);
+  return { at: readAt, time };
+}
+
 const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', ClusterSetup>> =
   {
     async normal(situations) {
@@ -308,6 +356,8 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
       await time.advance(2 * SHORT_TTL_MS + 1_000);
       return { at: readAt, time };
     },
+    linked: setUpRegions,
+    cut: setUpRegions,
     async leaderless(situations) {
       const { at, time, members, service } = await startCluster('leaderless', 2);
       await registerAll(at, situations);
@@ -374,6 +424,8 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
  */
 function expectedRouting(situation: Situation, reader: Reader) {
   const shares = (reader.excludesWarnings && situation.withoutWarnings) || situation.shares;
+  if (reader.excludesCopies && situation.remote?.some((id) => id in shares))
+    return { shares: {}, suspects: [] };
   const { suspects = [], unweighted = Object.keys(shares) } = situation;
   const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
   const { withoutSuspects = ids.filter((id) => !suspects.includes(id)) } = situation;

@@ -63,6 +63,8 @@ export interface Reader {
   readonly suspects: 'marked' | 'unmarked' | 'hidden';
   /** Set if the protocol's query asks only for instances whose checks all pass. */
   readonly excludesWarnings?: true;
+  /** Set if the protocol lists only the instances of its own region. */
+  readonly excludesCopies?: true;
   /** Set if the view is updated by notifications, so that it matters when it was opened. */
   readonly isStream?: true;
   /**
@@ -381,6 +383,7 @@ const eureka: Reader = {
  */
 const prometheus: Reader = {
   name: 'Prometheus',
+  excludesCopies: true,
   weights: 'listed',
   suspects: 'marked',
   open: ({ http }, service) => ({

@@ -25,7 +25,12 @@ export interface Situation {
    */
   readonly instances: Ids;
   /** The cluster's condition. By default it has a leader. */
-  readonly cluster?: 'leaderless' | 'outdated' | 'enforced' | 'restored';
+  readonly cluster?: 'leaderless' | 'outdated' | 'enforced' | 'restored' | 'linked' | 'cut';
+  /** The instances in west, from which a `linked` cluster imports. A `cut` one then loses contact. */
+  readonly remote?: Ids;
+  /** The successive values of the setting `regions`. The cluster itself is east. */
+  readonly regions?: readonly string[];
+  readonly regionMinimum?: number;
   /** Percentage of traffic for the new version. */
   readonly split?: number;
   /** Old instances that a promotion has retired. */
@@ -80,6 +85,8 @@ const [STARTING, DRAINING, DOWN] = [
   { state: 'DRAINING' },
   { state: 'DOWN' },
 ];
+const [PQ, REMOTE_HALVES] = [[...'pq'], { p: 50, q: 50 }];
+const [EAST_FIRST, WEST_FIRST] = [['east,west'], ['west,east']];
 const ZERO = { weight: 0 };
 const withChecks = (...statuses: string[]): InstanceUpdate => ({
   checks: statuses.map((status, i) => ({ id: `check-${i}`, status })),
@@ -161,4 +168,18 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'after a restore', cluster: 'restored', instances: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
   { name: 'after a restore, one of three back', cluster: 'restored', instances: ABC, updates: { a: {} }, shares: THIRDS, suspects: ['b', 'c'], withoutSuspects: ABC },
   { name: 'after a restore, two of three back', cluster: 'restored', instances: ABC, updates: { a: {}, b: {} }, shares: HALVES },
+
+  { name: 'no failover is set, none local', cluster: 'linked', instances: AB, remote: PQ, drained: AB, shares: {} },
+  { name: 'both regions healthy', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, shares: HALVES },
+  { name: 'none local', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, deregistered: AB, shares: REMOTE_HALVES },
+  { name: 'only local suspects', cluster: 'linked', instances: ABC, remote: PQ, regions: EAST_FIRST, timedOut: ABC, shares: REMOTE_HALVES },
+  { name: 'below the region minimum', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, regionMinimum: 2, drained: ['b'], shares: REMOTE_HALVES },
+  { name: 'both below the region minimum', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, regionMinimum: 3, shares: HALVES },
+  { name: 'evacuated, one copy at weight 0', cluster: 'linked', instances: AB, remote: PQ, regions: WEST_FIRST, updates: { q: ZERO }, shares: { p: 100 } },
+  { name: 'evacuated, local split at 0', cluster: 'linked', instances: ABX, remote: ['p', 'y'], regions: WEST_FIRST, split: 0, shares: { p: 50, y: 50 } },
+  { name: 'evacuation ended, split at 60', cluster: 'linked', instances: ABX, remote: ['y', 'z'], regions: [...WEST_FIRST, ...EAST_FIRST], split: 60, shares: { a: 20, b: 20, x: 60 } },
+  { name: 'all local at weight 0', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, updates: { a: ZERO, b: ZERO }, shares: HALVES },
+  { name: 'only stale copies', cluster: 'cut', instances: AB, remote: PQ, regions: EAST_FIRST, deregistered: AB, shares: REMOTE_HALVES, suspects: PQ },
+  { name: 'evacuated to a stale region', cluster: 'cut', instances: AB, remote: PQ, regions: WEST_FIRST, shares: HALVES },
+  { name: 'local suspects and stale copies', cluster: 'cut', instances: ABC, remote: PQ, regions: EAST_FIRST, timedOut: ABC, shares: THIRDS, suspects: ABC },
 ];

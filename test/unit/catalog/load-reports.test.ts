@@ -42,3 +42,11 @@ test('the calls to more services than a report holds are divided into batches', 
   const reports = Array.from({ length: CALL_REPORT_ROWS_MAX + 1 }, () => convert(1, 1)).flat();
   expect(toReportBatches(reports).map(({ length }) => length)).toEqual([CALL_REPORT_ROWS_MAX, 1]);
 });
+
+test('calls to another region count for neither version', () => {
+  const copy = { id: '@west:a', region: 'west', tags: { v: '8' } } as unknown as Instance;
+  const state = { instances: [copy], settings: { ...UNSET_SETTINGS, fields } };
+  expect(toServiceReports('web', [{ id: copy.id, calls: 3, failures: 3 }], state)).toEqual([
+    { service: 'web', instances: [expect.objectContaining({ id: copy.id })] },
+  ]);
+});

@@ -17,7 +17,7 @@ import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/respons
 import { getAgeHeader, getHttpChannel, send, sendJson } from '../response-writer.js';
 import { serializeInstance } from './instance-json.js';
 import { streamService } from './instance-stream.js';
-import { getPrincipal, type Request, type RequestParams, readDuration } from './request-params.js';
+import { getReader, type Request, type RequestParams, readDuration } from './request-params.js';
 import type { DiscoveryDeps } from './route-builders.js';
 import { wantsEventStream } from './sse-format.js';
 
@@ -34,7 +34,7 @@ export async function readService(
     throw invalidArgument('watch cannot be combined with after or wait: remove them');
   }
   const serviceState = await (wait === undefined
-    ? deps.catalogCache.read(c.req.param('service')!, getPrincipal(c))
+    ? deps.catalogCache.read(c.req.param('service')!, getReader(c))
     : waitForChange(c, deps, wait));
   return sendInstanceList(c, deps, { serviceState, filter, hasWaited: wait !== undefined });
 }
@@ -53,11 +53,10 @@ async function waitForChange(
   );
   try {
     const signal = AbortSignal.any([c.req.raw.signal, closing.signal]);
-    const serviceState = await catalogCache.waitForChange(
-      c.req.param('service')!,
-      getPrincipal(c),
-      { ...wait, signal },
-    );
+    const serviceState = await catalogCache.waitForChange(c.req.param('service')!, getReader(c), {
+      ...wait,
+      signal,
+    });
     closing.signal.throwIfAborted();
     await c.get('responseScheduler').wait();
     const tokenError = validate?.();
@@ -171,14 +170,10 @@ export async function pickInstance(
   const service = c.req.param('service')!;
   // Read the service without recording a poll. The client uses the picked instance immediately, so
   // a draining instance need not wait for its next request.
-  const { instances, settings, staleMs } = await catalogCache.waitForChange(
-    service,
-    getPrincipal(c),
-    {
-      after: 0,
-      waitMs: 0,
-    },
-  );
+  const { instances, settings, staleMs } = await catalogCache.waitForChange(service, getReader(c), {
+    after: 0,
+    waitMs: 0,
+  });
   const filter = parseInstanceFilter(query);
   const selector = withoutStates(filter);
   const matchingInstances = instances.filter((instance) => matchesFilter(instance, selector));

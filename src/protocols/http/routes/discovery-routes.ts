@@ -16,6 +16,7 @@ const FILTER = {
   state: stringListParam('STARTING, UP, DRAINING or DOWN'),
   zone: stringParam('only instances in this zone'),
   tag: stringListParam('NAME=VALUE; if repeated, all must match'),
+  region: stringParam('only this region, without failover: a name, local, or * for all'),
 };
 
 const INSTANCE_LIST_SCHEMA: JsonSchema = objectSchema({
@@ -53,6 +54,7 @@ export const INSTANCE_ROUTES: readonly Route<DiscoveryDeps>[] = [
     parameters: {
       zone: FILTER.zone,
       tag: FILTER.tag,
+      region: FILTER.region,
       key: stringParam(
         'routing key, such as a user ID; it sticks to one version during a traffic split',
       ),

@@ -16,6 +16,7 @@ const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {
   suspect: false,
   maintenance: [],
   annotations: {},
+  region: '',
 };
 let instanceFieldNames: readonly (keyof Instance)[] | undefined;
 

@@ -20,7 +20,7 @@ import { toJson } from '../../../rpc/proto-json.js';
 import { getAgeHeader } from '../response-writer.js';
 import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
 import { serializeInstance, serializeInstances } from './instance-json.js';
-import { getPrincipal, type Request } from './request-params.js';
+import { getPrincipal, getReader, type Request } from './request-params.js';
 import type { DiscoveryDeps } from './route-builders.js';
 import { formatSseEvent, parseLastEventId } from './sse-format.js';
 
@@ -35,7 +35,7 @@ export function streamService(
   const fail = (error: unknown) => stream.fail(isRollcallError(error) ? error : onFault(error));
   let flush = (): void => {};
   try {
-    const feed = deps.catalogCache.subscribe(c.req.param('service')!, getPrincipal(c), {
+    const feed = deps.catalogCache.subscribe(c.req.param('service')!, getReader(c), {
       filter,
       appliesRouting: true,
       resumeFrom,

@@ -52,7 +52,7 @@ export async function listTargets(
   const lines: (string | Buffer)[] = [];
   const { services, staleMs } = await readServices(c, catalogCache, service as string | undefined);
   for (const target of services) {
-    if (!target.instances.some(hasPort)) continue;
+    if (!target.instances.some(isTarget)) continue;
     lines.push(lines.length === 0 ? '[\n' : ',\n', await encodeTargets(target, context.deps));
   }
   const headers = {
@@ -61,6 +61,11 @@ export async function listTargets(
     ...getAgeHeader(staleMs),
   };
   return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
+}
+
+/** Each region scrapes its own instances, also during a failover. */
+function isTarget(instance: Instance): boolean {
+  return instance.region === undefined && hasPort(instance);
 }
 
 interface Service {
@@ -97,7 +102,7 @@ function encodeTargets(
   time: Pick<Time, 'defer'>,
 ): Promise<Buffer> {
   return bodies.get(instances, JSON.stringify(versions ?? null), () => {
-    const targets = instances.filter(hasPort);
+    const targets = instances.filter(isTarget);
     const routedInstances = effectiveInstances(targets, versions, { includeIdle: true });
     const serialize = ([i, routedInstance]: [number, Instance]) =>
       serializeTarget(targets[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);

@@ -5,6 +5,7 @@
 
 import type { Context } from 'hono';
 import type { Principal } from '../../../api/member-fanout.js';
+import type { InRegion } from '../../../catalog/catalog-reader.js';
 import type { Messages } from '../../../gen/index.js';
 import { parseDuration } from '../../../lib/duration.js';
 import { invalidArgument } from '../../../model/errors.js';
@@ -126,4 +127,9 @@ export function parseWriteCondition(c: Request): WriteCondition {
   if (revisionText === undefined)
     throw invalidArgument('if-match must be * or the etag of a previous read, such as "1234"');
   return Number(revisionText);
+}
+
+/** Returns the principal of a lookup, with the region that `?region=` names. */
+export function getReader(c: Request): InRegion<Principal> {
+  return { ...getPrincipal(c), region: c.req.query('region') };
 }

@@ -155,6 +155,23 @@ const SERVICE_ROUTES: readonly Route[] = [
   }),
 ];
 
+const REGION_ROUTES: readonly Route[] = [
+  operationRoute('GET /regions', 'the name of this region, and its links to others', {
+    rpc: 'Regions',
+    operation: CATALOG_OPERATIONS.Regions,
+  }),
+  operationRoute('PUT /regions/{region}', 'adds or replaces the link to a region', {
+    rpc: 'AddRegion',
+    query: ['actor', 'reason'],
+    operation: CATALOG_OPERATIONS.AddRegion,
+  }),
+  operationRoute('DELETE /regions/{region}', 'removes a link, with its copies', {
+    rpc: 'RemoveRegion',
+    query: ['actor', 'reason'],
+    operation: CATALOG_OPERATIONS.RemoveRegion,
+  }),
+];
+
 const HOST_ROUTES: readonly Route[] = [
   operationRoute('GET /hosts', 'hosts, with their agents and instances; ?host=NAME for one', {
     rpc: 'Hosts',
@@ -323,6 +340,7 @@ const OPERATOR_ROUTES: readonly Route[] = [
 export const ROUTES: readonly Route[] = [
   ...SERVICE_ROUTES,
   ...HOST_ROUTES,
+  ...REGION_ROUTES,
   ...PROMETHEUS_ROUTES,
   ...NODE_ROUTES,
   ...ACTIVITY_ROUTES,

@@ -6,7 +6,7 @@
  *
  * Invariant: a feed is running for every ZooKeeper watch that is set or pending on a path.
  */
-import { isInstancePath } from '../../../codec/instance.js';
+import { isInstanceOrCopyPath } from '../../../codec/instance.js';
 import {
   type EventBatch,
   type TreeEvent,
@@ -441,7 +441,7 @@ export class WatchRestorer {
     this.#lastSeenZxid = relativeZxid;
     this.#toRestore = [
       ...data.map((path) => {
-        return { path, kind: DATA, isAbsent: false, isInstance: isInstancePath(path) };
+        return { path, kind: DATA, isAbsent: false, isInstance: isInstanceOrCopyPath(path) };
       }),
       ...exist.map((path) => ({ path, kind: DATA, isAbsent: true })),
       ...child.map((path) => ({ path, kind: CHILDREN, isAbsent: false })),

@@ -110,6 +110,7 @@ function arbitraryValue(schema: Schema): fc.Arbitrary<unknown> {
 /** Valid request bodies, keyed by the last path segment of their operation. */
 const BODIES: Readonly<Record<string, object>> = {
   '{id}': { address: '10.0.0.1', port: 80, tags: { role: 'primary' } },
+  '{region}': { endpoints: ['127.0.0.1:1'], services: ['imported'] },
   primary: { id: 'a' },
   settings: { fields: { expected: '2' } },
   override: { action: 'drain', reason: 'test', for: '1h', force: true },
@@ -191,6 +192,7 @@ function buildValidRequests(session: number): GeneratedRequest[] {
     service: 'web',
     id: 'a',
     path: 'config',
+    region: 'west',
     session: `${session}`,
   };
   const toRequest = (operation: ApiOperation): GeneratedRequest => ({
