@@ -37,7 +37,7 @@ export class SimulatedCluster implements SimCluster {
   readonly #replaceListeners: (() => void)[] = [];
   readonly #addListeners: ((sim: SimMember) => void)[] = [];
 
-  constructor(world: World, swarm: Swarm) {
+  constructor(world: World, swarm: Swarm, clusterId = CLUSTER_ID) {
     const schedule = (ms: number, fn: () => void) => world.schedule(ms, fn);
     this.world = world;
     this.swarm = swarm;
@@ -46,7 +46,7 @@ export class SimulatedCluster implements SimCluster {
     const onFrameArrived: Traffic['arrived'] = (...frame) => this.traffic.arrived(...frame);
     this.network = new MemoryNetwork({ schedule, policy: this.#links, onFrameArrived });
     this.initialMembers = createInitialConfiguration(swarm, 1);
-    this.members = createMembers(this, swarm, CLUSTER_ID);
+    this.members = createMembers(this, swarm, clusterId);
     this.#activeMembers = this.members;
     this.recorder = new Recorder(() => world.nowMs());
   }

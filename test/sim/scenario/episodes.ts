@@ -43,7 +43,7 @@ function drawDuration(random: SeededRandom): number {
   return draw === 0 ? VERY_LONG_MS : random.pick(draw < 8 ? BRIEF_MS : LONG_MS);
 }
 
-function drawSome<T>(random: SeededRandom, items: readonly T[]): T[] {
+export function drawSome<T>(random: SeededRandom, items: readonly T[]): T[] {
   return shuffled(items, random)
     .slice(0, 1 + random.below(items.length))
     .sort();

@@ -83,18 +83,22 @@ export function awaitsFirstCheck(server: Server): boolean {
 
 /** Returns whether the cluster may take one of the service's instances for healthy. */
 export function mayHaveHealthyInstance(truth: Truth, { servers }: Service): boolean {
+  return servers.some(
+    (server) => mayLookHealthy(truth, server) && truth.drains.getServerState(server) !== 'drained',
+  );
+}
+
+export function mayLookHealthy(truth: Truth, server: Server): boolean {
   // The only member that has a route may be the one that probes the server.
-  const mayPassProbe = (server: Server) =>
+  const mayPassProbe =
     server.kind === 'consul-probe' &&
     truth.reachesQuorum(server.host) &&
     respondToCheck(server) === 'ok';
-  return servers.some(
-    (server) =>
-      (getPeriod(server).condition === 'passing' ||
-        mayPassProbe(server) ||
-        isFaultHidden(server) ||
-        server.isRestored) &&
-      truth.drains.getServerState(server) !== 'drained',
+  return (
+    getPeriod(server).condition === 'passing' ||
+    mayPassProbe ||
+    isFaultHidden(server) ||
+    server.isRestored
   );
 }
 

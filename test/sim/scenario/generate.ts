@@ -1,10 +1,12 @@
 /**
  * Generates the scenario of a seed: services and callers at time 0, then 20 to 50 operations. In most
- * seeds, one service has up to three releases beside them.
+ * seeds, one service has up to three releases beside them. An odd seed has two or three regions
+ * instead, each with two services and a share of the operations, so that it costs about the same.
  */
 
 import { SeededRandom, shuffled } from '../world.js';
 import { EPISODES, type Plan } from './episodes.js';
+import { drawLinks, planLinks } from './region-episodes.js';
 import { planReleases, type Track } from './releases.js';
 import {
   AGENT_HOSTS,
@@ -13,6 +15,7 @@ import {
   getServiceName,
   type Kind,
   type Operation,
+  REGIONS,
   type Scenario,
   SERVER_HOSTS,
   type ServerSpec,
@@ -49,10 +52,36 @@ const LARGE_SERVICE = 30;
 export function generateScenario(seed: number): Scenario {
   const random = new SeededRandom(seed);
   const isSecured = random.below(3) === 0;
-  const plan = new ScenarioPlan(random, isSecured);
+  if (seed % 2 === 1) return { seed, isSecured, ...generateRegions(random, isSecured) };
+  const databases = random.below(3) > 0 ? [DATABASE] : [];
+  const plan = new ScenarioPlan(random, isSecured, [
+    ...shuffled(SERVICES, random).slice(0, 3),
+    ...databases,
+  ]);
   for (const [i, service] of plan.services.entries())
     addService(plan, service, i === 0 && random.below(4) === 0);
   const released = random.pick(plan.services.filter((service) => service !== DATABASE));
+  return { seed, isSecured, steps: planOperations(plan, released, 1) };
+}
+
+function generateRegions(random: SeededRandom, isSecured: boolean) {
+  const regions = REGIONS.slice(0, random.pick([2, 2, 3]));
+  const [released, other] = shuffled(SERVICES, random) as [string, string];
+  const services = [released, random.pick([other, DATABASE, DATABASE])];
+  const steps = regions.flatMap((region): Step[] => {
+    const plan = new ScenarioPlan(random, isSecured, services);
+    for (const service of services)
+      addService(plan, service, service !== DATABASE && random.below(16) === 0);
+    return planOperations(plan, released, regions.length).map((step) => ({ ...step, region }));
+  });
+  const links = drawLinks(random, regions, services);
+  steps.push(...planLinks(random, links, steps, DATABASE));
+  return { links, steps: steps.sort((a, b) => a.atMs - b.atMs) };
+}
+
+/** Adds the episodes and releases of one region, and returns all its steps. */
+function planOperations(plan: ScenarioPlan, released: string, regionCount: number): Step[] {
+  const { random } = plan;
   const releases = random.below(4) > 0 ? planReleases(plan, released) : undefined;
   const episodeSteps: Step[] = [];
   // Swarm testing: a seed leaves out some episodes, so that it repeats the others.
@@ -64,7 +93,7 @@ export function generateScenario(seed: number): Scenario {
   const advanceReleases = createTrackRunner(plan, releases);
   // In some seeds, the first rollout has the cluster to itself.
   if (releases !== undefined) plan.nowMs += random.pick([0, 0, 20_000, 45_000]);
-  for (let i = 0; i < 2 * OPERATIONS_MAX && episodeSteps.length < target; i++) {
+  for (let i = 0; i < 2 * OPERATIONS_MAX && episodeSteps.length < target / regionCount; i++) {
     advanceReleases(plan.nowMs);
     const [episode] = random.pick(EPISODES);
     const count = plan.steps.length;
@@ -77,8 +106,7 @@ export function generateScenario(seed: number): Scenario {
   }
   advanceReleases(Number.MAX_VALUE);
   const excess = episodeSteps.slice(OPERATIONS_MAX);
-  const steps = plan.steps.filter((step) => !excess.includes(step)).sort((a, b) => a.atMs - b.atMs);
-  return { seed, isSecured, steps };
+  return plan.steps.filter((step) => !excess.includes(step)).sort((a, b) => a.atMs - b.atMs);
 }
 
 /** Returns a function that adds the track's steps up to a time, and moves the plan to that time. */
@@ -126,13 +154,10 @@ class ScenarioPlan implements Plan {
   #servers: ServerSpec[] = [];
   #serverCount = 0;
 
-  constructor(random: SeededRandom, isSecured: boolean) {
+  constructor(random: SeededRandom, isSecured: boolean, services: readonly string[]) {
     this.random = random;
-    this.database = random.below(3) > 0 ? DATABASE : undefined;
-    this.services = [
-      ...shuffled(SERVICES, random).slice(0, 3),
-      ...(this.database ? [DATABASE] : []),
-    ];
+    this.database = services.find((service) => service === DATABASE);
+    this.services = services;
     // The simulated ZooKeeper client has no credentials.
     const kinds = [
       ...ALL_KINDS.filter((kind) => !isSecured || kind !== 'zookeeper'),

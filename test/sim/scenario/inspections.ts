@@ -1,5 +1,5 @@
 /**
- * The invariants that judge reports: F, H, and the part of E that concerns listings. They run at
+ * The invariants that judge reports: F, H, and the parts of E and I that concern listings. They run at
  * each quiet point, when everything has settled. To add one, append it to `INSPECTION_RULES`.
  */
 import { readFileSync } from 'node:fs';
@@ -11,10 +11,13 @@ import {
   isCallerBound,
   isHealthy,
   isServing,
+  type Observation,
   type Violation,
 } from './invariants.js';
 import { isEstablished } from './operations/claims.js';
-import { CALLER_HOSTS } from './scenario.js';
+import { listPossibleRegions, mayBeUp } from './region-capacity.js';
+import { followsFailover } from './region-invariants.js';
+import { CALLER_HOSTS, type Region } from './scenario.js';
 import { serveConsul } from './system/consul.js';
 import type { System } from './system/system.js';
 import { getEndpoint, getName, type Service } from './truth/servers.js';
@@ -38,6 +41,8 @@ interface Reports {
   readonly unhealthy: readonly string[];
   /** The reason in the health metric, by service. */
   readonly reasons: ReadonlyMap<string, string>;
+  /** The number of instances that are UP in the metric, by service. */
+  readonly upCounts: ReadonlyMap<string, number>;
   /** The phase of each service's rollout, in `rollcall status` and in the metric. */
   readonly phases: Readonly<Record<'status' | 'metric', ReadonlyMap<string, string>>>;
   /** The names that `rollcall hosts` lists. */
@@ -56,6 +61,8 @@ const INSPECTION_RULES: readonly InspectionRule[] = [
   { invariant: 'F', rule: 'unreported-claim', check: findUnreportedClaim },
   { invariant: 'F', rule: 'unreported-rollout', check: findUnreportedRollout },
   { invariant: 'H', rule: 'unreported-shortage', check: findUnreportedShortage },
+  { invariant: 'I', rule: 'unreported-failover', check: findUnreportedFailover },
+  { invariant: 'I', rule: 'copy-as-capacity', check: findCountedCopy },
 ];
 
 /** The findings count only if `isUnchanged` still returns true when all reports have been read. */
@@ -81,7 +88,7 @@ async function readReports(system: System): Promise<Reports | undefined> {
     members.request(host, name, ({ consul }) =>
       serveConsul(consul, { route: 'GET /v1/catalog/nodes' }, host.address),
     ),
-    system.outsideTime(createSnapshotReader(member, world)),
+    system.run.outsideTime(createSnapshotReader(member, world)),
   ]);
   // `status` fails while a member is down, but prints its report.
   const { unhealthy, rollouts }: Record<string, { service: string }[] | null> = JSON.parse(
@@ -99,6 +106,11 @@ async function readReports(system: System): Promise<Reports | undefined> {
     unhealthy: unhealthy.map(({ service }) => service),
     reasons: new Map(
       samples.map(({ labels }) => [String(labels!.service), String(labels!.reason)]),
+    ),
+    upCounts: new Map(
+      METRIC_TABLE.instances!.values(snapshot)
+        .filter(({ labels }) => labels!.state === 'UP')
+        .map(({ labels, value }) => [String(labels!.service), value]),
     ),
     hosts: JSON.parse(hosts.stdout).map(({ host }: { host: string }) => host),
     consulNodes: nodes?.status === 200 ? JSON.parse(String(nodes.body)) : [],
@@ -126,9 +138,19 @@ function findDuplicateHost({ truth }: System, { hosts, consulNodes }: Reports): 
   return undefined;
 }
 
+/** Omits the callers whose calls may be, or may just have been, another region's to report. */
 function listCurrentObservations({ truth, observations }: System) {
+  const isLocal = (observation: Observation): boolean => {
+    const { caller, endpoints } = observation;
+    if (!followsFailover(observation)) return caller.from === undefined;
+    const isSteady = (region: Region) =>
+      region === truth.region || truth.links.get(region)!.state === 'stale';
+    const regions = listPossibleRegions(truth, truth.getService(caller.service));
+    return regions.every(isSteady) && endpoints.every((it) => truth.locate(it) === truth);
+  };
   return [...observations.values()].filter(
-    (it) => it.atMs > truth.nowMs() - OBSERVATION_AGE_MS_MAX && isCallerBound(truth, it),
+    (it) =>
+      it.atMs > truth.nowMs() - OBSERVATION_AGE_MS_MAX && isCallerBound(truth, it) && isLocal(it),
   );
 }
 
@@ -201,6 +223,30 @@ function findUnreportedShortage(system: System, reports: Reports): string | unde
     const silence = idle && findSilence(service, reports);
     if (silence)
       return `${endpoints.length} servers have the load of ${peak} while ${getName(idle)} is idle, but ${silence}`;
+  }
+  return undefined;
+}
+
+function findUnreportedFailover(
+  { truth }: System,
+  { unhealthy, reasons }: Reports,
+): string | undefined {
+  for (const service of truth.services.values()) {
+    const [{ name }, regions] = [service, listPossibleRegions(truth, service)];
+    if (!regions.includes(truth.region) && !unhealthy.includes(name))
+      return `${name} has failed over, but rollcall status does not list it`;
+    if (regions.join() === truth.region && reasons.get(name) === 'failed_over')
+      return `${name} has not failed over, but its health says so`;
+  }
+  return undefined;
+}
+
+function findCountedCopy({ truth }: System, { upCounts }: Reports): string | undefined {
+  for (const name of new Set([...truth.links.values()].flatMap(({ services }) => services))) {
+    const { length } = truth.getService(name).servers.filter((server) => mayBeUp(truth, server));
+    const count = upCounts.get(name) ?? 0;
+    if (count > length)
+      return `the metric has ${count} instances of ${name} UP, but the region has at most ${length}`;
   }
   return undefined;
 }

@@ -30,7 +30,7 @@ import { PROPAGATION_MS, SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
 import type { Versions } from './truth/versions.js';
 
-export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F' | 'G' | 'H';
+export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F' | 'G' | 'H' | 'I';
 
 export interface Violation {
   readonly invariant: Invariant;
@@ -52,6 +52,8 @@ export interface Observation {
   readonly isComplete: boolean;
   /** False if the caller cannot reach a quorum, or has asked a member that is outside it. */
   readonly reachesQuorum: boolean;
+  /** True if the caller can tell that one of the endpoints is not a suspect. */
+  readonly hasConfirmedTarget?: boolean;
 }
 
 interface Call extends Observation {
@@ -124,9 +126,9 @@ export function isCallerBound(truth: Truth, { reachesQuorum, startedAtMs }: Obse
   return reachesQuorum && truth.isClusterSettled && truth.nowMs() >= startedAtMs + SETTLE_MS;
 }
 
-export function describeCaller({ service, via, host, version, role }: CallerSpec): string {
+export function describeCaller({ service, via, host, version, role, from }: CallerSpec): string {
   const filter = role ?? (version && `version ${version}`);
-  return `the ${via} caller of ${service}${filter ? ` (${filter})` : ''} on ${host}`;
+  return `the ${via} caller of ${service}${from ? `@${from}` : ''}${filter ? ` (${filter})` : ''} on ${host}`;
 }
 
 /** Returns whether the cluster must know the server, and no operator has taken it out. */
@@ -161,27 +163,26 @@ export function isHealthy(server: Server): boolean {
   return getPeriod(server).condition === 'passing' && respondToCall(server) === 'ok';
 }
 
+export function matchesTags({ version, role }: Server, caller: CallerSpec): boolean {
+  return version === (caller.version ?? version) && role === (caller.role ?? role);
+}
+
 function toCall(truth: Truth, observation: Observation): Call {
   const { caller, endpoints } = observation;
   const service = truth.getService(caller.service);
   const matches = (server: Server) =>
     caller.role === 'primary'
       ? server === truth.getPrimary(service).server
-      : server.version === (caller.version ?? server.version) &&
-        server.role === (caller.role ?? server.role);
+      : matchesTags(server, caller);
   const candidates = service.servers.filter(
     (server) => matches(server) && isCandidate(truth, server),
-  );
-  const targets = endpoints.flatMap(
-    (endpoint) =>
-      truth.getServersAt(endpoint).findLast((server) => server.service === service) ?? [],
   );
   return {
     ...observation,
     truth,
     service,
     versions: truth.getVersions(service),
-    targets,
+    targets: truth.listTargets(service, endpoints),
     candidates,
     eligible: candidates.filter(isHealthy),
   };

@@ -121,6 +121,7 @@ function updateHistory(truth: Truth, service: Service, rollout: Rollout, history
     history.waitingSinceMs = nowMs;
   history.mayLackReports ||=
     !truth.isClusterIntact ||
+    nowMs < versions.failedOverAtMs + SETTLE_MS ||
     CALLER_HOSTS.map((name) => truth.hosts.get(name)!).some(
       ({ isAgentRunning, changedAtMs }) => !isAgentRunning || nowMs < changedAtMs + SETTLE_MS,
     );
@@ -136,7 +137,10 @@ function updateHistory(truth: Truth, service: Service, rollout: Rollout, history
   const mayLackBaseline =
     rollout.weight === 0 && (history.mayLackReports || history.oldCount.min === 0);
   history.hasFaultyBaseline ||=
-    mayLackBaseline || rollout.oldVersions.some(hasFailed) || !service.servers.some(isReference);
+    nowMs < versions.failedOverAtMs + SETTLE_MS ||
+    mayLackBaseline ||
+    rollout.oldVersions.some(hasFailed) ||
+    !service.servers.some(isReference);
   // Old servers with weight 0 cannot share the traffic with the new ones.
   const mayBeWeightless =
     !service.servers.some(isReference) && service.servers.some(({ weight }) => weight === 0);

@@ -18,6 +18,18 @@ export type Kind =
   | 'agent-file'
   | 'agent-consul';
 
+export const REGIONS = ['east', 'west', 'south'] as const;
+export type Region = (typeof REGIONS)[number];
+/** The region of a step that names none, and the only one in a scenario without links. */
+export const HOME_REGION: Region = 'east';
+
+export interface LinkSpec {
+  /** The region that imports. */
+  readonly region: Region;
+  readonly from: Region;
+  readonly services: readonly string[];
+}
+
 export type Role = 'primary' | 'replica';
 
 /** A fault that only calls reveal: all fail, every second one hangs, or all are slow. */
@@ -47,12 +59,15 @@ export interface CallerSpec {
   /** Restricts the calls to one version. */
   readonly version?: number;
   readonly role?: Role;
+  /** The region that the lookup names. */
+  readonly from?: Region;
 }
 
 export interface Settings {
   readonly minimumHealthy: number;
   readonly suspectTimeoutMs: number;
   readonly failOpen: boolean;
+  readonly failover?: { readonly regions: readonly Region[]; readonly minimum: number };
 }
 
 type DrainTarget = { readonly server: string } | { readonly host: string };
@@ -75,6 +90,8 @@ export interface OperationArguments {
   clone: { host: string; as: string; keepsName: boolean; forMs: number };
   /** Cuts the routes between the hosts and the members. */
   cut: { hosts: readonly string[]; members: readonly string[]; forMs: number };
+  /** Cuts the routes of a link to these remote members. With all of them, calls fail too. */
+  'cut-wan': { from: Region; members: readonly string[]; forMs: number };
   isolate: { member: string; forMs: number };
   'stop-member': { member: string; cause: 'kill' | 'power'; forMs: number };
   backup: object;
@@ -107,13 +124,15 @@ export type OperationName = keyof OperationArguments;
 export type Operation<Name extends OperationName = OperationName> = {
   [N in Name]: { readonly do: N } & Readonly<OperationArguments[N]>;
 }[Name];
-export type Step = { readonly atMs: number } & Operation;
+export type Step = { readonly atMs: number; readonly region?: Region } & Operation;
 
 export interface Scenario {
   /** Seeds the delays and the random choices of members and clients. */
   readonly seed: number;
   /** If true, access rules are enforced, and every program has a token. */
   readonly isSecured: boolean;
+  /** They exist before time 0. Each of their regions has its own members, hosts and tokens. */
+  readonly links?: readonly LinkSpec[];
   /** In order of time. */
   readonly steps: readonly Step[];
 }
@@ -126,6 +145,15 @@ export const SERVER_HOSTS = [...AGENT_HOSTS, 'h5'];
 export const CALLER_HOSTS = ['c1', 'c2'];
 /** The name of the token that all agents share. Each service has a token of its own name. */
 export const AGENT_TOKEN = 'agents';
+/** The name of the token with which other regions import. */
+export const LINK_TOKEN = 'links';
+
+export function listRegions({ links = [] }: Scenario): Region[] {
+  return REGIONS.filter(
+    (name) =>
+      name === HOME_REGION || links.some(({ region, from }) => name === region || name === from),
+  );
+}
 
 export function getServiceName(server: string): string {
   return server.split('/')[0]!;

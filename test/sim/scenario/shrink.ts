@@ -1,6 +1,6 @@
 /** Shrinks a failing scenario by delta debugging, for as long as it has a similar violation. */
 import type { Violation } from './invariants.js';
-import { getServiceName, type Scenario, type Step } from './scenario.js';
+import { getServiceName, HOME_REGION, listRegions, type Scenario, type Step } from './scenario.js';
 import { type RunLimits, runScenario } from './simulation.js';
 import { SETTLE_MS } from './truth/timing.js';
 
@@ -54,6 +54,11 @@ export async function shrink(
   const isOtherService = (step: Step) => ![undefined, service].includes(getService(step));
   if (service !== undefined)
     await attemptWithout((step) => step.do === 'call' && isOtherService(step));
+  for (const name of failure.scenario.links ? listRegions(failure.scenario) : [])
+    await attempt({
+      links: failure.scenario.links!.filter(({ region, from }) => region !== name && from !== name),
+      steps: getSteps().filter(({ region = HOME_REGION }) => region !== name),
+    });
   for (const recentMs of RECENT_MS) {
     const fromMs = failure.violation.atMs - recentMs;
     if (fromMs > PAUSE_MS && (await attempt({ steps: dropEarlySteps(getSteps(), fromMs) }))) break;
@@ -73,12 +78,13 @@ export async function shrink(
   return failure;
 }
 
-/** Of the steps before `fromMs`, keeps those that start a server or a caller, at time 0. */
+/** Of the steps before `fromMs`, keeps those that start a server, a caller or failover, at time 0. */
 function dropEarlySteps(steps: readonly Step[], fromMs: number): Step[] {
   return steps.flatMap((step) => {
     if (step.atMs >= fromMs)
       return { ...step, atMs: step.atMs - Math.floor(fromMs / 1_000) * 1_000 + PAUSE_MS };
-    return step.do === 'start' || step.do === 'call' ? { ...step, atMs: 0 } : [];
+    const isPolicy = step.do === 'set' && step.atMs === 0;
+    return step.do === 'start' || step.do === 'call' || isPolicy ? { ...step, atMs: 0 } : [];
   });
 }
 

@@ -1,6 +1,6 @@
 /**
  * Runs a scenario: production members, agents, servers, callers and commands in virtual time,
- * beside a ground truth. It checks that calls reach a server that can respond (invariants A to H in
+ * beside a ground truth. It checks that calls reach a server that can respond (invariants A to I in
  * docs/internals/guarantees.md).
  */
 import '../../../src/client/registration/periodic-checks.js';
@@ -12,12 +12,18 @@ import {
   AGENT_TOKEN,
   CALLER_HOSTS,
   getServiceName,
+  HOME_REGION,
+  LINK_TOKEN,
+  listRegions,
   type Scenario,
   SERVER_HOSTS,
 } from './scenario.js';
 import { trace } from './system/program.js';
 import { observeRollouts } from './system/rollout-observer.js';
+import { Run } from './system/run.js';
 import { ADMIN_TOKEN, System } from './system/system.js';
+import { addLink, runImporters } from './system/wan.js';
+import { SETTLE_MS } from './truth/timing.js';
 
 /** The time for the first election, and for the agents to connect. */
 const STARTUP_MS = 2_000;
@@ -27,7 +33,7 @@ const POLL_MS = 250;
 const CALLER_NETWORK = '10.9.0';
 
 /** The times of the violations count from the scenario's time 0. */
-export type ScenarioResult = Pick<System, 'cluster' | 'violations'>;
+export type ScenarioResult = Pick<System, 'cluster'> & Pick<Run, 'violations'>;
 
 export interface RunLimits {
   /** Ends the run at the first violation for which it returns true. */
@@ -40,29 +46,43 @@ export async function runScenario(
   scenario: Scenario,
   { isFinal = () => false, untilMs }: RunLimits = {},
 ): Promise<ScenarioResult> {
-  const system = new System(scenario);
+  const run = new Run(scenario.seed);
+  for (const region of listRegions(scenario))
+    run.systems.set(region, new System(run, region, scenario));
+  const systems = [...run.systems.values()];
+  const [home, ...others] = systems as [System, ...System[]];
   let [startMs, isOver] = [0, false];
-  const run = async (): Promise<void> => {
-    await setUp(system, scenario);
-    startMs = system.world.nowMs();
-    const steps = runSteps(system, scenario);
-    await (untilMs === undefined ? steps : Promise.race([steps, system.sleep(untilMs)]));
+  const runAllSteps = async (): Promise<void> => {
+    await Promise.all(systems.map((system) => runSteps(system, scenario)));
+    // A region's last quiet point does not wait for its links.
+    if (others.length > 0) await home.sleep(SETTLE_MS + QUIET_MS);
+  };
+  const runToEnd = async (): Promise<void> => {
+    await Promise.all(systems.map((system) => setUp(system, scenario)));
+    for (const link of scenario.links ?? []) await addLink(run.systems.get(link.region)!, link);
+    startMs = run.world.nowMs();
+    const steps = runAllSteps();
+    await (untilMs === undefined ? steps : Promise.race([steps, home.sleep(untilMs)]));
     isOver = true;
   };
-  system.spawn(run());
-  await system.runUntil(() => isOver || system.violations.some(isFinal));
-  const violations = system.violations.map((found) => ({ ...found, atMs: found.atMs - startMs }));
-  return { cluster: system.cluster, violations };
+  run.spawn(runToEnd());
+  await run.runUntil(() => isOver || run.violations.some(isFinal));
+  home.cluster.problems.push(...others.flatMap(({ cluster }) => cluster.problems));
+  const violations = run.violations.map((found) => ({ ...found, atMs: found.atMs - startMs }));
+  return { cluster: home.cluster, violations };
 }
 
 async function setUp(system: System, scenario: Scenario): Promise<void> {
   const { truth } = system;
   for (const [i, name] of SERVER_HOSTS.entries()) {
     const agentName = AGENT_HOSTS.includes(name) ? name : undefined;
-    truth.addHost({ name, address: `10.1.0.${i + 1}`, agentName, isClone: false });
+    truth.addHost({ name, address: `${truth.network}.0.${i + 1}`, agentName, isClone: false });
   }
   for (const [i, name] of CALLER_HOSTS.entries())
     truth.addHost({ name, address: `${CALLER_NETWORK}.${i + 1}`, agentName: name, isClone: false });
+  for (const other of system.run.systems.values())
+    if (other !== system) truth.peers.push(other.truth);
+  if (truth.peers.length > 0) runImporters(system);
   observeRollouts(system);
   system.members.update();
   await system.sleep(STARTUP_MS);
@@ -72,7 +92,7 @@ async function setUp(system: System, scenario: Scenario): Promise<void> {
 }
 
 async function enforceAccessRules(
-  { operator, tokens }: System,
+  { operator, tokens, truth }: System,
   { steps }: Scenario,
 ): Promise<void> {
   const run = async (line: string): Promise<string> => {
@@ -86,26 +106,31 @@ async function enforceAccessRules(
     steps.flatMap((step) => (step.do === 'start' ? getServiceName(step.server) : [])),
   ))
     tokens.set(service, await run(`token create --service ${service}`));
+  if (truth.peers.length > 0) {
+    await run('role importer "read *"');
+    tokens.set(LINK_TOKEN, await run(`token create ${LINK_TOKEN} --role importer`));
+  }
   await run('role reporter "read *" "report *"');
   await run(`grant ip:${CALLER_NETWORK}.0/24 reporter`);
   await run('mode enforce --allow-unauthenticated-peers');
 }
 
 /** Starts each step at its time, inspects at each quiet point, and ends with the last of those. */
-async function runSteps(system: System, { steps }: Scenario): Promise<void> {
+async function runSteps(system: System, scenario: Scenario): Promise<void> {
   const { world, truth } = system;
+  const steps = scenario.steps.filter(({ region = HOME_REGION }) => region === truth.region);
   let remaining = steps.length;
   let changeCount = 0;
   for (const step of steps)
     world.schedule(step.atMs, () => {
-      trace(world, `>>> ${describeOperation(step)}`);
+      trace(world, `>>> ${system.prefix}${describeOperation(step)}`);
       world.count(`operation ${step.do}`);
       changeCount++;
       const end = (): void => {
         remaining--;
         changeCount++;
       };
-      system.spawn(runOperation(system, step).then(end));
+      system.run.spawn(runOperation(system, step).then(end));
     });
   const listVersions = () => [...truth.services.values()].map((it) => truth.getVersions(it));
   const countChanges = () => listVersions().reduce((sum, { log }) => sum + log.length, changeCount);

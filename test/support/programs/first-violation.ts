@@ -10,7 +10,7 @@ const scenario = process.argv[3] as Scenario | undefined;
 /** Returns the invariant violations of one seed. An exception counts as a violation too. */
 async function findViolations(seed: number): Promise<readonly string[]> {
   try {
-    return (await runSeed({ seed, scenario, ...RUN })).problems;
+    return (await runSeed({ seed, scenario, skipsShrinking: true, ...RUN })).problems;
   } catch (error) {
     return [error instanceof Error ? String(error.stack) : String(error)];
   }

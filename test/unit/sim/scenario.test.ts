@@ -32,12 +32,12 @@ test('the beginning of a generated scenario violates nothing, and runs the same 
   expect(await run()).toEqual(first);
 });
 
-test('a seed generates 20 to 50 operations after those of time 0, besides its releases', () => {
+test('a seed generates 20 to 50 operations after those of time 0, besides its releases and links', () => {
   for (let seed = 1; seed <= 100; seed++) {
-    const { steps } = generateScenario(seed);
+    const { steps, links } = generateScenario(seed);
     const { length } = steps.filter(({ atMs }) => atMs > 0);
     expect(length, `seed ${seed}`).toBeGreaterThanOrEqual(20);
-    if (steps.every((step) => step.do !== 'rollout'))
+    if (links === undefined && steps.every((step) => step.do !== 'rollout'))
       expect(length, `seed ${seed}`).toBeLessThanOrEqual(50);
   }
 });

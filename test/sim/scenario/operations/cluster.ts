@@ -2,6 +2,7 @@
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { restore, takeBackup } from '../system/backups.js';
 import type { System } from '../system/system.js';
+import { updateWanRoutes } from '../system/wan.js';
 import { getPeriod, type Service } from '../truth/servers.js';
 import { RESTORE_SETTLE_MS } from '../truth/timing.js';
 import type { Truth } from '../truth/truth.js';
@@ -11,13 +12,28 @@ const RESTORE_DOWNTIME_MS = 3_000;
 const POLL_MS = 100;
 
 export const CLUSTER_OPERATIONS: Definitions<
-  'cut' | 'isolate' | 'stop-member' | 'backup' | 'restore'
+  'cut' | 'cut-wan' | 'isolate' | 'stop-member' | 'backup' | 'restore'
 > = {
   cut: {
     describe: ({ hosts, members, forMs }) =>
       `the routes between ${hosts.join(', ')} and ${members.join(', ')} fail for ${formatSeconds(forMs)}`,
     run: (system, { hosts, members, forMs }) =>
       injectFault(system, system.truth.cuts, { hosts, members }, forMs),
+  },
+  'cut-wan': {
+    describe: ({ from, members, forMs }) =>
+      `the routes to ${members.join(', ')} of ${from} fail for ${formatSeconds(forMs)}`,
+    async run(system, { from, members, forMs }) {
+      const [link, cut] = [system.truth.links.get(from), { members }];
+      if (link === undefined) return;
+      link.beginChange();
+      link.cuts.add(cut);
+      updateWanRoutes(system, from);
+      await system.sleep(forMs);
+      link.beginChange();
+      link.cuts.delete(cut);
+      updateWanRoutes(system, from);
+    },
   },
   isolate: {
     describe: ({ member, forMs }) =>
@@ -37,7 +53,7 @@ export const CLUSTER_OPERATIONS: Definitions<
     describe: () => 'rollcall backup save',
     run(system) {
       // A member that stops during the backup never ends it.
-      system.spawn(
+      system.run.spawn(
         backUp(system).catch((error) => isRollcallError(error) || Promise.reject(error)),
       );
     },
@@ -92,7 +108,7 @@ async function backUp(system: System): Promise<void> {
   if (operator.startedCount !== startedCount || !versions.every(({ isSettled }) => isSettled))
     return;
   system.restoreBackup = async () => {
-    const restored = await system.outsideTime(() => restore(blocks, world));
+    const restored = await system.run.outsideTime(() => restore(blocks, world));
     while (operator.runningCount > 0) await system.sleep(POLL_MS);
     world.count('restores');
     system.cluster.replace('power', restored);

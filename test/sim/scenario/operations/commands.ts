@@ -172,11 +172,18 @@ async function runPromote(system: System, { server: name }: Operation<'promote'>
     primary.replace(predecessor, server, truth.nowMs());
 }
 
-function toFlags({ minimumHealthy, suspectTimeoutMs, failOpen }: Partial<Settings>): string {
+function toFlags({
+  minimumHealthy,
+  suspectTimeoutMs,
+  failOpen,
+  failover,
+}: Partial<Settings>): string {
   return [
     minimumHealthy !== undefined && `--minimum-healthy ${minimumHealthy}`,
     suspectTimeoutMs !== undefined && `--suspect-timeout ${formatSeconds(suspectTimeoutMs)}`,
     failOpen !== undefined && `--fail-open ${failOpen ? 'on' : 'off'}`,
+    failover &&
+      `--field regions=${failover.regions.join()} --field regionMinimum=${failover.minimum}`,
   ]
     .filter(Boolean)
     .join(' ');
@@ -188,6 +195,7 @@ async function runSet(
 ): Promise<void> {
   const { truth } = system;
   const service = truth.getService(name);
+  if (settings.failover?.regions.some((region) => !truth.canLookUp(name, region))) return;
   const fields = Object.keys(settings);
   if (fields.some((field) => service.changingSettings.has(field))) return;
   for (const field of fields) service.changingSettings.add(field);
@@ -199,6 +207,7 @@ async function runSet(
     settings.suspectTimeoutMs ?? Number.POSITIVE_INFINITY,
   );
   service.settings = { ...service.settings, ...settings, suspectTimeoutMs };
+  if (settings.failover) service.failoverSetAtMs = truth.nowMs();
   for (const field of fields) service.changingSettings.delete(field);
   truth.changeService(service);
 }

@@ -39,7 +39,7 @@ export const HOST_OPERATIONS: Definitions<'reboot' | 'stop-agent' | 'clone'> = {
       const { truth } = system;
       const original = truth.hosts.get(name)!;
       if (truth.hosts.has(as) || original.agentName === undefined) return;
-      const address = `10.1.1.${truth.hosts.size}`;
+      const address = `${truth.network}.1.${truth.hosts.size}`;
       const clone = truth.addHost({
         name: as,
         address,

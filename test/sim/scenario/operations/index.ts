@@ -3,7 +3,13 @@
  * directory, and an episode that uses it to `episodes.ts`.
  */
 
-import type { Operation, OperationName, Scenario } from '../scenario.js';
+import {
+  HOME_REGION,
+  type Operation,
+  type OperationName,
+  type Scenario,
+  type Step,
+} from '../scenario.js';
 import type { System } from '../system/system.js';
 import { CLUSTER_OPERATIONS } from './cluster.js';
 import { COMMAND_OPERATIONS } from './commands.js';
@@ -32,7 +38,15 @@ export function describeOperation<Name extends OperationName>(operation: Operati
 }
 
 /** Returns one line for each step, such as "t=12s rollcall drain --host h2". */
-export function describeScenario({ isSecured, steps }: Scenario): string[] {
-  const lines = steps.map((step) => `t=${formatSeconds(step.atMs)} ${describeOperation(step)}`);
-  return isSecured ? ['rollcall access mode enforce', ...lines] : lines;
+export function describeScenario({ isSecured, links = [], steps }: Scenario): string[] {
+  const getPrefix = ({ region = HOME_REGION }: Step) => (links.length > 0 ? `${region}: ` : '');
+  return [
+    ...(isSecured ? ['rollcall access mode enforce'] : []),
+    ...links.map(
+      ({ region, from, services }) => `${region} imports ${services.join(', ')} from ${from}`,
+    ),
+    ...steps.map(
+      (step) => `t=${formatSeconds(step.atMs)} ${getPrefix(step)}${describeOperation(step)}`,
+    ),
+  ];
 }

@@ -75,12 +75,12 @@ async function runCommand(system: System, command: Command): Promise<void> {
   if (command.do === 'undo' && command.ifHeld && !versions.rolloutInProgress?.isHeld) return;
   const ended = runAndCheck(system, service, command);
   if (command.do !== 'rollout' && command.do !== 'resume') return ended;
-  system.spawn(ended);
+  system.run.spawn(ended);
   await Promise.race([ended, system.sleep(STEP_MS)]);
   // A rollout that is held for unhealthy instances may still be rolled back.
   for (let heldMs = 0; heldMs < PROGRESS_DEADLINE_MS; await system.sleep(POLL_MS)) {
     const rollout = versions.rolloutInProgress;
-    if (rollout?.state !== 'running' || system.violations.length > 0) return;
+    if (rollout?.state !== 'running' || system.run.violations.length > 0) return;
     if (rollout.isHeld) heldMs += POLL_MS;
   }
 }

@@ -6,7 +6,8 @@ import { ProxyError } from '../../../../src/agent/proxy/proxy-error.js';
 import type { Instance } from '../../../../src/client/index.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import type { DnsClient } from '../../../../src/protocols/dns/client-limiter.js';
-import { checkObservation, describeCaller, type Observation } from '../invariants.js';
+import { describeCaller, type Observation } from '../invariants.js';
+import { checkCall } from '../region-invariants.js';
 import type { CallerSpec } from '../scenario.js';
 import type { Host } from '../truth/servers.js';
 import { SLOW_LATENCY_MS } from '../truth/timing.js';
@@ -25,12 +26,17 @@ const FIRST_FIXED_PORT = 7_000;
 const DNS_BYTES_MAX = 65_535;
 const [NOERROR, NXDOMAIN] = [0, 3];
 
-type Sample = Pick<Observation, 'endpoints' | 'isComplete' | 'reachesQuorum'>;
+type Sample = Pick<
+  Observation,
+  'endpoints' | 'isComplete' | 'reachesQuorum' | 'hasConfirmedTarget'
+>;
 /** Makes the calls of one interval. Resolves with undefined if the caller cannot run. */
 type Sampler = () => Promise<Sample | undefined>;
 
 export function startCaller(system: System, caller: CallerSpec): void {
   const { truth, world } = system;
+  if (caller.from && (truth.peers.length === 0 || !truth.canLookUp(caller.service, caller.from)))
+    return;
   const host = truth.hosts.get(caller.host)!;
   const createSampler = {
     sdk: createSdkSampler,
@@ -49,14 +55,17 @@ export function startCaller(system: System, caller: CallerSpec): void {
       const startedAtMs = Math.max(createdAtMs, caller.via === 'proxy' ? host.changedAtMs : 0);
       const observation = { ...result, caller, startedAtMs, atMs: world.nowMs() };
       const text = result.endpoints.toSorted().join(' ');
-      if (text !== lastTraced) trace(world, `${describeCaller(caller)} calls [${text}]`);
+      if (text !== lastTraced)
+        trace(world, `${system.prefix}${describeCaller(caller)} calls [${text}]`);
       lastTraced = text;
       system.observations.set(caller, observation);
       world.count('observations');
-      for (const violation of checkObservation(truth, observation)) system.report(violation);
+      if (!caller.from && result.endpoints.some((it) => truth.locate(it) !== truth))
+        world.count('observations of a failover');
+      for (const violation of checkCall(truth, observation)) system.report(violation);
     }
   };
-  system.spawn(run());
+  system.run.spawn(run());
 }
 
 export const toEndpoint = ({ address, port }: Instance): string => `${address}:${port}`;
@@ -68,10 +77,12 @@ export function ignoreNoInstance(error: unknown): void {
 /** Makes one call with retries, whose results the SDK reports, and samples further picks. */
 function createSdkSampler(system: System, caller: CallerSpec, host: Host): Sampler {
   const { truth } = system;
-  const { service, version, role } = caller;
+  const { service, version, role, from } = caller;
   const client = new Program(system.cluster, host, describeCaller(caller)).connect(() => undefined);
   const filter = version === undefined ? undefined : { tags: { version: String(version) } };
-  const discovery = client.discover(service, { filter });
+  const discovery = client.discover(service, {
+    filter: from ? { ...filter, region: from } : filter,
+  });
   const send = async (instance: Instance, { signal }: { readonly signal: AbortSignal }) => {
     const response = truth.serve(toEndpoint(instance), truth.getService(service));
     if (response === 'slow') await system.sleep(SLOW_LATENCY_MS);
@@ -83,14 +94,15 @@ function createSdkSampler(system: System, caller: CallerSpec, host: Host): Sampl
     discovery
       .run(send, { role, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, idempotent: true })
       .catch(() => {});
-    const endpoints = new Set<string>();
+    const picks = new Set<Instance>();
     try {
-      for (let i = 0; i < SDK_PICKS; i++) endpoints.add(toEndpoint(discovery.pick({ role })));
+      for (let i = 0; i < SDK_PICKS; i++) picks.add(discovery.pick({ role }));
     } catch (error) {
       ignoreNoInstance(error);
     }
     return {
-      endpoints: [...endpoints],
+      endpoints: [...new Set([...picks].map(toEndpoint))],
+      hasConfirmedTarget: [...picks].some(({ suspect }) => !suspect),
       isComplete: false,
       reachesQuorum: truth.reachesQuorum(host),
     };
@@ -117,8 +129,9 @@ function createProxySampler(system: System, { service, role }: CallerSpec, host:
         call!.end();
       };
       const onPick = (instance: Instance): void => {
-        endpoints.add(toEndpoint(instance));
-        const isConnected = truth.findListener(toEndpoint(instance)) !== undefined;
+        const endpoint = toEndpoint(instance);
+        endpoints.add(endpoint);
+        const isConnected = truth.locate(endpoint).findListener(endpoint) !== undefined;
         if (!isConnected) return call!.retry(new ProxyError('connect_failed', 'refused'), 'unsent');
         call!.report('ok');
         end();

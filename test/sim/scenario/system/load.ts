@@ -28,6 +28,7 @@ export function startLoad(system: System, { service, via }: Operation<'load'>): 
   versions.loads.add(via);
   const send = (via === 'sdk' ? createSdkSender : createProxySender)(system, service);
   const complete = ({ instance, report, abort }: Request): void => {
+    if (truth.locate(toEndpoint(instance)) !== truth) versions.failedOverAtMs = truth.nowMs();
     const response = truth.serve(toEndpoint(instance), truth.getService(service));
     if (response === 'timeout') world.schedule(PATIENCE_MS, abort);
     else if (response !== 'slow') report(response === 'ok' ? 'ok' : 'error', LATENCY_MS);

@@ -8,8 +8,9 @@ import { createProgram } from '../../../../src/cli/program.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import type { SimCluster } from '../../interfaces.js';
 import { type GetToken, Program, trace } from './program.js';
+import type { Run } from './run.js';
 
-const OPERATOR_HOST = { name: 'operator', address: '10.8.0.1' };
+export const OPERATOR_HOST = { name: 'operator', address: '10.8.0.1' };
 const RETRY_MS = 1_000;
 
 export interface CommandResult {
@@ -28,13 +29,11 @@ export interface CommandOptions extends Pick<CommandDeps, 'runHook'> {
 export interface OperatorDeps {
   readonly cluster: SimCluster;
   readonly getToken: GetToken;
-  /** Runs a task that waits for real I/O, while virtual time stands still. */
-  outsideTime<T>(task: () => Promise<T>): Promise<T>;
+  readonly run: Run;
 }
 
 export class Operator {
   readonly #deps: OperatorDeps;
-  #processCount = 0;
   /** The commands that run, except in the background. */
   runningCount = 0;
   startedCount = 0;
@@ -48,13 +47,13 @@ export class Operator {
     line: string,
     { isBackground, killAfterMs, runHook }: CommandOptions = {},
   ): Promise<CommandResult> {
-    const { cluster, getToken, outsideTime } = this.#deps;
-    this.#processCount++;
+    const { cluster, getToken, run } = this.#deps;
+    run.commandCount++;
     if (!isBackground) this.runningCount++;
     const program = new Program(cluster, OPERATOR_HOST, `command ${++this.startedCount}`);
     const words = line.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', ''));
     const args = [...words, '--endpoints', program.net.endpoints.join()];
-    const command = silence(await outsideTime(() => createProgram(args)));
+    const command = silence(await run.outsideTime(() => createProgram(args)));
     const output = { stdout: '', stderr: '' };
     const deps: CommandDeps = {
       time: program.time,
@@ -77,7 +76,7 @@ export class Operator {
     const result = await Promise.race([ended, killed]);
     if (!isBackground) this.runningCount--;
     // The storage slows down every promise for as long as it is enabled.
-    if (--this.#processCount === 0) commandDepsStorage.disable();
+    if (--run.commandCount === 0) commandDepsStorage.disable();
     program.exit('exit');
     trace(cluster.world, `rollcall ${line}: ${result.outcome} ${result.error}`);
     cluster.world.count(`command ${line.split(' ')[0]}: ${result.outcome}`);

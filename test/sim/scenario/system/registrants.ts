@@ -87,9 +87,9 @@ function createRequestLoop(system: System, server: Server, requests: Requests): 
   };
   const begin = (request: 'register' | 'deregister') => () => {
     pending = { request };
-    system.spawn(send());
+    system.run.spawn(send());
   };
-  system.world.every(HEARTBEAT_MS, () => system.spawn(send()));
+  system.world.every(HEARTBEAT_MS, () => system.run.spawn(send()));
   const repeat = () => {
     // Nothing is left of a Consul client that has deregistered, but an operator has a list.
     if (server.isLeaving && server.kind !== 'static') return;

@@ -50,14 +50,14 @@ function recordSettings(system: System, service: Service, settings: ServiceSetti
   const { truth, world } = system;
   const versions = truth.getVersions(service);
   const { rollout: _, ...fields } = settings.fields;
-  trace(world, `${service.name} has the settings ${JSON.stringify(fields)}`);
+  trace(world, `${system.prefix}${service.name} has the settings ${JSON.stringify(fields)}`);
   const approved = parseVersionPolicy(settings)?.approved;
   // Only the version that the operator has named is taken over. The truth derives its successors.
   if (approved !== undefined && versions.approved === undefined)
     Object.assign(versions, { approved: Number(approved.value), changedAtMs: truth.nowMs() });
   const next = toProgress(settings);
   if (JSON.stringify(next) === JSON.stringify(versions.progress)) return;
-  trace(world, `${service.name} has the rollout ${JSON.stringify(next.rollout)}`);
+  trace(world, `${system.prefix}${service.name} has the rollout ${JSON.stringify(next.rollout)}`);
   const phase = getPhase(next);
   if (phase && phase !== getPhase(versions.progress)) world.count(`rollouts ${phase}`);
   for (const violation of recordProgress(truth, service, next)) system.report(violation);

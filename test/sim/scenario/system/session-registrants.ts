@@ -73,7 +73,7 @@ export function createSdkRegistrant(system: System, server: Server): Registrant 
       retry: 'always',
       checks: server.kind === 'session-check' ? [check] : [],
     });
-    system.spawn(registration);
+    system.run.spawn(registration);
     // The SDK retries a change that it could not write in time.
     const change = (run: (registration: Registration) => Promise<unknown>) => () =>
       void registration.then(run).catch(() => {});

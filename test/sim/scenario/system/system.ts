@@ -1,10 +1,11 @@
-/** Everything that runs in a scenario, beside the ground truth that describes it. */
+/** Everything that runs in one region of a scenario, beside the ground truth that describes it. */
 
+import { asClusterId } from '../../../../src/model/id-types.js';
 import { SimulatedCluster } from '../../cluster.js';
 import { drawOperationsSwarm } from '../../swarm.js';
-import { World } from '../../world.js';
+import type { World } from '../../world.js';
 import type { Observation, Violation } from '../invariants.js';
-import { AGENT_TOKEN, type CallerSpec, type Scenario } from '../scenario.js';
+import { AGENT_TOKEN, type CallerSpec, REGIONS, type Region, type Scenario } from '../scenario.js';
 import type { Host, Server } from '../truth/servers.js';
 import { RETIREMENT_MS } from '../truth/timing.js';
 import { Truth } from '../truth/truth.js';
@@ -12,10 +13,9 @@ import { type AgentDisk, SimAgent } from './agent.js';
 import { Members } from './members.js';
 import { Operator } from './operator.js';
 import { type GetToken, Program } from './program.js';
+import type { Run } from './run.js';
 
 export const ADMIN_TOKEN = 'admin';
-/** Virtual time stands still for real I/O only at multiples of this. */
-const SLICE_MS = 100;
 
 /** The code of a server, or of its deployment tool, that keeps it registered. */
 export interface Registrant {
@@ -33,6 +33,9 @@ export interface Registrant {
 }
 
 export class System {
+  readonly run: Run;
+  /** Names the region in a message, if there are several. */
+  readonly prefix: string;
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly truth: Truth;
@@ -46,26 +49,25 @@ export class System {
   readonly disks = new Map<Host, AgentDisk>();
   /** The latest observation of each caller. */
   readonly observations = new Map<CallerSpec, Observation & { readonly atMs: number }>();
-  /** The first occurrence of each violation. */
-  readonly violations: (Violation & { readonly atMs: number })[] = [];
   /** The function that restores the latest backup. */
   restoreBackup: (() => Promise<void>) | undefined;
-  readonly #pendingIo: (() => Promise<void>)[] = [];
-  #error: unknown;
 
-  constructor({ seed, isSecured }: Scenario) {
-    const world = new World(seed);
+  constructor(run: Run, region: Region, { isSecured, links }: Scenario) {
+    const { world } = run;
+    this.run = run;
+    this.prefix = links?.length ? `${region}: ` : '';
     this.world = world;
     this.isSecured = isSecured;
     const swarm = drawOperationsSwarm(world);
     const tuning = { ...swarm.tuning, retirementMs: RETIREMENT_MS };
-    this.cluster = new SimulatedCluster(world, { ...swarm, tuning });
-    this.truth = new Truth(() => world.nowMs());
+    const clusterId = asClusterId((0xc + REGIONS.indexOf(region)).toString(16).repeat(32));
+    this.cluster = new SimulatedCluster(world, { ...swarm, tuning }, clusterId);
+    this.truth = new Truth(() => world.nowMs(), region);
     this.members = new Members(this.cluster, this.truth);
     this.operator = new Operator({
       cluster: this.cluster,
       getToken: this.getToken(ADMIN_TOKEN),
-      outsideTime: (task) => this.outsideTime(task),
+      run,
     });
   }
 
@@ -74,42 +76,14 @@ export class System {
   }
 
   report(violation: Violation): void {
-    if (
-      this.violations.some(({ text, rule }) => text === violation.text && rule === violation.rule)
-    )
-      return;
-    this.violations.push({ ...violation, atMs: this.world.nowMs() });
-  }
-
-  /** Runs a task in virtual time. If it rejects, the run ends with its error. */
-  spawn(task: Promise<unknown> | undefined): void {
-    task?.catch((error: unknown) => {
-      this.#error ??= error;
-    });
+    const { violations } = this.run;
+    const text = this.prefix + violation.text;
+    if (violations.some((other) => other.text === text && other.rule === violation.rule)) return;
+    violations.push({ ...violation, text, atMs: this.world.nowMs() });
   }
 
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.world.schedule(ms, resolve));
-  }
-
-  /** Runs a task that waits for real I/O, while virtual time stands still. */
-  outsideTime<T>(task: () => Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) =>
-      this.#pendingIo.push(() => task().then(resolve, reject)),
-    );
-  }
-
-  /** Advances virtual time until the condition holds. */
-  async runUntil(isDone: () => boolean): Promise<void> {
-    while (!isDone()) {
-      await this.world.run(SLICE_MS);
-      for (let task = this.#pendingIo.shift(); task; task = this.#pendingIo.shift()) {
-        await task();
-        await new Promise(setImmediate);
-      }
-      const error = this.#error ?? this.cluster.members.find(({ failure }) => failure)?.failure;
-      if (error !== undefined) throw error;
-    }
   }
 
   getDisk(host: Host): AgentDisk {
@@ -128,7 +102,7 @@ export class System {
     const { serviceFiles } = this.getDisk(host);
     if (entry === undefined) serviceFiles.delete(name);
     else serviceFiles.set(name, entry);
-    this.spawn(this.agents.get(host)?.reload());
+    this.run.spawn(this.agents.get(host)?.reload());
   }
 
   startAgent(host: Host): void {
@@ -145,7 +119,9 @@ export class System {
     this.agents.set(host, agent);
     host.isAgentRunning = true;
     truth.changeHost(host);
-    this.spawn(this.outsideTime(async () => this.agents.get(host) === agent && agent.start()));
+    this.run.spawn(
+      this.run.outsideTime(async () => this.agents.get(host) === agent && agent.start()),
+    );
   }
 
   stopAgent(host: Host, mode: 'close' | 'exit' | 'vanish'): void {
@@ -153,7 +129,7 @@ export class System {
     this.agents.delete(host);
     host.isAgentRunning = false;
     this.truth.changeHost(host);
-    if (mode === 'close') this.spawn(agent?.close());
+    if (mode === 'close') this.run.spawn(agent?.close());
     else agent?.program.exit(mode);
   }
 }

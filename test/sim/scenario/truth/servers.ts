@@ -20,6 +20,8 @@ export interface Service {
   settings: Settings;
   dependency: 'failing' | 'slow' | undefined;
   changedAtMs: number;
+  /** When a command last set its regions. */
+  failoverSetAtMs: number;
   /** The settings that a command is changing. */
   readonly changingSettings: Set<string>;
 }

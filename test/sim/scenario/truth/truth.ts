@@ -1,9 +1,10 @@
 /**
- * The ground truth of a scenario: which hosts, members and servers run, which routes are open, and
+ * The ground truth of a region: which hosts, members and servers run, which routes are open, and
  * the results of commands and rollouts. It imports nothing from `src`, and never sees the catalog.
  */
-import { MEMBERS, type Settings } from '../scenario.js';
+import { HOME_REGION, MEMBERS, REGIONS, type Region, type Settings } from '../scenario.js';
 import { Drains } from './drains.js';
+import type { Link } from './links.js';
 import { Primary } from './primaries.js';
 import {
   type Condition,
@@ -35,6 +36,13 @@ export interface Cut {
 
 export class Truth {
   readonly nowMs: () => number;
+  readonly region: Region;
+  /** The first two octets of its servers' addresses. */
+  readonly network: string;
+  /** The other regions, with or without a link. */
+  readonly peers: Truth[] = [];
+  /** By the region from which they import. */
+  readonly links = new Map<Region, Link>();
   readonly hosts = new Map<string, Host>();
   readonly services = new Map<string, Service>();
   readonly drains: Drains;
@@ -61,8 +69,10 @@ export class Truth {
   readonly #versions = new Map<Service, Versions>();
   readonly #serversByEndpoint = new Map<string, Server[]>();
 
-  constructor(nowMs: () => number) {
+  constructor(nowMs: () => number, region = HOME_REGION) {
     this.nowMs = nowMs;
+    this.region = region;
+    this.network = `10.${1 + REGIONS.indexOf(region)}`;
     this.drains = new Drains(nowMs);
   }
 
@@ -113,6 +123,7 @@ export class Truth {
       settings: DEFAULT_SETTINGS,
       dependency: undefined,
       changedAtMs: LONG_AGO_MS,
+      failoverSetAtMs: LONG_AGO_MS,
       changingSettings: new Set(),
     };
     this.services.set(name, service);
@@ -141,6 +152,24 @@ export class Truth {
     return this.#serversByEndpoint.get(endpoint) ?? [];
   }
 
+  /** Returns the servers of the service that have, or last had, the endpoints. */
+  listTargets(service: Service, endpoints: readonly string[]): Server[] {
+    return endpoints.flatMap(
+      (endpoint) =>
+        this.getServersAt(endpoint).findLast((server) => server.service === service) ?? [],
+    );
+  }
+
+  /** Returns the region that has the endpoint. */
+  locate(endpoint: string): Truth {
+    return this.peers.find((peer) => peer.#serversByEndpoint.has(endpoint)) ?? this;
+  }
+
+  /** Returns whether the region is this one, or one from which the service is imported. */
+  canLookUp(service: string, region: Region): boolean {
+    return region === this.region || this.links.get(region)?.services.includes(service) === true;
+  }
+
   findListener(endpoint: string): Server | undefined {
     return this.getServersAt(endpoint).find(({ isRunning }) => isRunning);
   }
@@ -155,6 +184,12 @@ export class Truth {
   /** Responds to a request for the service, and records it if it fails or is slow. */
   serve(endpoint: string, service: Service): Response | 'slow' {
     const versions = this.getVersions(service);
+    const owner = this.locate(endpoint);
+    if (owner !== this) {
+      if (this.links.get(owner.region)?.isCut) return 'timeout';
+      const server = owner.findListener(endpoint);
+      return server ? respondToRequest(server) : owner.respond(endpoint, 'call');
+    }
     if (this.nowMs() < versions.outageEndsAtMs) return 'error';
     const listener = this.findListener(endpoint);
     const response = listener ? respondToRequest(listener) : this.respond(endpoint, 'call');

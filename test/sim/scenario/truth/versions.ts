@@ -71,6 +71,8 @@ export class Versions {
   peak = 0;
   /** When a call to each version last failed, other than in an outage. */
   readonly failedAtMs = new Map<number, number>();
+  /** When a call last went to another region, and so gave no evidence about a version. */
+  failedOverAtMs = Number.NEGATIVE_INFINITY;
   /** When the outage of a dependency, which fails all calls, ends or has ended. */
   outageEndsAtMs = Number.NEGATIVE_INFINITY;
   /** The callers that put the service under load during its rollouts. */
