@@ -76,8 +76,14 @@ export function areCallsFailing({ requests, failures, windowMs }: CallWindow): b
 
 function getReason(input: HealthInput): HealthReason {
   if (input.failover === 'suspect') return 'only_suspects';
-  if (input.failover === 'healthy') return input.lacksPrimary ? 'no_primary' : 'failed_over';
+  if (input.failover === 'healthy') return reasonDuringFailover(input);
   return input.up === 0 ? reasonWithNoneUp(input) : reasonWithSomeUp(input);
+}
+
+/** The primary stays local, so a planned failover must not hide its problems. */
+function reasonDuringFailover({ lacksPrimary, conflictingClaims }: HealthInput): HealthReason {
+  if (lacksPrimary) return 'no_primary';
+  return conflictingClaims > 0 ? 'primary_conflict' : 'failed_over';
 }
 
 function reasonWithNoneUp(input: HealthInput): HealthReason {
