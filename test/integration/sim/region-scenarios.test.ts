@@ -81,6 +81,7 @@ test.for(Object.entries(ROWS))('%s', async ([, row]) => {
   const steps = [
     ...at(0, 'east', start(1), prefer('east', 'west'), call('sdk', { from: 'west' })),
     ...at(0, 'east', call('sdk'), call('proxy'), call('dns'), call('consul')),
+    ...at(0, 'east', call('dns', { from: 'west' }), call('consul', { from: 'west' })),
     ...at(0, 'west', start(1)),
     ...row.flat(),
   ].sort((a, b) => a.atMs - b.atMs);

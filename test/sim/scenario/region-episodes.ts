@@ -99,12 +99,12 @@ function addLookups({ random, region, from, service, add }: LinkPlan, hasPrimary
   const caller = {
     do: 'call',
     service,
-    host: random.pick(CALLER_HOSTS),
-    via: 'sdk',
+    host: CALLER_HOSTS[0]!,
+    via: random.pick(['sdk', 'sdk', 'dns', 'consul'] as const),
     from,
   } as const;
   add(region, 0, caller);
-  if (hasPrimary) add(region, 0, { ...caller, role: 'primary' });
+  if (hasPrimary && caller.via !== 'consul') add(region, 0, { ...caller, role: 'primary' });
   if (random.below(4) === 0) add(region, 0, { ...caller, from: region });
 }
 

@@ -182,8 +182,7 @@ function toFlags({
     minimumHealthy !== undefined && `--minimum-healthy ${minimumHealthy}`,
     suspectTimeoutMs !== undefined && `--suspect-timeout ${formatSeconds(suspectTimeoutMs)}`,
     failOpen !== undefined && `--fail-open ${failOpen ? 'on' : 'off'}`,
-    failover &&
-      `--field regions=${failover.regions.join()} --field regionMinimum=${failover.minimum}`,
+    failover && `--regions ${failover.regions.join()} --region-minimum ${failover.minimum}`,
   ]
     .filter(Boolean)
     .join(' ');

@@ -169,9 +169,14 @@ function createPoller(system: System, caller: CallerSpec, host: Host): Sampler {
   };
 }
 
-async function queryDns({ dns }: Listeners, { service, version, role }: CallerSpec, host: Host) {
+async function queryDns(
+  { dns }: Listeners,
+  { service, version, role, from }: CallerSpec,
+  host: Host,
+) {
   const selector = role ?? (version && `version-${version}`);
-  const name = `${selector ? `${selector}.` : ''}${service}.rollcall.internal`;
+  const domain = from ? `service.${from}.consul` : 'rollcall.internal';
+  const name = `${selector ? `${selector}.` : ''}${service}.${domain}`;
   const message = encode({ type: 'query', id: 1, questions: [{ name, type: 'SRV' }] });
   const client = dns.clientLimiter.admit(host.address, dns.deps.nowMs()) as DnsClient;
   const response = decode((await dns.handleQuery({ message, client, bytesMax: DNS_BYTES_MAX }))!);
@@ -183,11 +188,11 @@ async function queryDns({ dns }: Listeners, { service, version, role }: CallerSp
 
 async function queryConsul(
   { consul }: Listeners,
-  { service, version, role }: CallerSpec,
+  { service, version, role, from }: CallerSpec,
   host: Host,
 ) {
   const tag = role ? `role=${role}` : version && `version=${version}`;
-  const query = `passing${tag ? `&tag=${tag}` : ''}`;
+  const query = `passing${tag ? `&tag=${tag}` : ''}${from ? `&dc=${from}` : ''}`;
   const { status, body } = await serveConsul(
     consul,
     { route: 'GET /v1/health/service', parameter: service, query },

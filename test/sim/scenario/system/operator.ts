@@ -10,7 +10,7 @@ import type { SimCluster } from '../../interfaces.js';
 import { type GetToken, Program, trace } from './program.js';
 import type { Run } from './run.js';
 
-export const OPERATOR_HOST = { name: 'operator', address: '10.8.0.1' };
+const OPERATOR_HOST = { name: 'operator', address: '10.8.0.1' };
 const RETRY_MS = 1_000;
 
 export interface CommandResult {

@@ -5,9 +5,8 @@ import { THROWING_LOGGER } from '../../clients/net/listener.js';
 import type { SimMember } from '../../sim-member.js';
 import { LINK_TOKEN, type LinkSpec, MEMBERS, type Region } from '../scenario.js';
 import { Link } from '../truth/links.js';
-import { OPERATOR_HOST } from './operator.js';
 import { createTime, Program } from './program.js';
-import { ADMIN_TOKEN, type System } from './system.js';
+import type { System } from './system.js';
 
 /** The mean round trip is the same. */
 const WAN_DELAY_MS_MAX = 80;
@@ -49,13 +48,14 @@ function runImporter({ run, truth, world }: System, sim: SimMember): void {
 }
 
 export async function addLink(system: System, { from, services }: LinkSpec): Promise<void> {
-  const { truth, cluster, run } = system;
-  truth.links.set(from, new Link(truth, run.systems.get(from)!.truth, services));
+  const { truth, operator, run } = system;
+  const remote = run.systems.get(from)!;
+  truth.links.set(from, new Link(truth, remote.truth, services));
   updateWanRoutes(system, from);
-  const program = new Program(cluster, OPERATOR_HOST, `regions add ${from}`);
-  const { admin } = program.connect(system.getToken(ADMIN_TOKEN));
-  await admin.addRegion(from, { endpoints: program.net.endpoints, services });
-  program.exit('exit');
+  const { endpoints } = clientNetOf(remote.cluster);
+  const line = `regions add ${from} --from ${endpoints.join()} --services ${services.join()}`;
+  const { outcome, error } = await operator.run(line);
+  if (outcome !== 'ok') throw new Error(`rollcall ${line} has failed: ${error}`);
 }
 
 /** Makes the routes of a link match the ground truth. */
