@@ -17,7 +17,12 @@ import { toPlainMessage } from '../rpc/protobuf-schema.js';
 import { services } from '../rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
-import type { AnnounceHostOptions, InternalClient, PruneResumedOptions } from './api/internal.js';
+import type {
+  AnnounceHostOptions,
+  InternalClient,
+  PruneResumedOptions,
+  SnapshotCheck,
+} from './api/internal.js';
 import { EndSignal } from './core/async-context.js';
 import { BlockingQueries } from './core/blocking-queries.js';
 import type { ChannelFactory } from './core/channel.js';
@@ -40,7 +45,7 @@ import {
   checkSignal,
   invalidArgumentError,
 } from './core/validate-arguments.js';
-import { type SnapshotCheck, TreeWatch, type TreeWatchOptions } from './core/watch.js';
+import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
 import { CallStatsReporter } from './discovery/call-stats-reporter.js';
 import {
   planDeregister,

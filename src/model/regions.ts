@@ -57,8 +57,8 @@ export function endsWithCopyId(path: string): boolean {
   return path[start] === '@' && COPY_ID.test(path.slice(start));
 }
 
-/** `pending` until the first snapshot, and `expired` once stale copies have been removed. */
 export const IMPORT_STATES = ['pending', 'current', 'stale', 'expired'] as const;
+/** `pending` until the first snapshot, and `expired` once stale copies have been removed. */
 export type ImportState = (typeof IMPORT_STATES)[number];
 
 /** What the leader reports about the import of a service. */

@@ -59,23 +59,8 @@ export function addMemberFlags(command: Command): Command {
     .option(
       '--join <list>',
       'HOST:PORT,…: peer addresses of a running cluster to join; can be combined with --initial-members',
-    )
-    .option(
-      '--join-secret-file <file>',
-      'file with the shared secret that members use to authenticate each other',
-    )
-    .option(
-      '--join-secret-mode <mode>',
-      'accept: also admit members without the secret, while rolling it out (default: require)',
-    )
-    .option(
-      '--tls-dir <dir>',
-      'directory with NAME.crt, NAME.key and ca.crt, as created by `rollcall cert`',
-    )
-    .option('--tls-cert <file>', "this member's TLS certificate, presented to members and clients")
-    .option('--tls-key <file>', 'private key for --tls-cert')
-    .option('--tls-ca <file>', 'CA certificates for verifying other members and clients')
-    .option('--tls <mode>', 'use accept or prefer while migrating to TLS (default: require)')
+    );
+  addSecurityFlags(command)
     .option('--listen <host>', 'address to listen on (default: 127.0.0.1)')
     .option(
       '--advertise <host>',
@@ -132,4 +117,24 @@ export function addConfig(program: Command): void {
     ['r1.yaml -o json', 'for scripts; fails if the member would not start'],
   ]);
   configCommand.examples([['check r1.yaml', 'validate the file before running `rollcall serve`']]);
+}
+
+function addSecurityFlags(command: Command): Command {
+  return command
+    .option(
+      '--join-secret-file <file>',
+      'file with the shared secret that members use to authenticate each other',
+    )
+    .option(
+      '--join-secret-mode <mode>',
+      'accept: also admit members without the secret, while rolling it out (default: require)',
+    )
+    .option(
+      '--tls-dir <dir>',
+      'directory with NAME.crt, NAME.key and ca.crt, as created by `rollcall cert`',
+    )
+    .option('--tls-cert <file>', "this member's TLS certificate, presented to members and clients")
+    .option('--tls-key <file>', 'private key for --tls-cert')
+    .option('--tls-ca <file>', 'CA certificates for verifying other members and clients')
+    .option('--tls <mode>', 'use accept or prefer while migrating to TLS (default: require)');
 }

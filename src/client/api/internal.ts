@@ -3,12 +3,28 @@
 import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
 import type { AgentReport } from '../../model/agent-problems.js';
 import type { ServiceReport } from '../../model/call-stats.js';
+import type { RollcallError } from '../../model/errors.js';
+import type { TreeNode } from '../../model/node.js';
 import type { ObservableValue } from '../core/observable.js';
-import type { SnapshotCheck, TreeWatch } from '../core/watch.js';
 import type { InstanceListCache } from '../discovery/disk-cache.js';
 import type { RegisterOptions } from './catalog.js';
 import type { Client } from './client.js';
-import type { CallOptions } from './tree.js';
+import type { CallOptions, WatchEvent } from './tree.js';
+
+/** Receives the events of a watch without buffering. */
+export interface WatchListener {
+  onEvent(event: WatchEvent): void;
+  /** Called when the watch is denied by access rules. The watch keeps retrying. */
+  onDenied?(error: RollcallError): void;
+  /**
+   * Called once when the watch ends: with an error if it failed, or undefined if it was closed or
+   * aborted.
+   */
+  onEnd(error: RollcallError | undefined): void;
+}
+
+/** Called with the nodes that a snapshot has so far. An error ends the watch. */
+export type SnapshotCheck = (nodes: Iterable<TreeNode>) => RollcallError | undefined;
 
 /** Options for `InternalClient.pruneResumed`. */
 export type PruneResumedOptions = CallOptions &
@@ -78,7 +94,7 @@ export interface InternalClient extends Client {
   watchExports(
     service: string,
     checkSnapshot: SnapshotCheck,
-  ): Pick<TreeWatch, 'deliverTo' | 'close'>;
+  ): { deliverTo(listener: WatchListener): void; close(): Promise<void> };
   /** False if a token might cross an untrusted network in plaintext. */
   readonly canForwardTokens: boolean;
 }

@@ -298,7 +298,7 @@ export class StreamActivity {
    * started has never had a confirmation, and reports an infinite age.
    */
   limitAgeMs(reportedMs: number, nowMs: number): number {
-    return Math.min(reportedMs, Math.round(nowMs - this.confirmedAtMs) + CONFIRMATION_MS_MAX);
+    return Math.min(reportedMs, Math.round(nowMs - this.confirmedAtMs) + FAILOVER_MS);
   }
 
   /** Returns the age of the last leader confirmation if it is stale, otherwise undefined. */

@@ -3,6 +3,7 @@
  * slow, the watch either fails or restarts with a resync snapshot on the next read, depending on
  * `onOverflow`. Events are never dropped silently.
  */
+
 import type * as wire from '../../gen/index.js';
 import { WatchScope } from '../../gen/index.js';
 import { realTimers } from '../../lib/time/system-clock.js';
@@ -12,6 +13,7 @@ import type { TreeNode } from '../../model/node.js';
 import { comparePaths } from '../../model/path.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { fromInstanceMetadata } from '../../rpc/proto-conversions.js';
+import type { SnapshotCheck, WatchListener } from '../api/internal.js';
 import type * as api from '../types.js';
 import { onAbort } from './deadline.js';
 import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
@@ -28,20 +30,6 @@ export interface WatchConnection {
   /** Marks watches stale if the last leader confirmation is too old. */
   checkStaleness(): void;
 }
-
-export interface WatchListener {
-  onEvent(event: api.WatchEvent): void;
-  /** Called when the watch is denied by access rules. The watch keeps retrying. */
-  onDenied?(error: RollcallError): void;
-  /**
-   * Called once when the watch ends: with an error if it failed, or undefined if it was closed or
-   * aborted.
-   */
-  onEnd(error: RollcallError | undefined): void;
-}
-
-/** Called with the nodes that a snapshot has so far. An error ends the watch. */
-export type SnapshotCheck = (nodes: Iterable<TreeNode>) => RollcallError | undefined;
 
 export interface TreeWatchOptions extends api.WatchOptions {
   readonly checkSnapshot?: SnapshotCheck;

@@ -1,10 +1,12 @@
 /** Watches a registration's own node in the catalog, to detect changes made by other clients. */
+
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { DELIBERATE_REMOVAL_MESSAGES } from '../../codec/leave-reason.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
+import type { WatchListener } from '../api/internal.js';
 import type { OperationPlan } from '../core/operation.js';
-import { TreeWatch, type WatchConnection, type WatchListener } from '../core/watch.js';
+import { TreeWatch, type WatchConnection } from '../core/watch.js';
 import type { WatchSet } from '../core/watch-set.js';
 import type { RegisterResult } from '../discovery/catalog-operations.js';
 import type { TreeChange, WatchEvent } from '../types.js';

@@ -175,7 +175,7 @@ const COMMAND_HANDLERS: {
   dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
   promote: { authorize: requireGrant('operate', serviceResource), apply: applyPromote },
   resetPrimary: { authorize: requireGrant('operate', serviceResource), apply: applyResetPrimary },
-  nameRegion: { authorize: requireLeader, apply: applyNameRegion },
+  nameRegion: { authorize: requireLeader, apply: applyNameRegion, isClusterScoped: true },
   // A link makes members connect and authenticate, so a namespace's administrator cannot add one.
   addRegion: { authorize: requireGrant('admin', clusterResource), apply: applyAddRegion },
   removeRegion: { authorize: requireGrant('admin', clusterResource), apply: applyRemoveRegion },

@@ -25,15 +25,11 @@ export class TestTime implements Time {
   }
 
   every(ms: number, run: () => void): () => void {
-    let cancel = (): void => {};
-    const reschedule = (): void => {
-      cancel = this.after(ms, reschedule);
-    };
     const fire = (): void => {
-      reschedule();
+      cancel = this.after(ms, fire);
       run();
     };
-    cancel = this.after(ms, fire);
+    let cancel = this.after(ms, fire);
     return () => cancel();
   }
 

@@ -40,7 +40,29 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
   followers: [{ name: 'r2', lag: 5 }],
   instances: [{ service: 'web', state: 'UP', count: 2 }],
   checks: [{ service: 'web', status: 'passing', count: 2 }],
-  links: [],
+  links: [
+    {
+      region: 'west',
+      namespace: 'default',
+      endpoints: [],
+      clusterId: 'c',
+      revision: 1,
+      ageMs: 0,
+      imports: [
+        {
+          service: 'web',
+          state: 'current',
+          unconfirmedSince: 0,
+          error: '',
+          clusterEpoch: 'c.1',
+          copies: 2,
+          conflicts: 0,
+          selectedSince: 1,
+          revision: 1,
+        },
+      ],
+    },
+  ],
   rollouts: [{ service: 'web', version: 'version=8', weight: 5, phase: 'held', reason: '' }],
   health: [
     { service: 'api', health: 'healthy', reason: 'ok' },

@@ -28,6 +28,8 @@ test('the alert rules select only health reasons that the members report', () =>
   const reasons = new Set(selectorMatches.flatMap((match) => match[1]!.split('|')));
   expect(Object.keys(HEALTH_REASONS).filter((reason) => !reasons.delete(reason))).toEqual([
     'empty',
+    // Its alert uses `rollcall_region_failover`, which a more severe reason does not hide.
+    'failed_over',
     'instances_down',
     'idle',
     'ok',

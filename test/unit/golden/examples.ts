@@ -48,6 +48,7 @@ import {
 } from '../../support/state/driver.js';
 import { acquire, openLockSession } from '../../support/state/key-locks.js';
 import { createRandom, makeBatchFromEntries } from '../../support/storage/wal-support.js';
+import { REGION_BODIES, REGION_ROWS } from './region-examples.js';
 
 const MEMBER = asMemberId('1111111122222222');
 export const OWNER = { clusterId: asClusterId('c'.repeat(32)), memberId: MEMBER };
@@ -425,29 +426,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     protocolData: '{}',
   },
   'a key': { table: 'key', path: '/kv/a', flags: '7', lockIndex: 2, session: asSessionId(9) },
-  'the name of the region': { table: 'regionName', region: 'east' },
-  'a link': {
-    table: 'regionLink',
-    root: '/',
-    region: 'west',
-    endpoints: ['w1:8655'],
-    clusterId: 'c1',
-    revision: 2,
-  },
-  'an import': {
-    table: 'import',
-    root: '/',
-    region: 'west',
-    service: 'search',
-    state: 'stale',
-    unconfirmedSince: 1_000,
-    error: 'denied',
-    clusterEpoch: 'c1.1',
-    revision: 2,
-    copies: 0,
-    conflicts: 0,
-    selectedSince: 0,
-  },
+  ...REGION_ROWS,
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -704,42 +683,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   'the renewal of a lock session': { kind: 'renewLockSession', uuid: 's' },
   'the closing of a lock session': { kind: 'closeLockSession', uuid: 's' },
   'the acquisition of a key': acquire('/kv/a', 's'),
-  'the naming of the region': { kind: 'nameRegion', region: 'east' },
-  'the addition of a link': {
-    kind: 'addRegion',
-    region: 'west',
-    endpoints: ['w1:8655'],
-    services: ['web'],
-    actor: 'ann',
-    reason: 'failover',
-  },
-  'the removal of a link': { kind: 'removeRegion', region: 'west', actor: 'ann', reason: '' },
-  'an update of imports': {
-    kind: 'updateImports',
-    region: 'west',
-    term: 1,
-    revision: 2,
-    clusterId: 'c1',
-    updates: [
-      {
-        service: 'web',
-        state: 'current',
-        unconfirmedSince: 0,
-        error: '',
-        clusterEpoch: 'c1.1',
-        revision: 3,
-        removedIds: ['@west:a'],
-        written: [
-          {
-            id: '@west:b',
-            data: new Uint8Array([123, 125]),
-            protocolData: { protocol: 'consul', json: '{}' },
-            primary: 'current',
-          },
-        ],
-      },
-    ],
-  },
+  ...REGION_BODIES,
   'the expiry of a host': { kind: 'expireHost', root: STAGING, host: 'node1' },
 };
 /**

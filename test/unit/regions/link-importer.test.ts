@@ -1,6 +1,8 @@
 /** The importer in virtual time, between the SDK's watch and a real state machine. */
+
 import { expect, test } from 'vitest';
-import { type SnapshotCheck, TreeWatch } from '../../../src/client/core/watch.js';
+import type { SnapshotCheck } from '../../../src/client/api/internal.js';
+import { TreeWatch } from '../../../src/client/core/watch.js';
 import type * as wire from '../../../src/gen/index.js';
 import { SERVICE_COPIES_MAX } from '../../../src/regions/limits.js';
 import { LinkImporter } from '../../../src/regions/link-importer.js';
@@ -60,7 +62,9 @@ class Link {
   sendSnapshot(ids: readonly string[], complete = true): void {
     const nodes = ids.map((id) => ({ node: { path: `/services/web/${id}`, data } }));
     const revision = ++this.#revision;
-    this.watch.receive({ snapshot: { nodes, revision, complete } } as unknown as wire.WatchResponse);
+    this.watch.receive({
+      snapshot: { nodes, revision, complete },
+    } as unknown as wire.WatchResponse);
     if (complete) this.watch.confirm(revision);
   }
 }
@@ -104,8 +108,15 @@ test('a snapshot of a million instances is abandoned at the limit, and the copie
   const link = await Link.start();
   let sent = 0;
   for (; sent < 1_000_000 && !link.watch.isEnded; sent += 1_000)
-    link.sendSnapshot(Array.from({ length: 1_000 }, (_, i) => String(sent + i)), false);
+    link.sendSnapshot(
+      Array.from({ length: 1_000 }, (_, i) => String(sent + i)),
+      false,
+    );
   expect(sent).toBe(SERVICE_COPIES_MAX + 1_000);
   await link.time.advance(11_000);
-  expect(link.stored).toMatchObject({ state: 'stale', copies: 1, error: expect.stringContaining('more than 5000') });
+  expect(link.stored).toMatchObject({
+    state: 'stale',
+    copies: 1,
+    error: expect.stringContaining('more than 5000'),
+  });
 });
