@@ -100,6 +100,7 @@ class Importer {
       time,
       connect: () => this.#options.connect({ region, endpoints, namespace: toNamespaceName(root) }),
       getImport: (service) => member.regions.getImport(root, region, service),
+      getDrainWaitMs: (service) => member.readers.waitMs(root, service),
       listCopies: (service) => member.regions.listCopies(root, region, service),
       write: (batch) =>
         this.#write(root, { kind: 'updateImports', region, term, revision, ...batch }),

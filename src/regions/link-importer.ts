@@ -30,6 +30,8 @@ export interface LinkDeps {
   connect(): Promise<RemoteClient>;
   /** Returns undefined once the service is no longer imported. */
   getImport(service: string): ServiceImport | undefined;
+  /** Returns how long the slowest local caller of a service needs to see a change. */
+  getDrainWaitMs(service: string): number;
   listCopies(service: string): readonly Copy[];
   /** Resolves once this member has applied the write. */
   write(batch: Pick<UpdateImports, 'clusterId' | 'updates'>): Promise<unknown>;
@@ -75,6 +77,9 @@ export class LinkImporter {
 
   tick(): void {
     this.#remote.tick();
+    for (const service of this.#writtenAtMs.keys())
+      if (this.#deps.getImport(service)?.selectedSince)
+        this.#remote.reportDrainWait(service, this.#deps.getDrainWaitMs(service));
     this.#scheduleFlush();
   }
 

@@ -11,7 +11,7 @@ import type { RegionLink, Regions } from '../model/regions.js';
 import { LINK_BYTES_MAX, LINK_COPIES_MAX, SERVICE_COPIES_MAX } from './limits.js';
 import { measureNodes, RemoteService, type Usage } from './remote-service.js';
 
-export type RemoteClient = Pick<InternalClient, 'admin' | 'watchExports' | 'close'>;
+export type RemoteClient = Pick<InternalClient, 'admin' | 'watchExports' | 'reportPoll' | 'close'>;
 
 interface RemoteRegionDeps {
   readonly time: Time;
@@ -26,6 +26,8 @@ const VERIFY_PAUSE_MS = 1_000;
 const VERIFY_TIMEOUT_MS = 4_000;
 /** The pause before a watch that has failed is started again. */
 const WATCH_PAUSE_MS = 5_000;
+/** Covers the way of a change across the WAN and into the log, and that of a last call back. */
+const IMPORT_DELAY_MS = 750;
 
 interface Subscription {
   readonly service: string;
@@ -79,6 +81,11 @@ export class RemoteRegion {
     const needsAttempt = ({ confirmedAtMs, retryAtMs }: Subscription) =>
       confirmedAtMs !== undefined && nowMs >= retryAtMs;
     if ([...this.#subscriptions.values()].some(needsAttempt)) void this.#verify();
+  }
+
+  /** Makes the service's draining servers wait for callers that need `waitMs` to see a local change. */
+  reportDrainWait(service: string, waitMs: number): void {
+    this.#client?.reportPoll(service, waitMs + IMPORT_DELAY_MS);
   }
 
   close(): void {

@@ -208,3 +208,13 @@ test('no client can write a copy', async () => {
   for (const write of writes) await expect(write(), String(write)).rejects.toThrow(/read-only/);
   expect(await east.list('*')).toEqual(['@west:w1', 'e1']);
 });
+
+test('a server that drains in west waits for the polling clients of a failed-over east', async () => {
+  const { east, west } = await startPair();
+  const getDrainWaitMs = () => west.member.service.readers.waitMs('/', 'web');
+  east.member.service.readers.recordPoll('/', 'web', 5_000);
+  await east.time.advance(2_000);
+  expect(getDrainWaitMs()).toBeLessThan(5_000);
+  await east.remove('web', 'e1');
+  await poll(getDrainWaitMs).toBeGreaterThan(5_000);
+});

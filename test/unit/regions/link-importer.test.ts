@@ -42,6 +42,7 @@ class Link {
         this.watch = new TreeWatch(CONNECTION, '/services/web', { checkSnapshot });
         return this.watch;
       },
+      reportPoll() {},
       close() {},
     } as unknown as RemoteClient;
     this.#importer?.close();
@@ -49,6 +50,7 @@ class Link {
       time,
       connect: async () => client,
       getImport: () => this.stored,
+      getDrainWaitMs: () => 0,
       listCopies: () => driver.tree.regions.listCopies('/', 'west', 'web'),
       write: async (batch) => {
         this.writeCount++;
