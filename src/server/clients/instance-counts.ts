@@ -160,7 +160,7 @@ class ServiceCounts implements StateCounts {
     if (this.set(lastPathSegment(event.path), entry)) this.since = time;
   }
 
-  /** Sets or removes the state of one instance. Returns whether the per-state counts changed. */
+  /** Sets or removes the state of one instance. Returns whether an input of the health changed. */
   set(id: string, entry: InstanceEntry | undefined): boolean {
     const previousEntry = this.#entries.get(id);
     this.#losses = undefined;
@@ -172,7 +172,9 @@ class ServiceCounts implements StateCounts {
       this[COUNTER_BY_STATE[entry.state]]++;
       this.#entries.set(id, entry);
     }
-    return previousEntry?.state !== entry?.state || previousEntry?.claim !== entry?.claim;
+    return (['state', 'claim', 'failover'] as const).some(
+      (name) => previousEntry?.[name] !== entry?.[name],
+    );
   }
 }
 
@@ -182,6 +184,7 @@ type ClaimKind = 'served' | 'conflicting';
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
   readonly state: DisplayState;
+  readonly failover: string | undefined;
   readonly createRevision: Revision;
 }
 
@@ -201,7 +204,12 @@ function toInstanceEntry(node: Parameters<typeof decodeInstance>[0]): InstanceEn
   const instance = decodeInstance(node);
   if (instance === undefined) return undefined;
   const { createRevision } = instance;
-  return { state: getDisplayState(instance), createRevision, claim: getClaimKind(instance) };
+  return {
+    state: getDisplayState(instance),
+    createRevision,
+    claim: getClaimKind(instance),
+    failover: instance.annotations?.failover,
+  };
 }
 
 function getClaimKind(instance: Instance): ClaimKind | undefined {

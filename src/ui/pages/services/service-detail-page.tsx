@@ -125,7 +125,7 @@ function InstancesTab({ view, isPrevious }: Listing<ServicePageView>) {
           ))}
         </span>
       </div>
-      {service.instances === 0 && <NoInstancesNotice name={service.name} />}
+      {service.instances === 0 && !view.regions && <NoInstancesNotice name={service.name} />}
       {frame.may.operate && <SelectionBar view={view} />}
       <InstanceTable view={view} isPrevious={isPrevious} />
       {matching > instances.length && (

@@ -41,6 +41,8 @@ const DESCRIPTIONS: Texts = {
   suspectTimeoutMs: 'how long a timed-out instance stays a suspect; ',
   failOpen: 'serve instances that fail their checks while too few are healthy; ',
   requireRollout: 'give other versions no traffic until their rollout; ',
+  regions: 'regions that may receive the calls, in order of preference; ',
+  regionMinimum: 'healthy instances that a region needs to be preferred; ',
 };
 
 const BASIC_CONTROLS: readonly Control[] = [
