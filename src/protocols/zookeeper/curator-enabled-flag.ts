@@ -32,6 +32,7 @@ import { lastPathSegment, parentPath } from '../../model/path.js';
 import { getCopyRegion } from '../../model/regions.js';
 import type { Attachment, Delivery, WatchScope } from '../../server/member-api.js';
 import type { QueryResult } from '../../server/read-query-types.js';
+import { toDisabledVersion } from './disabled-version.js';
 import { isConditional, ServiceRouting } from './service-routing.js';
 
 /** Called when the data that clients read at these paths has changed, although the tree has not. */
@@ -295,5 +296,6 @@ function markDisabled(node: TreeNode): TreeNode {
   const payload = parseObject(node.data);
   if (payload === undefined) return node;
   const data = Buffer.from(JSON.stringify({ ...payload, enabled: false }));
-  return { ...node, data, stat: { ...node.stat, dataLength: data.length } };
+  const version = toDisabledVersion(node.stat.version);
+  return { ...node, data, stat: { ...node.stat, version, dataLength: data.length } };
 }

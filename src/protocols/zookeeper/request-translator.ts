@@ -13,6 +13,7 @@ import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
 import { validatePath } from '../../model/path.js';
 import type { ReadRequest, WriteRequest } from '../../server/member-api.js';
 import type { PointRead, Query } from '../../server/read-query-types.js';
+import { toStoredVersion } from './disabled-version.js';
 import {
   BAD_ARGUMENTS,
   INVALID_ACL,
@@ -141,7 +142,12 @@ function toCommandBody(request: WriteOperation): CommandBody | number {
       if (validatePath(path) !== undefined) return BAD_ARGUMENTS;
       const acl = toStoredAcl(request.acl);
       if (typeof acl === 'number') return acl;
-      return validateOrCode({ kind: 'setAcl', path, acl, version: toExpectedVersion(request) });
+      return validateOrCode({
+        kind: 'setAcl',
+        path,
+        acl,
+        version: toExpectedVersion(request.version),
+      });
     }
     default:
       return toTransactOperation(request) as CommandBody | number;
@@ -176,17 +182,25 @@ function toTransactOperation(request: Operation): TransactOperation | number {
     }
     case 'delete':
       if (UNDELETABLE.has(path)) return BAD_ARGUMENTS;
-      return validateOrCode({ kind: 'delete', path, version: toExpectedVersion(request) });
+      return validateOrCode({
+        kind: 'delete',
+        path,
+        version: toExpectedVersion(toStoredVersion(path, request.version)),
+      });
     case 'setData':
       return validateOrCode({
         kind: 'set',
         path,
         data: request.data,
-        version: toExpectedVersion(request),
+        version: toExpectedVersion(toStoredVersion(path, request.version)),
       });
     case 'check':
       if (validatePath(path) !== undefined) return BAD_ARGUMENTS;
-      return { kind: 'check', path, version: toExpectedVersion(request) };
+      return {
+        kind: 'check',
+        path,
+        version: toExpectedVersion(toStoredVersion(path, request.version)),
+      };
     default:
       return unreachable(request);
   }
@@ -196,7 +210,7 @@ function toTransactOperation(request: Operation): TransactOperation | number {
  * Returns the expected version. A value below −1 is mapped to one that no node has, so that the
  * check fails.
  */
-function toExpectedVersion({ version }: { readonly version: number }): number {
+function toExpectedVersion(version: number): number {
   return version < -1 ? NO_VERSION : version;
 }
 

@@ -103,7 +103,7 @@ test(
 );
 
 test(
-  "Curator's cache parses copies from another region, and follows a failover and a failback",
+  "Curator's cache parses copies from another region, and follows a failover, a failback and a drain",
   async (context) => {
     skipIfMissing(context, skipReason);
     const { east } = await startPair();
@@ -120,6 +120,10 @@ test(
         before,
       );
     }
+    await east.set('web', { regions: 'east' });
+    const before = curator.lines.length;
+    await east.client.admin.drain('web', 'e1', { force: true });
+    await curator.until(/ false .* false /, before);
   },
   TIMEOUT_MS,
 );

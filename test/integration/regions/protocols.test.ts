@@ -2,11 +2,12 @@
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { SubscribeResponse } from '../../../src/gen/index.js';
+import { BAD_VERSION, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { callOn, MessageQueue } from '../../support/protocols/grpc/harness.js';
 import { EventStream } from '../../support/protocols/http/harness.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
-import { get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
+import { get, remove, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import { createLookups, openLookups, SERVERS } from '../../support/regions/lookups.js';
 import { poll, startPair } from '../../support/regions/region.js';
 
@@ -193,4 +194,26 @@ test('for ZooKeeper clients, each change of the region flips `enabled` and raise
       mzxids.set(id, mzxid);
     }
   }
+});
+
+test('a disabled instance has another ZooKeeper version, which a conditional write accepts', async () => {
+  const { east } = await startPair();
+  const zookeeper = await ZooKeeperWireClient.begin(east.listeners.zookeeper, {
+    timeoutMs: 40_000,
+  });
+  onTestFinished(() => zookeeper.close());
+  await east.set('web', EVACUATED);
+  const path = '/services/web/e1';
+  const { body } = await zookeeper.do(...get(path));
+  const [, , , , , version] = [
+    body.bytes(),
+    body.long(),
+    body.long(),
+    body.long(),
+    body.long(),
+    body.int(),
+  ];
+  expect(version).not.toBe((await east.client.get(path))!.stat.version);
+  expect((await zookeeper.do(...remove(path, version + 1))).code).toBe(BAD_VERSION);
+  expect((await zookeeper.do(...remove(path, version))).code).toBe(OK);
 });
