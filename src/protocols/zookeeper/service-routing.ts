@@ -136,6 +136,7 @@ export class ServiceRouting {
  * timed-out instance never qualifies, because they see its node as missing or disabled.
  */
 function isCandidate(instance: Routable): boolean {
-  if (instance.suspect === true && instance.restored !== true) return false;
+  const isVisible = instance.restored === true || instance.annotations?.staleSince !== undefined;
+  if (instance.suspect === true && !isVisible) return false;
   return isInSelectedRegion(instance) && route([instance]).endpoints.length > 0;
 }

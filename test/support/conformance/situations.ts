@@ -179,7 +179,7 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'evacuated, local split at 0', cluster: 'linked', instances: ABX, remote: ['p', 'y'], regions: WEST_FIRST, split: 0, shares: { p: 50, y: 50 } },
   { name: 'evacuation ended, split at 60', cluster: 'linked', instances: ABX, remote: ['y', 'z'], regions: [...WEST_FIRST, ...EAST_FIRST], split: 60, shares: { a: 20, b: 20, x: 60 } },
   { name: 'all local at weight 0', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, updates: { a: ZERO, b: ZERO }, shares: HALVES },
-  { name: 'only stale copies', cluster: 'cut', instances: AB, remote: PQ, regions: EAST_FIRST, deregistered: AB, shares: REMOTE_HALVES, suspects: PQ },
+  { name: 'only stale copies, one at weight 0', cluster: 'cut', instances: AB, remote: [...PQ, 'r'], updates: { r: ZERO }, regions: EAST_FIRST, deregistered: AB, shares: REMOTE_HALVES, suspects: PQ, withoutSuspects: PQ },
   { name: 'evacuated to a stale region', cluster: 'cut', instances: AB, remote: PQ, regions: WEST_FIRST, shares: HALVES },
   { name: 'local suspects and stale copies', cluster: 'cut', instances: ABC, remote: PQ, regions: EAST_FIRST, timedOut: ABC, shares: THIRDS, suspects: ABC },
 ];
