@@ -156,16 +156,22 @@ function createProxySampler(system: System, { service, role }: CallerSpec, host:
 function createPoller(system: System, caller: CallerSpec, host: Host): Sampler {
   const member = new MemberChoice(system.world.stream(describeCaller(caller)).below(3));
   const query = caller.via === 'dns' ? queryDns : queryConsul;
+  const isRemote = caller.from !== undefined && caller.from !== system.truth.region;
   return async () => {
-    const endpoints = await system.members.request(host, member.name, (listeners) =>
-      query(listeners, caller, host),
+    const { name } = member;
+    const response = await system.members.request(host, name, async (listeners) => ({
+      endpoints: await query(listeners, caller, host),
+    }));
+    if (response?.endpoints === undefined) member.next();
+    // A member has the copies, so an error in place of them is judged as their loss.
+    const endpoints = response && (response.endpoints ?? (isRemote ? [] : undefined));
+    return (
+      endpoints && {
+        endpoints,
+        isComplete: true,
+        reachesQuorum: system.truth.quorum.includes(name),
+      }
     );
-    if (endpoints === undefined) return void member.next();
-    return {
-      endpoints,
-      isComplete: true,
-      reachesQuorum: system.truth.quorum.includes(member.name),
-    };
   };
 }
 
@@ -175,7 +181,7 @@ async function queryDns(
   host: Host,
 ) {
   const selector = role ?? (version && `version-${version}`);
-  const domain = from ? `service.${from}.consul` : 'rollcall.internal';
+  const domain = from ? `${from}.region.rollcall.internal` : 'rollcall.internal';
   const name = `${selector ? `${selector}.` : ''}${service}.${domain}`;
   const message = encode({ type: 'query', id: 1, questions: [{ name, type: 'SRV' }] });
   const client = dns.clientLimiter.admit(host.address, dns.deps.nowMs()) as DnsClient;
