@@ -6,5 +6,5 @@ import { testDeterminism, testSeeds } from '../../sim/range.js';
 import { knownSeeds } from '../../sim/seeds.js';
 
 testSeeds(knownSeeds(), 'seeds that once violated a guarantee');
-// This scenario has access rules, a rotated token, a cloned host and a restore.
-testDeterminism([134], 'operations');
+// The first has access rules, a rotated token, a cloned host and a restore. The second has regions.
+testDeterminism([134, 29], 'operations');
