@@ -37,7 +37,7 @@ export async function listConsulGaps(
     'catalog/datacenters',
     (name) =>
       name !== 'dc1' &&
-      `datacenter ${name}: a cluster is one datacenter, dc1; remove the name from queries`,
+      `datacenter ${name}: start its cluster with --region ${name.toLowerCase()}; only services can be read from other regions`,
   );
   await inspect(
     'session/list',
