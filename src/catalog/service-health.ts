@@ -49,6 +49,8 @@ export interface HealthInput {
   readonly lastDeparture: { readonly ageMs: number; readonly isLoss: boolean } | undefined;
   /** True if the cluster records a primary for the service, and none receives traffic. */
   readonly lacksPrimary: boolean;
+  /** True if the primary is served as a suspect. */
+  readonly hasSuspectPrimary?: boolean;
   /** The number of superseded and refused instances that have the primary tag, except suspects. */
   readonly conflictingClaims: number;
   /** True if the leader has recorded that most active instances are gone beside idle ones. */
@@ -81,9 +83,12 @@ function getReason(input: HealthInput): HealthReason {
 }
 
 /** The primary stays local, so a planned failover must not hide its problems. */
-function reasonDuringFailover({ lacksPrimary, conflictingClaims }: HealthInput): HealthReason {
+function reasonDuringFailover(input: HealthInput): HealthReason {
+  const { up, lacksPrimary, hasSuspectPrimary, conflictingClaims } = input;
   if (lacksPrimary) return 'no_primary';
-  return conflictingClaims > 0 ? 'primary_conflict' : 'failed_over';
+  if (hasSuspectPrimary && up === 0) return 'only_suspects';
+  if (conflictingClaims > 0) return 'primary_conflict';
+  return hasSuspectPrimary ? 'suspects' : 'failed_over';
 }
 
 function reasonWithNoneUp(input: HealthInput): HealthReason {

@@ -17,7 +17,7 @@ export const HEALTH_REASONS = {
   empty: 'down',
   /** Instances are UP, but callers that ask for the primary get none. */
   no_primary: 'down',
-  /** Callers are sent to another region. `primary_conflict` takes precedence. */
+  /** Callers are sent to another region. A problem of the local primary takes precedence. */
   failed_over: 'degraded',
   /** Fewer than half of the instances are UP. */
   most_missing: 'degraded',

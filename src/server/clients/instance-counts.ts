@@ -125,14 +125,20 @@ class ServiceCounts implements StateCounts {
   #expected = 0;
   #isSinglePrimary = true;
   #hasVersionShortage = false;
-  readonly #claims: Record<ClaimKind, number> = { served: 0, conflicting: 0 };
+  readonly #claims: Record<ClaimKind, number> = { served: 0, suspect: 0, conflicting: 0 };
   #losses: InstanceLosses | undefined;
 
   /** A conflicting claim without a record occurs when the table of records is full. */
-  primaryInput(hasRecord: boolean): Pick<HealthInput, 'lacksPrimary' | 'conflictingClaims'> {
-    const { served, conflicting } = this.#claims;
+  primaryInput(
+    hasRecord: boolean,
+  ): Pick<HealthInput, 'lacksPrimary' | 'hasSuspectPrimary' | 'conflictingClaims'> {
+    const { served, suspect, conflicting } = this.#claims;
     const needsPrimary = this.#isSinglePrimary && (hasRecord || conflicting > 0);
-    return { lacksPrimary: needsPrimary && served === 0, conflictingClaims: conflicting };
+    return {
+      lacksPrimary: needsPrimary && served + suspect === 0,
+      hasSuspectPrimary: suspect > 0,
+      conflictingClaims: conflicting,
+    };
   }
 
   healthInput(departures: () => readonly Departure[], now: number) {
@@ -179,7 +185,7 @@ class ServiceCounts implements StateCounts {
 }
 
 /** The claims to the primary role that affect a service's health. */
-type ClaimKind = 'served' | 'conflicting';
+type ClaimKind = 'served' | 'suspect' | 'conflicting';
 
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
@@ -214,7 +220,7 @@ function toInstanceEntry(node: Parameters<typeof decodeInstance>[0]): InstanceEn
 
 function getClaimKind(instance: Instance): ClaimKind | undefined {
   const status = instance.annotations?.primary;
-  if (status === 'current') return isRoutable(instance) ? 'served' : undefined;
+  if (status === 'current' && isRoutable(instance)) return instance.suspect ? 'suspect' : 'served';
   const isConflicting = status === 'superseded' || status === 'refused';
   return isConflicting && !instance.suspect ? 'conflicting' : undefined;
 }
