@@ -9,6 +9,7 @@ import {
   listFailedOver,
 } from '../../format/regions.js';
 import { count } from '../../format/units.js';
+import { sleep } from '../../lib/time/timeout.js';
 import { getCommandDeps } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';
@@ -116,8 +117,7 @@ async function addRegion(client: Client, region: string, flags: AddFlags): Promi
 /** Waits until the leader has loaded each service through the new link, or has reported an error. */
 async function waitForImports(client: Client, region: string) {
   const { time: clock } = getCommandDeps();
-  const pause = () => new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
-  for (const deadlineMs = clock.nowMs() + FIRST_IMPORT_MS; ; await pause()) {
+  for (const deadlineMs = clock.nowMs() + FIRST_IMPORT_MS; ; await sleep(clock, POLL_MS)) {
     const { links, time } = await client.admin.regions();
     const link = links.find((candidate) => candidate.region === region);
     if (link === undefined) throw new Failure(`the link to ${region} has been removed again`);
