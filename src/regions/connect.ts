@@ -4,6 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { connectInternal } from '../client/connect.js';
 import { DEFAULT_NAMESPACE } from '../model/namespace.js';
 import type { RemoteTarget } from './importer.js';
@@ -15,13 +16,14 @@ export async function connectToRegion(
   { region, endpoints, namespace }: RemoteTarget,
   directory: string | undefined,
 ): Promise<RemoteClient> {
-  const [ca, certificate, key, tokenBytes] =
-    directory === undefined
-      ? []
-      : await Promise.all(FILES.map((name) => readIfPresent(join(directory, `${region}.${name}`))));
+  const paths =
+    directory === undefined ? [] : FILES.map((name) => join(directory, `${region}.${name}`));
+  const readFiles = () => Promise.all(paths.map(readIfPresent));
+  const files = await readFiles();
+  const [ca, certificate, key, tokenBytes] = files;
   const token = tokenBytes?.toString().trim() ?? '';
   // Every option is set for which the SDK would otherwise use the member's own environment.
-  return connectInternal(endpoints, {
+  const client = connectInternal(endpoints, {
     label: 'region link',
     token: () => token,
     tls: ca || certificate || key ? { ca, certificate, key } : false,
@@ -30,6 +32,10 @@ export async function connectToRegion(
     // The addresses that remote members advertise need not be routable from here.
     learnMembers: false,
   });
+  // A file that cannot be read must not end the imports that work.
+  const hasOutdatedCredentials = async () =>
+    !isDeepStrictEqual(await readFiles().catch(() => files), files);
+  return Object.assign(client, { hasOutdatedCredentials });
 }
 
 function readIfPresent(path: string): Promise<Buffer | undefined> {

@@ -11,7 +11,11 @@ import type { RegionLink, Regions } from '../model/regions.js';
 import { LINK_BYTES_MAX, LINK_COPIES_MAX, SERVICE_COPIES_MAX } from './limits.js';
 import { measureNodes, RemoteService, type Usage } from './remote-service.js';
 
-export type RemoteClient = Pick<InternalClient, 'admin' | 'watchExports' | 'reportPoll' | 'close'>;
+export interface RemoteClient
+  extends Pick<InternalClient, 'admin' | 'watchExports' | 'reportPoll' | 'close'> {
+  /** Returns whether the files from which the client got its credentials have changed since. */
+  hasOutdatedCredentials?(): Promise<boolean>;
+}
 
 interface RemoteRegionDeps {
   readonly time: Time;
@@ -98,6 +102,8 @@ export class RemoteRegion {
     const { time, connect } = this.#deps;
     this.#verifyAtMs = Number.POSITIVE_INFINITY;
     try {
+      // Valid credentials that lack a grant fail only the watch, not the connection.
+      if (await this.#client?.hasOutdatedCredentials?.()) this.#disconnect('');
       this.#client ??= await connect();
       if (this.#isClosed) return this.#disconnect('');
       const client = this.#client;

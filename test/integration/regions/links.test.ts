@@ -143,6 +143,11 @@ test('a link uses only its own token, keeps its copies when that is revoked, and
   });
   await issue('second');
   await poll(() => east.getImport(west)).toMatchObject({ state: 'current', error: '' });
+
+  // The second token is still valid, so the connection does not fail.
+  const wider = await access.createToken('third', { roles: ['caller'] });
+  await writeFile(join(east.directory, 'west.token'), wider);
+  await poll(() => east.getImport(west, 'db')).toMatchObject({ state: 'current', error: '' });
 });
 
 test('invalid instances are skipped with an error, and the others are imported', async () => {
