@@ -75,6 +75,18 @@ export const SLICES = {
     debian: ['iproute2', 'systemd', 'curl', 'prometheus', 'prometheus-alertmanager'],
   },
   'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'curl', 'bind9-dnsutils'] },
+  'compat/regions': {
+    debian: [
+      'iproute2',
+      'iputils-ping',
+      'vde-switch',
+      'vde-wirefilter',
+      'systemd',
+      'curl',
+      'golang-go',
+      ...JAVA,
+    ],
+  },
   'compat/rollouts': { debian: ['golang-go'] },
   'compat/secured': {
     debian: [

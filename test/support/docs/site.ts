@@ -20,6 +20,11 @@ address=\${target%%:*}
 exec cp "\${@:1:$#-1}" ~/hosts/"\${address#root@}/\${target#*:}"
 `;
 
+/** Stands in for `ssh root@ADDRESS COMMAND`. ~/hosts/ADDRESS.enter has the host's prefix. */
+const SSH = `#!/bin/bash
+exec $(cat ~/hosts/"\${1#root@}.enter") bash --norc -ec "$2"
+`;
+
 export class Site {
   readonly #home = temporaryDirectory();
   readonly #hosts = new Hosts();
@@ -35,6 +40,7 @@ export class Site {
       const host = await SystemdHost.boot(this.#hosts, name, units);
       this.#enterByMachine.set(name, host.enter);
       symlinkSync(host.home, join(this.#home, 'hosts', address));
+      writeFileSync(join(this.#home, 'hosts', `${address}.enter`), host.enter.join(' '));
     }
   }
 
@@ -43,6 +49,7 @@ export class Site {
     for (const name of ['bin', 'hosts', 'clone/release'])
       mkdirSync(join(home, name), { recursive: true });
     writeFileSync(join(home, 'bin', 'scp'), SCP, { mode: 0o755 });
+    writeFileSync(join(home, 'bin', 'ssh'), SSH, { mode: 0o755 });
     cpSync(CLUSTER_DIR, join(home, 'clone', 'cluster'), { recursive: true });
     await buildSingleExecutable(join(home, 'clone', 'release'), '0.0.0');
     // Each script continues in the directory and with the variables that the previous one left.
