@@ -2,50 +2,18 @@
  * Tests that unmodified Micronaut and Spring Cloud applications read their configuration, register
  * and call each other through the Consul API.
  */
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, type TestContext, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/clusters/processes.js';
+import { compileApplication, type Properties } from '../../support/consul/jvm-application.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
-import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
-import { Program, removeDir, runOrThrow } from '../../support/system/languages.js';
-import { FAST_STARTUP_FLAGS } from '../../support/zookeeper/java.js';
-import { fetchJars, findMissingMavenTools } from '../../support/zookeeper/maven.js';
+import type { Program } from '../../support/system/languages.js';
 
-const SOURCES = fileURLToPath(new URL('../../support/programs/consul', import.meta.url));
 /** Includes the first download of the jars. */
 const TEST_TIMEOUT_MS = 600_000;
 /** Includes the startup of three JVMs at the same time. */
 const STEP_TIMEOUT_MS = 180_000;
-
-type Properties = Readonly<Record<string, string | number | boolean>>;
-type StartApplication = (properties: Properties) => Program;
-
-/** Compiles the application in the directory `name`, and returns a function that starts it. */
-async function compile(context: TestContext, name: string): Promise<StartApplication> {
-  skipIfMissing(context, findMissingMavenTools());
-  const dir = mkdtempSync(join(tmpdir(), `rollcall-${name}-`));
-  onTestFinished(() => removeDir(dir));
-  const jars = await fetchJars(join(SOURCES, name, 'pom.xml'), dir);
-  if (jars.missing !== undefined) return context.skip(jars.missing);
-  const flags = FAST_STARTUP_FLAGS.map((flag) => `-J${flag}`).join(' ');
-  runOrThrow(`javac ${flags} -proc:full -parameters -d ${dir} -cp ${jars.classPath} App.java`, {
-    cwd: join(SOURCES, name),
-  });
-  return (properties) => {
-    const settings = Object.entries(properties).map(([key, value]) => `-D${key}=${value}`);
-    const java = ['java', ...FAST_STARTUP_FLAGS, `-Djava.io.tmpdir=${dir}`, ...settings];
-    // `setpriv` kills the application when this process exits for any reason.
-    const command = ['setpriv', '--pdeathsig', 'KILL', ...java, '-cp', jars.classPath];
-    const program = new Program([...command, 'example.App'], dir);
-    onTestFinished(() => program.kill());
-    return program;
-  };
-}
 
 /** Starts a member whose KV store has the property `greeting` for the application `web`. */
 async function startMember() {
@@ -91,7 +59,7 @@ async function runLifecycle(
 test(
   'Micronaut starts with its properties, registers, is called, and deregisters',
   async (context) => {
-    const start = await compile(context, 'micronaut');
+    const start = await compileApplication(context, 'micronaut');
     const { consul, port: consulPort } = await startMember();
     await runLifecycle(consul, (name, port, properties) =>
       start({
@@ -111,7 +79,7 @@ test(
 test(
   'Spring Cloud starts with its properties, registers, is called, deregisters, and sees a change',
   async (context) => {
-    const start = await compile(context, 'spring');
+    const start = await compileApplication(context, 'spring');
     const { consul, port: consulPort } = await startMember();
     const remaining = await runLifecycle(consul, (name, port, properties) =>
       start({
