@@ -6,7 +6,7 @@ import { getClusterId } from '../catalog/epoch-compare.js';
 import type { InternalClient } from '../client/api/internal.js';
 import type { WatchEvent } from '../client/index.js';
 import type { Time } from '../lib/environment.js';
-import { RollcallError } from '../model/errors.js';
+import { isRollcallError, RollcallError } from '../model/errors.js';
 import type { RegionLink, Regions } from '../model/regions.js';
 import { LINK_BYTES_MAX, LINK_COPIES_MAX, SERVICE_COPIES_MAX } from './limits.js';
 import { measureNodes, RemoteService, type Usage } from './remote-service.js';
@@ -117,10 +117,17 @@ export class RemoteRegion {
         if (!subscription.active && time.nowMs() >= subscription.retryAtMs)
           this.#subscribe(client, subscription);
     } catch (error) {
-      this.#disconnect((error as Error).message);
+      this.#disconnect(this.#describeFailure(error));
     } finally {
       this.#verifyAtMs = time.nowMs() + VERIFY_PAUSE_MS;
     }
+  }
+
+  /** Without a CA, the SDK's messages recommend environment variables that a link ignores. */
+  #describeFailure(error: unknown): string {
+    const reason = isRollcallError(error) ? error.reason : undefined;
+    if (reason !== 'TLS_REQUIRED' && reason !== 'PLAINTEXT_TOKEN') return (error as Error).message;
+    return `the link needs TLS, but the leader has no file ${this.#region}.ca.crt in a --regions-dir`;
   }
 
   #findMismatch({ local, clusterId }: Pick<Regions, 'local' | 'clusterId'>): string | undefined {

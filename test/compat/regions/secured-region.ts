@@ -2,7 +2,7 @@
  * A region of real processes in one network namespace, with its own CA and tokens, and with access
  * control enforced. Its packets to and from the other regions are delayed.
  */
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, vi } from 'vitest';
@@ -149,6 +149,10 @@ export class SecuredRegion {
 
   run(line: string): Promise<string> {
     return readOutput(this.start(line.split(' ')));
+  }
+
+  removeFile(name: string): void {
+    rmSync(join(this.#directory, name));
   }
 
   writeFile(name: string, text: string): void {

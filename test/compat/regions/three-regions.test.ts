@@ -153,8 +153,10 @@ async function replaceCredentials({ east, west, south }: Site): Promise<void> {
   await south.startMembers();
   await east.untilLink(south, { ...STALE, error: expect.stringContaining('certificate') });
   await east.untilLink(west, { ...STALE, error: expect.stringContaining('token') });
-  east.writeFile('south.ca.crt', south.caCertificate);
   east.writeFile('west.token', token);
+  east.removeFile('south.ca.crt');
+  await east.untilLink(south, { ...STALE, error: expect.stringContaining('south.ca.crt') });
+  east.writeFile('south.ca.crt', south.caCertificate);
   await Promise.all([east.untilLink(south, CURRENT), east.untilLink(west, CURRENT)]);
 }
 
