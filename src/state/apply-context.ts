@@ -129,6 +129,8 @@ export class ApplyContext {
   /** The total size of the data and the extensions of the events emitted so far. */
   dataBytes = 0;
   #events: TreeEvent[] | undefined = undefined;
+  /** The ordinal of each path's last event. It is built on demand, because few entries need it. */
+  #lastOrdinals: Map<string, number> | undefined = undefined;
   #createdCount = 0;
   /** The undo log of the current transaction: one function per change made so far. */
   #undo: (() => void)[] | undefined = undefined;
@@ -188,6 +190,7 @@ export class ApplyContext {
     for (const undo of this.#undo?.reverse() ?? []) undo();
     this.#undo = undefined;
     this.#events = undefined;
+    this.#lastOrdinals = undefined;
     this.dataBytes = 0;
     this.#departures = undefined;
     this.#replacedValues = undefined;
@@ -533,20 +536,24 @@ export class ApplyContext {
       health: { ...health, revision, ...(annotations && { annotations }) },
     };
     this.setExtension(node, extension);
-    const event =
-      node.lastEventRevision === revision
-        ? this.#events?.findLast(({ path }) => path === node.path)
-        : undefined;
+    const event = node.lastEventRevision === revision ? this.#findLastEvent(node.path) : undefined;
     if (event === undefined) return this.emit('healthChanged', node, 'client');
     this.dataBytes += getExtensionBytes(extension);
     const override = state.getOverride(node.path);
     this.#events![event.ordinal] = new NodeEvent(event, node, event, { override, extension });
   }
 
+  #findLastEvent(path: string): TreeEvent | undefined {
+    this.#lastOrdinals ??= new Map(this.events.map((event) => [event.path, event.ordinal]));
+    const ordinal = this.#lastOrdinals.get(path);
+    return ordinal === undefined ? undefined : this.events[ordinal];
+  }
+
   emit(type: EventType, node: NodeRecord, cause: Cause, wasVacant = false): void {
     const { revision } = this;
     const position = { revision, ordinal: this.#events?.length ?? 0 };
     node.lastEventRevision = revision;
+    this.#lastOrdinals?.set(node.path, position.ordinal);
     this.state.access.markUsed(node.access, revision);
     const override = this.state.getOverride(node.path);
     const extension = this.state.extensions.get(node.path);
