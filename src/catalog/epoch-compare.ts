@@ -3,7 +3,7 @@
  * from backup starts a new epoch. An empty epoch token means that the epoch is not known yet, and
  * matches every epoch. Pure.
  */
-import { parseEpochToken } from '../model/cluster-epoch.js';
+import { isLaterEpoch, parseEpochToken } from '../model/cluster-epoch.js';
 
 /** Returns the cluster ID in an epoch token. It stays the same across disaster recoveries. */
 export function getClusterId(epochToken = ''): string {
@@ -15,6 +15,12 @@ export function getClusterId(epochToken = ''): string {
  */
 export function isCompatibleEpoch(a = '', b = ''): boolean {
   return a === b || a === '' || b === '';
+}
+
+/** Returns whether a restore or a recovery has replaced the first epoch with the second. */
+export function isSupersededBy(a: string, b: string): boolean {
+  const [older, later] = [parseEpochToken(a), parseEpochToken(b)];
+  return older !== undefined && later !== undefined && isLaterEpoch(later, older);
 }
 
 export function isSameCluster(a = '', b = ''): boolean {

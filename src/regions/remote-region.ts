@@ -2,7 +2,7 @@
  * The connection of one link: it verifies which cluster it has reached, and watches each imported
  * service as an ordinary client. A service that is denied or too large does not affect the others.
  */
-import { getClusterId } from '../catalog/epoch-compare.js';
+import { getClusterId, isSupersededBy } from '../catalog/epoch-compare.js';
 import type { InternalClient } from '../client/api/internal.js';
 import type { WatchEvent } from '../client/index.js';
 import type { Time } from '../lib/environment.js';
@@ -40,6 +40,8 @@ interface Subscription {
   confirmedAtMs: number | undefined;
   error: string;
   retryAtMs: number;
+  /** The remote cluster epoch of the last snapshot. Empty if the link was added since. */
+  clusterEpoch: string;
   /** It includes the stored copies, which outlive the view. */
   usage: Usage;
 }
@@ -69,8 +71,13 @@ export class RemoteRegion {
       error: '',
       retryAtMs: 0,
     };
-    for (const { service, copies: count } of imports)
-      this.#subscriptions.set(service, { ...initial, service, usage: { count, bytes: 0 } });
+    for (const { service, copies: count, clusterEpoch } of imports)
+      this.#subscriptions.set(service, {
+        ...initial,
+        service,
+        clusterEpoch: clusterId && clusterEpoch,
+        usage: { count, bytes: 0 },
+      });
   }
 
   getState(service: string): RemoteState {
@@ -138,6 +145,13 @@ export class RemoteRegion {
     return `these addresses now belong to cluster ${clusterId}, not ${this.clusterId}: if ${region} was rebuilt, add the region again to accept it`;
   }
 
+  /** The SDK follows a cluster that has replaced its own, and a new client accepts any epoch. */
+  #findEpochMismatch(clusterEpoch: string, previous: string): string | undefined {
+    if (isSupersededBy(clusterEpoch, previous))
+      return `a member at these addresses has cluster epoch ${clusterEpoch}, which a restore or recovery has replaced with ${previous}: stop the old members, or add the region again to accept them`;
+    return this.#findMismatch({ local: this.#region, clusterId: getClusterId(clusterEpoch) });
+  }
+
   #disconnect(error: string): void {
     this.#error = error;
     for (const subscription of this.#subscriptions.values()) this.#unsubscribe(subscription);
@@ -161,11 +175,12 @@ export class RemoteRegion {
 
   #onEvent(subscription: Subscription, event: WatchEvent): void {
     const nowMs = this.#deps.time.nowMs();
-    // The SDK follows a cluster that has replaced its own, which a link must not do.
-    const mismatch =
-      event.type === 'snapshot' &&
-      this.#findMismatch({ local: this.#region, clusterId: getClusterId(event.clusterEpoch) });
-    if (mismatch) return this.#disconnect(mismatch);
+    if (event.type === 'snapshot') {
+      const { clusterEpoch = '' } = event;
+      const mismatch = this.#findEpochMismatch(clusterEpoch, subscription.clusterEpoch);
+      if (mismatch !== undefined) return this.#disconnect(mismatch);
+      subscription.clusterEpoch = clusterEpoch;
+    }
     const { view } = subscription.active!;
     view.apply(event, nowMs);
     const error = this.#admit(subscription, view.usage);

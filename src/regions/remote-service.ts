@@ -1,5 +1,5 @@
 /** The importer's view of one service in another region, maintained from one watch. Performs no I/O. */
-import { isSameCluster } from '../catalog/epoch-compare.js';
+import { isSameCluster, isSupersededBy } from '../catalog/epoch-compare.js';
 import { ServiceNodes } from '../catalog/service-view.js';
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { WatchEvent } from '../client/index.js';
@@ -89,6 +89,7 @@ export class RemoteService {
       storedEpoch !== '' &&
       storedEpoch !== clusterEpoch &&
       isSameCluster(storedEpoch, clusterEpoch) &&
+      !isSupersededBy(clusterEpoch, storedEpoch) &&
       nowMs < this.#settledAtMs;
     const instances = isRestored
       ? view.instances.filter(({ restored }) => !restored)

@@ -10,7 +10,7 @@
 import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
 import type { InstanceChange } from '../../catalog/instance-changes.js';
 import { toPreselectedFilter, withFailover } from '../../catalog/region-view.js';
-import { isRoutable } from '../../catalog/routing.js';
+import { isRoutable, isStandby } from '../../catalog/routing.js';
 import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Cancel } from '../../lib/environment.js';
@@ -111,10 +111,7 @@ export class ServiceCache {
     this.#emptyCheck = new QuorumRead({
       time: deps.time,
       read: () => deps.read(service),
-      // A watch of an unknown region is merely empty, so this read is what detects it.
-      onError: (error) => {
-        if (filter?.region && isRollcallError(error, 'INVALID_ARGUMENT')) this.#watch.cancel(error);
-      },
+      onError: (error) => filter?.region && this.#onRegionReadError(error),
       onResult: (list) => this.#onRead(list),
       isNeeded: () => this.#needsEmptyCheck,
     });
@@ -374,6 +371,16 @@ export class ServiceCache {
     return true;
   }
 
+  /** A watch of an unknown region or an expired import is merely empty, so only a read detects it. */
+  #onRegionReadError(error: unknown): void {
+    if (isRollcallError(error, 'INVALID_ARGUMENT')) return this.#watch.cancel(error);
+    const isUnconfirmed = this.#cacheState.source.type === 'unconfirmed';
+    if (!isUnconfirmed || !isRollcallError(error, 'NO_INSTANCE')) return;
+    // The copies are gone, although that does not confirm that their region has no instances.
+    this.#dispatch({ type: 'watched', emptiedAt: undefined });
+    this.#publish();
+  }
+
   #publish(changes?: readonly InstanceChange[]): void {
     if (!this.#isFromCluster || this.#cacheState.isClosed) return;
     if (!this.#isEmpty) this.#dispatch({ type: 'non-empty' });
@@ -600,14 +607,26 @@ export class PreRestoreList {
   mergeWith(catalogList: readonly Instance[]): readonly Instance[] {
     if (catalogList === this.#lastCatalogList) return this.#list;
     this.#lastCatalogList = catalogList;
-    const reregisteredInstances = catalogList.filter(({ restored }) => !restored);
-    const urls = new Set(reregisteredInstances.map(({ url }) => url));
-    for (const { id } of reregisteredInstances) this.#unconfirmed.delete(id);
+    const listed = catalogList.filter(({ restored }) => !restored);
+    const current = listed.filter(({ annotations }) => annotations?.staleSince === undefined);
+    this.#replaceWith(current);
+    // Stale copies may be from the backup, so they must not take the traffic from this list.
+    const hidesStaleCopies =
+      !current.some(isRoutable) &&
+      [...this.#unconfirmed.values()].some((it) => isRoutable(it) && !isStandby(it));
+    const accepted = hidesStaleCopies ? current : listed;
+    if (accepted.length > current.length) this.#replaceWith(accepted);
+    this.#list = [...this.#unconfirmed.values(), ...accepted].sort(compareByCreation);
+    return this.#list;
+  }
+
+  /** Removes the pre-restore instances that these instances of the catalog supersede. */
+  #replaceWith(instances: readonly Instance[]): void {
+    const urls = new Set(instances.map(({ url }) => url));
+    for (const { id } of instances) this.#unconfirmed.delete(id);
     for (const { id, url } of this.#unconfirmed.values())
       if (urls.has(url)) this.#unconfirmed.delete(id);
-    this.#followSelectedRegion(reregisteredInstances);
-    this.#list = [...this.#unconfirmed.values(), ...reregisteredInstances].sort(compareByCreation);
-    return this.#list;
+    this.#followSelectedRegion(instances);
   }
 
   /** Once the catalog has an endpoint, its region applies, so that two never receive traffic. */

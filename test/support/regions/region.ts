@@ -163,6 +163,13 @@ export class TestRegion {
     return wan;
   }
 
+  /** Returns a client address that stays the same when the member restarts. */
+  async startRelay(): Promise<Wan> {
+    const relay = await startWan(() => this.listeners.grpc);
+    onTestFinished(relay.close);
+    return relay;
+  }
+
   getImport({ name }: { readonly name: string }, service = 'web') {
     return this.member.service.regions.getImport('/', name, service)!;
   }
