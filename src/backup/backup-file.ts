@@ -7,7 +7,7 @@ import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { type BackupHeader, decodeBackupHeader, decodeRows } from '../codec/checkpoint.js';
 import { isNodeRow, isSessionRow } from '../codec/checkpoint-row.js';
-import { SERVICES_ROOT } from '../codec/instance.js';
+import { isInstancePath, SERVICES_ROOT } from '../codec/instance.js';
 import { writeFileAtomic } from '../lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 import {
@@ -97,14 +97,13 @@ function invalidContentError(name: string): RollcallError {
 }
 
 /**
- * Returns whether a row key names an instance, which is a node two levels below the services root.
+ * Returns whether a row key names a local instance of the default namespace.
  * A key is one type byte followed by the path.
  */
 function isInstanceKey(key: Uint8Array): boolean {
   const path = Buffer.from(key.buffer, key.byteOffset + 1, key.length - 1);
   if (!path.subarray(0, SERVICES_PREFIX.length).equals(SERVICES_PREFIX)) return false;
-  const serviceNameEnd = path.indexOf('/', SERVICES_PREFIX.length);
-  return serviceNameEnd >= 0 && !path.includes('/', serviceNameEnd + 1);
+  return isInstancePath(path.toString());
 }
 
 /**

@@ -1,5 +1,7 @@
 /** What the CLI, the metrics and the web UI report about regions. */
 import { expect, test } from 'vitest';
+import { verifyBackup } from '../../../src/backup/backup-file.js';
+import { DELETE_TREE_NODES_MAX } from '../../../src/state/limits.js';
 import { poll, startPair, TestRegion } from '../../support/regions/region.js';
 
 const get = async ({ listeners }: TestRegion, path: string) =>
@@ -64,4 +66,24 @@ test('a copy at the address of a local instance is not routed, and `doctor` repo
   expect((await east.client.instances('web')).instances).toMatchObject([
     { id: '@west:w1', state: 'UP' },
   ]);
+});
+
+test('the summary of a backup does not count copies as instances', async () => {
+  const { east } = await startPair();
+  await east.saveBackup();
+  expect(await verifyBackup(`${east.directory}/backup`)).toMatchObject({ instances: 1 });
+});
+
+test('`tree rm` removes nothing from a subtree with copies, and its dry run says so', async () => {
+  const { east } = await startPair();
+  expect.soft(await east.run('tree rm -r /services --dry-run')).toMatch(/error: .*@west:w1/);
+  await east.add('db', 'e1');
+  // The subtree is too large for one write.
+  await east.client.create('/services/x');
+  for (let start = 0; start < DELETE_TREE_NODES_MAX; start += 500)
+    await Promise.all(
+      Array.from({ length: 500 }, (_, i) => east.client.create(`/services/x/${start + i}`)),
+    );
+  expect(await east.run('tree rm -r /services')).toMatch(/error: .*@west:w1/);
+  expect(await east.list('local', 'db')).toEqual(['e1']);
 });

@@ -6,6 +6,7 @@
 import { Option } from 'commander';
 import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type * as api from '../../../client/index.js';
+import { isCopyPath, isInServicesTree } from '../../../codec/instance.js';
 import { count, describeSize } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
@@ -352,6 +353,7 @@ async function previewRemoval(client: api.Client, path: string, options: Flags):
   const node = await client.get(path);
   if (node === undefined) throw await nodeNotFoundError(client, path);
   checkRemovable(node, options);
+  await checkNoCopies(client, path);
   const totals = await summarizeSubtree(client, path);
   const ephemeralSuffix = totals.ephemeral === 0 ? '' : `, ${totals.ephemeral} ephemeral`;
   const summary = `${count(totals.nodes, 'node')}, ${describeSize(totals.bytes)}${ephemeralSuffix}`;
@@ -372,6 +374,17 @@ function checkRemovable(
   if (recursive || stat.childCount === 0) return;
   const message = `the removal would be rejected: ${path} has ${count(stat.childCount, 'child', 'children')}`;
   throw new Failure(message, 'add -r to remove its descendants too');
+}
+
+/** A removal in batches would otherwise delete local instances before it fails at a copy. */
+async function checkNoCopies(client: api.Client, path: string): Promise<void> {
+  if (!isInServicesTree(path)) return;
+  for await (const node of listNodes(client, path, true))
+    if (isCopyPath(node.path))
+      throw new Failure(
+        `the removal would be rejected: ${node.path} is a read-only copy from another region`,
+        'stop importing its service first; `rollcall regions` lists the links',
+      );
 }
 
 async function summarizeSubtree(client: api.Client, path: string) {
@@ -413,6 +426,7 @@ async function removeSubtree(
 ): Promise<RemovalProgress> {
   const progress: RemovalProgress = { auditInfo, nodes: 0, changes: 0, revision: 0 };
   if (await tryRemoveAtomically(client, path, progress)) return progress;
+  await checkNoCopies(client, path);
   note('too large to remove atomically: removing it in batches');
   const timer = setInterval(() => note(`${progress.nodes} nodes removed`), PROGRESS_MS);
   try {
