@@ -3,7 +3,7 @@
  * stored one, because CuratorCache, on which Curator's ServiceCache is built, ignores a change of
  * data unless the version has changed too.
  */
-import { isInstancePath } from '../../codec/instance.js';
+import { isInstanceOrCopyPath } from '../../codec/instance.js';
 
 const DISABLED_OFFSET = 2 ** 30;
 
@@ -13,5 +13,7 @@ export function toDisabledVersion(version: number): number {
 
 /** Returns the stored version for one that a client has read, so that conditional writes work. */
 export function toStoredVersion(path: string, version: number): number {
-  return version >= DISABLED_OFFSET && isInstancePath(path) ? version - DISABLED_OFFSET : version;
+  return version >= DISABLED_OFFSET && isInstanceOrCopyPath(path)
+    ? version - DISABLED_OFFSET
+    : version;
 }

@@ -7,7 +7,13 @@ import { services } from '../../../src/rpc/service-definitions.js';
 import { callOn, MessageQueue } from '../../support/protocols/grpc/harness.js';
 import { EventStream } from '../../support/protocols/http/harness.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
-import { get, remove, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
+import {
+  check,
+  get,
+  remove,
+  transaction,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/wire-client.js';
 import { createLookups, openLookups, SERVERS } from '../../support/regions/lookups.js';
 import { poll, startPair } from '../../support/regions/region.js';
 
@@ -202,6 +208,8 @@ test('a disabled instance has another ZooKeeper version, which a conditional wri
     timeoutMs: 40_000,
   });
   onTestFinished(() => zookeeper.close());
+  const checked = await zookeeper.do(...transaction(check('/services/web/@west:w1', 2 ** 30)));
+  expect(checked.body.int(), 'the type of the result, or -1 for an error').not.toBe(-1);
   await east.set('web', EVACUATED);
   const path = '/services/web/e1';
   const { body } = await zookeeper.do(...get(path));
