@@ -92,6 +92,7 @@ describe.each(SERVERS)('Consul on %s', (server) => {
     expect((await consul('catalog/deregister', { Node: 'n1', Datacenter: 'west' })).status).toBe(
       400,
     );
+    expect((await consul('health/service/web?peer=west')).status).toBe(400);
     expect((await consul('kv/a?dc=east', {})).body).toBe(true);
   });
 
@@ -159,6 +160,9 @@ describe.each(SERVERS)('DNS on %s', (server) => {
       '_web._tcp.west.region.rollcall.internal',
     ])
       expect(await dns(await dns(name, 'SRV')), name).toBe(WEST);
+    await createLookups(east.listeners).consul('catalog/deregister', { Node: 'n1' });
+    for (const label of ['primary', 'first'])
+      await poll(() => dns(`${label}.web.service.consul`)).toBe('NXDOMAIN');
   });
 });
 

@@ -96,6 +96,17 @@ test('a rebuilt west is accepted only when it is added again', async () => {
   expect(await east.list('west')).toEqual(['@west:w2']);
 });
 
+test('addresses that belong to another region make the copies stale', async () => {
+  const { east, west } = await startPair();
+  await east.client.admin.addRegion('west', {
+    endpoints: [east.listeners.grpc],
+    services: ['web'],
+  });
+  await east.advanceUntilStale(west);
+  await poll(() => east.getImport(west).error).toContain('is region east, not west');
+  expect(await east.list('west')).toEqual(['@west:w1']);
+});
+
 test('after a restore of east, its copies are stale until the first snapshot', async () => {
   const { east, west, wan } = await startPair();
   await east.set('web', { regions: 'west,east' });

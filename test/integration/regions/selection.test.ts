@@ -101,6 +101,7 @@ test('the third region takes over from one that is cut off', async () => {
   const web = await east.client.discover('web').ready();
   expect(getTargets(web)).toEqual(['@west:w1']);
   wan.cut();
+  expect(await east.list('west')).toEqual(['@west:w1']);
   await east.advanceUntilStale(west);
   await poll(() => getTargets(web)).toEqual(['@south:s1']);
 });
