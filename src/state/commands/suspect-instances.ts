@@ -156,7 +156,9 @@ export function beginSuspect(
   if (!isInstance(node) || !state.suspects.hasCapacity(saved)) return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
-  if (!isStillAuthorized({ path, identities, claimRevision }, context)) return undefined;
+  // A session keeps its instances when it attaches again with the successor of a leaked token.
+  const authenticated = asRevision(Math.max(claimRevision, state.ownerOf(node)?.lastRevision ?? 0));
+  if (!isStillAuthorized({ path, identities, revision: authenticated }, context)) return undefined;
   const markedData = markAsSuspect(data, source === 'session' ? source : 'probe');
   if (markedData === undefined) return undefined;
   const acl = access.entries;
@@ -167,13 +169,14 @@ export function beginSuspect(
 
 /**
  * Returns whether the instance's owner may still register it. An instance that timed out because
- * its token was revoked or expired must not become a suspect.
+ * its token was revoked or expired must not become a suspect. `revision` is one at which the
+ * owner's token was valid.
  */
 export function isStillAuthorized(
-  { path, identities, claimRevision }: Pick<SuspectRow, 'path' | 'identities' | 'claimRevision'>,
+  { path, identities, revision }: Pick<SuspectRow, 'path' | 'identities' | 'revision'>,
   { state: { rbac }, time }: ApplyContext,
 ): boolean {
-  if (hasInvalidToken({ identities, revision: claimRevision }, rbac, time)) return false;
+  if (hasInvalidToken({ identities, revision }, rbac, time)) return false;
   return (
     rbac.mode !== 'enforce' || identities.length === 0 || canKeepInstance(path, identities, rbac)
   );
