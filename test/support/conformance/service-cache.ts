@@ -29,6 +29,7 @@ export class ServiceCache {
   readonly #instances = new Map<string, ServiceInstance>();
   readonly #pingTimer = setInterval(() => this.read().catch(() => {}), PING_EVERY_MS);
   #pendingRead: Promise<unknown> = Promise.resolve();
+  #hasList = false;
 
   private constructor(connection: ZooKeeperWireClient, path: string) {
     this.#connection = connection;
@@ -47,8 +48,8 @@ export class ServiceCache {
   async read(): Promise<{ address: string; port: number }[]> {
     this.#pendingRead = this.#pendingRead.then(() =>
       this.#refresh().catch((error) => {
-        // Curator keeps its list while it is disconnected.
-        if (!this.#connection.isClosed) throw error;
+        // Curator keeps its list while it is disconnected, but does not start without one.
+        if (!this.#connection.isClosed || !this.#hasList) throw error;
       }),
     );
     await this.#pendingRead;
@@ -68,6 +69,7 @@ export class ServiceCache {
       this.#stale.delete(path);
       await (path === this.#path ? this.#readChildren() : this.#readInstance(path));
     }
+    this.#hasList = true;
   }
 
   async #readChildren(): Promise<void> {
