@@ -47,32 +47,21 @@ export function checkCreatePath(
  * Returns the service's node, creating it if needed. It is a container, so it is reaped after its
  * last instance is gone unless it has settings.
  */
-export function ensureService(
-  service: string,
-  context: ApplyContext,
-  data: Uint8Array = NO_DATA,
-): NodeRecord {
+export function ensureService(service: string, context: ApplyContext): NodeRecord {
   const path = servicePath(service);
   const existing = context.state.nodes.get(path);
   if (existing !== undefined) return existing;
   const servicesPath = parentPath(path)!;
-  const services = ensureNode(servicesPath, context.state.nodes.get(parentPath(servicesPath)!)!, {
-    context,
-    data: NO_DATA,
-  });
-  return ensureNode(path, services, { context, data });
+  const root = context.state.nodes.get(parentPath(servicesPath)!)!;
+  return ensureNode(path, ensureNode(servicesPath, root, context), context);
 }
 
-function ensureNode(
-  path: string,
-  parent: NodeRecord,
-  { context, data }: { readonly context: ApplyContext; readonly data: Uint8Array },
-): NodeRecord {
+function ensureNode(path: string, parent: NodeRecord, context: ApplyContext): NodeRecord {
   const { nodes } = context.state;
   if (nodes.get(path) === undefined) {
     context.create(parent, {
       path,
-      data,
+      data: NO_DATA,
       kind: isServicesRoot(path) ? 'persistent' : 'container',
       owner: NO_SESSION,
       ttlMs: 0,
@@ -99,8 +88,8 @@ export function applySettings(
   const regionRejection = checkFailoverSettings(body.service, settings, context);
   if (regionRejection !== undefined) return regionRejection;
   context.audit('settings', body.service, body, describeChanges(node, body.data));
-  if (node !== undefined) return { type: 'set', stat: context.setData(node, body.data) };
-  return { type: 'set', stat: ensureService(body.service, context, body.data).stat };
+  // The first settings also get version 1, because a compare-and-set with 0 expects none.
+  return { type: 'set', stat: context.setData(ensureService(body.service, context), body.data) };
 }
 
 /** Applies a decision of the leader. No ACL or quota applies, because neither may stop a rollback. */

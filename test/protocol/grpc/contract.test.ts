@@ -196,7 +196,7 @@ describe('services', () => {
       policy: 'p2c',
       minimumHealthy: 50,
       fields,
-      version: 0,
+      version: 1,
     });
     const response = await harness.call(Catalog.GetService, { service: 'set' });
     expect(response).toMatchObject({ exists: true, instances: 0, subscribers: 0 });

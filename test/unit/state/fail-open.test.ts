@@ -83,7 +83,8 @@ test('the served instances follow the rule, with one event each, also on a membe
       fc.nat(30),
       (commands, restartAt) => {
         const [driver, other] = [new Driver(), new Driver()];
-        for (const [i, body] of [setFailOpen('on'), ...IDS.map(join), ...commands].entries()) {
+        for (const member of [driver, other]) member.apply(setFailOpen('on'));
+        for (const [i, body] of [...IDS.map(join), ...commands].entries()) {
           if (i === restartAt) other.tree = reload(other.tree);
           const [paths, otherPaths] = [driver, other].map((member) =>
             member.apply(body).events.map(({ path }) => path),

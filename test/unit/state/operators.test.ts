@@ -77,16 +77,17 @@ describe('the settings of a service', () => {
     const { applied, events } = driver.apply(settings(0));
     expect(applied!.outcome).toMatchObject({
       type: 'set',
-      stat: { kind: 'container', version: 0 },
+      stat: { kind: 'container', version: 1 },
     });
     expect(events.map(({ type, path }) => [type, path])).toEqual([
       ['created', '/services'],
       ['created', '/services/web'],
+      ['changed', '/services/web'],
     ]);
     const { revision } = driver.tree;
     expect(driver.tree.settings('web')).toEqual({
       settings: serviceSettings,
-      version: 0,
+      version: 1,
       revision,
     });
     expect(auditEntries(driver)).toEqual([['settings', 'web', 'ann', 'launch']]);

@@ -392,7 +392,7 @@ export class ReferenceTree {
       if (body.version > 0) return 'BAD_VERSION';
       const errorCode = this.#createServiceNodes(body.service, path, body.data.length);
       if (errorCode !== undefined) return errorCode;
-      this.nodes.get(path)!.data = String(body.data);
+      Object.assign(this.nodes.get(path)!, { data: String(body.data), version: 1 });
       this.#addAuditEntry('settings', body.service);
       return 'set';
     }

@@ -34,3 +34,10 @@ test('approving a version with --require-rollout ends its retirement, and no oth
   expect(listRetired(approve('version=7'))).toHaveLength(1);
   expect(listRetired(approve('version=8'))).toEqual([]);
 });
+
+test('of two writes that both expect a service without settings, the second fails', () => {
+  const driver = new Driver();
+  const body = { service: 'web', data: encodeSettings(RUNNING), version: 0, actor: '', reason: '' };
+  expect(driver.executeForCode({ kind: 'setSettings', ...body })).toBe('set');
+  expect(driver.executeForCode({ kind: 'setSettings', ...body })).toBe('BAD_VERSION');
+});

@@ -41,7 +41,7 @@ export function register(
     work,
   );
   if (problem !== undefined) return problem;
-  ensureServiceNode(body.service, NO_DATA, work);
+  ensureServiceNode(body.service, work);
   const kind = body.isStatic ? 'persistent' : 'ephemeral';
   const incarnation = work.at.revision;
   const stat = work.create(path, body.data, { kind, owner, ttlMs: 0, incarnation });
@@ -117,11 +117,12 @@ function checkCanCreate(
   return work.checkQuota(missing, bytes, true);
 }
 
-function ensureServiceNode(service: string, data: Uint8Array, work: ModelApplyContext): void {
+function ensureServiceNode(service: string, work: ModelApplyContext): void {
   const rootOptions = { kind: 'persistent', owner: 0, ttlMs: 0 } as const;
   if (work.get(SERVICES_PATH) === undefined) work.create(SERVICES_PATH, NO_DATA, rootOptions);
   const path = `${SERVICES_PATH}/${service}`;
-  if (work.get(path) === undefined) work.create(path, data, { ...rootOptions, kind: 'container' });
+  if (work.get(path) === undefined)
+    work.create(path, NO_DATA, { ...rootOptions, kind: 'container' });
 }
 
 export function updateInstance(body: UpdateInstance, work: ModelApplyContext): Outcome {
@@ -167,8 +168,8 @@ export function setSettings(body: SetSettings, work: ModelApplyContext): Outcome
   if (body.version > 0) return rejection('BAD_VERSION');
   const problem = checkCanCreate([SERVICES_PATH, path], body.data.length, work);
   if (problem !== undefined) return problem;
-  ensureServiceNode(body.service, body.data, work);
-  return { type: 'set', stat: work.get(path)!.stat };
+  ensureServiceNode(body.service, work);
+  return { type: 'set', stat: work.set(work.get(path)!, body.data) };
 }
 
 export function updateVersions(body: UpdateVersions, work: ModelApplyContext): Outcome {
