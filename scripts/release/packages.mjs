@@ -22,6 +22,7 @@ const CLIENT_DOCS = [
   'docs/guides/sdk.md',
   'docs/guides/balancing.md',
   'docs/guides/integrations.md',
+  'docs/reference/balancing.md',
 ];
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));

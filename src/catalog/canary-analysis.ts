@@ -3,7 +3,7 @@
  * than the old one. Weak evidence blocks the next traffic increase, and strong evidence triggers a
  * rollback. To resist forged reports, one caller identity cannot cancel out another's evidence
  * against the new version, and with three or more identities it cannot cause a rollback alone. The
- * rules are in docs/guides/rollouts.md. Pure.
+ * rules are in docs/reference/rollouts.md. Pure.
  */
 import { boundMs, type CallTimesRow } from '../lib/latency-histogram.js';
 import type { CallResults, SplitReport } from '../model/call-stats.js';

@@ -2,7 +2,7 @@
  * Decides what a rollout does next: advance, wait, compare the versions again, or roll back.
  * Invariant: missing evidence is not success. The new version's share grows beyond the first step
  * only after successful requests or a successful `--verify` command, and only while its instances
- * are healthy and sufficient. The rules are in docs/guides/rollouts.md. Pure.
+ * are healthy and sufficient. The rules are in docs/reference/rollouts.md. Pure.
  */
 import type { SplitReport } from '../model/call-stats.js';
 import type { CallSummary, Rollout, RolloutWait, WaitCause } from '../model/rollout.js';

@@ -63,7 +63,7 @@ export interface ClientOptions {
   readonly insecure?: boolean | undefined;
   /**
    * Directory in which to cache the last known instances of each discovered service, so that this
-   * process can start while the cluster is unreachable (see `docs/guides/balancing.md`). Use
+   * process can start while the cluster is unreachable (see `docs/reference/balancing.md`). Use
    * a separate directory for each cluster. Default: no disk cache.
    */
   readonly cacheDir?: string | undefined;

@@ -134,7 +134,7 @@ describe('behind the agent', { timeout: COMPILE_TIMEOUT_MS }, () => {
       '/',
       fields,
     );
-    const location = /```nginx(.+?)```/s.exec(readDocument('reference/agent-proxy.md'))![1]!;
+    const location = /```nginx(.+?)```/s.exec(readDocument('reference/agent.md'))![1]!;
     const gateway = await startNginx([location.replace('8658', `${agent.proxy}`)]);
     const post = (origin: string) =>
       send(gateway, { method: 'POST', headers: { host: 'shop.example', origin } });

@@ -11,7 +11,7 @@ import { listen } from '../../support/agent/proxy.js';
 import { shorten, startRoutes } from '../../support/agent/routes.js';
 import { hasCommand } from '../../support/system/languages.js';
 
-const REFERENCE = new URL('../../../docs/reference/agent-proxy.md', import.meta.url);
+const REFERENCE = new URL('../../../docs/reference/agent.md', import.meta.url);
 const WEB = 'http://web.rollcall.internal';
 const LARGE = ['--data-binary', '@large'];
 const NO_EXPECT = ['-H', 'Expect:'];

@@ -1,5 +1,5 @@
 /**
- * Tests the table "Results by fault and caller" in docs/guides/rollouts.md. Each cell is a service,
+ * Tests the table "Results by fault and caller" in docs/reference/rollouts.md. Each cell is a service,
  * and all roll out at once. A rollout that is held and asks for `--verify` is resumed with it.
  */
 import { readFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { COMPILE_TIMEOUT_MS } from '../../support/system/languages.js';
 import type { Process } from '../../support/system/processes.js';
 import { buildGoProgram } from '../../support/xds/programs.js';
 
-const GUIDE = new URL('../../../docs/guides/rollouts.md', import.meta.url);
+const GUIDE = new URL('../../../docs/reference/rollouts.md', import.meta.url);
 const FLAGS = '--steps 50,100 --every 5s --progress-deadline 60s'.split(' ');
 
 /**

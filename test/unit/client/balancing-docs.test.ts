@@ -1,5 +1,5 @@
 /**
- * Checks `docs/guides/balancing.md` against the code: every setting must be listed by name, with
+ * Checks the balancing guide and reference against the code: every setting must be listed by name, with
  * its default and range.
  */
 import { readFileSync } from 'node:fs';
@@ -8,8 +8,9 @@ import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { POLICY_NAMES } from '../../../src/model/settings.js';
 
-const TEXT = readFileSync(new URL('../../../docs/guides/balancing.md', import.meta.url), 'utf8');
-const ROWS = [...TEXT.matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)].map(
+const read = (directory: string) =>
+  readFileSync(new URL(`../../../docs/${directory}/balancing.md`, import.meta.url), 'utf8');
+const ROWS = [...read('reference').matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)].map(
   ([, name, fallback, min, max]) => ({ name: name!, fallback, min: Number(min), max }),
 );
 
@@ -32,7 +33,7 @@ function resolveNumericSettings(
   return new Map(numericEntries);
 }
 
-test('the balancing guide lists every setting once, with its default', () => {
+test('the balancing reference lists every setting once, with its default', () => {
   const documentedRows = ROWS.map(({ name, fallback }) => [name, fallback]);
   const expectedRows = [...resolveNumericSettings()].map(([name, value]) => [
     name,
@@ -55,7 +56,7 @@ test.each(ROWS)(
 );
 
 test('the balancing guide lists every policy in its policy table', () => {
-  const [, table] = TEXT.split('## Choose a policy\n');
+  const [, table] = read('guides').split('## Choose a policy\n');
   const policyRows = [...table!.split('\n## ')[0]!.matchAll(/^\| [^|]+ \| `([\w-]+)`/gm)];
   const names = new Set(policyRows.map(([, name]) => name));
   expect(POLICY_NAMES.filter((name) => !names.has(name))).toEqual([]);

@@ -1,6 +1,6 @@
 /**
  * Checks that a single client that sends forged call statistics affects a canary rollout exactly as
- * docs/guides/rollouts.md states.
+ * docs/reference/rollouts.md states.
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
@@ -23,7 +23,7 @@ import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/sta
 
 const HONEST_COUNTS = [0, 1, 3];
 
-const ROWS = readFileSync(new URL('../../../docs/guides/rollouts.md', import.meta.url), 'utf8')
+const ROWS = readFileSync(new URL('../../../docs/reference/rollouts.md', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => /^\| (failure|success) /.test(line))
   .map((line) =>

@@ -69,7 +69,7 @@ export const DIFFERENCES: readonly Difference[] = [
     topic: 'A dead server',
     eureka: 'It is removed after twice its lease, or stays listed during self-preservation.',
     rollcall:
-      'It is deregistered when its lease expires, or up to 6 min later if the lease exceeds 10 min. A [suspect](../guides/balancing.md#suspects) that is being served is `UP`, with the metadata `rollcall.suspect=true`.',
+      'It is deregistered when its lease expires, or up to 6 min later if the lease exceeds 10 min. A [suspect](../reference/balancing.md#suspects) that is being served is `UP`, with the metadata `rollcall.suspect=true`.',
   },
   {
     topic: 'Leases below 2 s',
