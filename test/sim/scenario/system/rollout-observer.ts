@@ -24,6 +24,8 @@ export function observeRollouts(system: System): void {
     const observe = (event: TreeEvent): void => {
       const service = truth.services.get(event.path.split('/').at(-1)!);
       if (!service || event.path !== servicePath(service.name) || event.type === 'deleted') return;
+      // The first settings follow the creation of the empty node, at the same revision.
+      if (event.type === 'created') return;
       if (event.stat.modifyRevision <= (revisions.get(service) ?? 0)) return;
       revisions.set(service, event.stat.modifyRevision);
       recordSettings(system, service, decodeSettings(event.data) ?? NO_SETTINGS);
