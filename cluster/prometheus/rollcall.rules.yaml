@@ -236,7 +236,7 @@ groups:
           description: Callers have reported an error rate above 5% for five minutes.
           hurts_users: "Yes: requests are failing."
           act_now: "Yes: callers eject a single failing instance, so the failure is more widespread."
-          first_step: "Run `rollcall calls {{ $labels.service }}` to see whether all instances fail or only some."
+          first_step: "Run `rollcall traffic {{ $labels.service }}` to see whether all instances fail or only some."
           runbook: docs/operations/runbook.md#rollcallservicehigherrorrate
 
       - alert: RollcallServiceSlow
@@ -254,7 +254,7 @@ groups:
             day.
           hurts_users: "Yes: requests are slow."
           act_now: "Yes: it has lasted ten minutes, and the latency propagates to upstream callers."
-          first_step: "Run `rollcall calls {{ $labels.service }}` to see whether all instances are slow or only some."
+          first_step: "Run `rollcall traffic {{ $labels.service }}` to see whether all instances are slow or only some."
           runbook: docs/operations/runbook.md#rollcallserviceslow
 
       - alert: RollcallServicePrimaryConflict
@@ -314,7 +314,7 @@ groups:
             no instance of the old version is healthy.
           hurts_users: "Soon: an unproven version keeps its share of the traffic."
           act_now: "No: the share does not grow. RollcallServiceHighErrorRate pages if calls fail."
-          first_step: "Run `rollcall rollout status {{ $labels.service }}` to see what it waits for."
+          first_step: "Run `rollcall rollout show {{ $labels.service }}` to see what it waits for."
           runbook: docs/operations/runbook.md#rollcallrolloutheld
 
       - alert: RollcallNoSpareMember
@@ -352,7 +352,7 @@ groups:
           description: These callers have not received the latest catalog changes for five minutes.
           hurts_users: "Soon: they call deregistered instances, and send no traffic to new ones."
           act_now: "No: the SDK avoids unresponsive instances."
-          first_step: "Run `rollcall services callers` to list the callers and the members that they are connected to."
+          first_step: "Run `rollcall services subscribers` to list the callers and the members that they are connected to."
           runbook: docs/operations/runbook.md#rollcallcallersbehind
 
       - alert: RollcallMemberOverloaded

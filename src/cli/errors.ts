@@ -78,7 +78,7 @@ const ID_IN_USE_HINT =
 const REPORT_BUG_HINT = "this is a bug: please report it with the member's log";
 
 const HINTS: Readonly<Record<ErrorCode, string>> = {
-  NO_NODE: 'list what exists with `rollcall services` and `rollcall tree ls /`',
+  NO_NODE: 'list what exists with `rollcall services` and `rollcall tree list /`',
   NODE_EXISTS: 'choose another name, or change the existing node',
   NO_PARENT: 'create the parent first, or use `tree create --parents`',
   BAD_VERSION: 'another client changed it: read it again before you retry',
@@ -101,7 +101,7 @@ const HINTS: Readonly<Record<ErrorCode, string>> = {
   REPLACED: 'two servers use the same ID: give each its own --id',
   DENIED:
     'ask an admin for the permission, or use other credentials: see `rollcall access grant --help`',
-  QUOTA_EXCEEDED: 'delete nodes in that subtree, or raise the quota with `rollcall tree quota`',
+  QUOTA_EXCEEDED: 'delete nodes in that subtree, or raise the quota with `rollcall tree quota set`',
   NO_QUORUM: 'start the members that are down: `rollcall status` lists the unreachable ones',
   TIMEOUT: 'see `rollcall status` and `rollcall members`, then try again',
   ABORTED: 'the request was cancelled: try again',

@@ -11,7 +11,7 @@ const HELP_FLAGS: ReadonlySet<string> = new Set(['--help', '-h']);
 /** The flag that makes the help show every command and option. */
 export const ALL_FLAG = '--all';
 
-/** Rewrites `help tree ls` to `tree ls --help`. */
+/** Rewrites `help tree list` to `tree list --help`. */
 export function normalizeHelpCommand(args: readonly string[]): string[] {
   return args[0] === 'help' ? [...args.slice(1), '--help'] : [...args];
 }
@@ -129,10 +129,12 @@ function maxArguments(command: Command): number {
 const COMMON_COMMANDS: ReadonlySet<string> = new Set([
   'dev',
   'serve',
+  'agent',
   'ui',
   'status',
   'services',
   'instances',
+  'hosts',
   'watch',
   'why',
   'events',
@@ -186,7 +188,7 @@ export class ShortHelp extends Help {
   }
 }
 
-/** Returns the full command name as the user types it, such as "rollcall tree ls". */
+/** Returns the full command name as the user types it, such as "rollcall tree list". */
 export function getCommandPath(command: Command): string {
   return command.parent === null
     ? command.name()

@@ -44,7 +44,7 @@ const COMMAND_GROUPS: Readonly<
     instances: async () => (await import('./commands/instances.js')).addInstances,
     hosts: async () => (await import('./commands/hosts.js')).addHosts,
     regions: async () => (await import('./commands/regions.js')).addRegions,
-    calls: async () => (await import('./commands/calls.js')).addCalls,
+    traffic: async () => (await import('./commands/traffic.js')).addTraffic,
     watch: async () => (await import('./commands/watch/command.js')).addWatch,
     why: async () => (await import('./commands/why.js')).addWhy,
     events: async () => (await import('./commands/events.js')).addEvents,

@@ -15,7 +15,7 @@ export interface SplitSideView {
 
 export interface RolloutView {
   readonly stored: Rollout;
-  /** The status, in the words of `rollcall rollout status`. */
+  /** The status, in the words of `rollcall rollout show`. */
   readonly text: string;
   /** Whether a healthy instance would take the traffic after a rollback. */
   readonly hasRollbackTarget: boolean;

@@ -35,7 +35,7 @@ export const callPanels = [
   graph({
     title: 'Call error rate',
     description:
-      'Fraction of the calls to a service that fail, as reported by its callers. `rollcall calls web` breaks it down by instance.',
+      'Fraction of the calls to a service that fail, as reported by its callers. `rollcall traffic web` breaks it down by instance.',
     queries: [['rollcall:service_failing{cluster=~"$cluster"} > 0', '{{service}}']],
     unit: 'percentunit',
     levels: thresholds(['green'], ['red', 0.05]),

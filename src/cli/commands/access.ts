@@ -42,8 +42,8 @@ import { readPayload } from '../values/node-data.js';
 const IDENTITY_HELP =
   'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, digest:USER:HASH, ip:RANGE, or anonymous for all clients';
 const REASON_OPTION = ['--reason <text>', REASON_HELP] as const;
-const YES_OPTION = [
-  '--yes',
+const FORCE_OPTION = [
+  '--force',
   'proceed even if it deregisters over 30% of the instances of a service',
 ] as const;
 
@@ -61,7 +61,7 @@ export function addAccess(program: Command): void {
       '--allow-unauthenticated-peers',
       'enforce even though unauthenticated peers can join and get full access',
     )
-    .option(...YES_OPTION)
+    .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
     .quickAction(runMode)
     .examples([
@@ -69,23 +69,12 @@ export function addAccess(program: Command): void {
       ['report', 'log requests that would be denied, but allow them'],
       ['enforce', 'deny requests that no role permits'],
     ]);
-  group
-    .child('role', 'create or update a custom role')
-    .argument('<name>', 'name of the role')
-    .argument('[grants...]', `"VERB RESOURCE" each; verbs: ${VERBS.join(', ')}`)
-    .option('--remove', 'delete the role and revoke it from all identities')
-    .option(...YES_OPTION)
-    .option(...REASON_OPTION)
-    .quickAction(runRole)
-    .examples([
-      ['deployer "register web-*" "read /config"', 'grants on services and on a path'],
-      ['deployer --remove', 'identities with this role lose its permissions'],
-    ]);
+  addRoles(group);
   group
     .child('grant', 'set the roles of an identity, replacing its current roles')
     .argument('<identity>', IDENTITY_HELP)
     .argument('<role...>', 'admin, operator, service:NAME, service, caller, or a custom role')
-    .option(...YES_OPTION)
+    .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
     .quickAction((client, identity: string, roles: string[], options: ChangeFlags) =>
       grantRoles(client, { identity, roles, ...options }),
@@ -99,11 +88,11 @@ export function addAccess(program: Command): void {
   group
     .child('revoke', 'revoke all roles of an identity, or revoke a token')
     .argument('<identity>', IDENTITY_HELP)
-    .option(...YES_OPTION)
+    .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
     .quickAction(revokeRoles)
     .examples([['cert:ann', 'takes effect immediately, also on open connections']]);
-  const token = group.child('token', 'create and revoke access tokens for applications');
+  const token = group.child('token', 'create and remove access tokens for applications');
   addTokens(token);
   token.examples([['create --service web', 'create a token and print it']]);
   addIssuer(group);
@@ -114,6 +103,27 @@ export function addAccess(program: Command): void {
     ['mode report', 'log requests that would be denied, but allow them'],
     ['mode enforce', 'deny requests that no role permits'],
   ]);
+}
+
+function addRoles(access: Command): void {
+  const group = access
+    .child('role', 'set and remove custom roles')
+    .examples([['set deployer "register web-*"', 'create a role, or replace its grants']]);
+  group
+    .child('set', 'create a custom role, or replace its grants')
+    .argument('<name>', 'name of the role')
+    .argument('<grants...>', `"VERB RESOURCE" each; verbs: ${VERBS.join(', ')}`)
+    .option(...FORCE_OPTION)
+    .option(...REASON_OPTION)
+    .quickAction(setRole)
+    .examples([['deployer "register web-*" "read /config"', 'grants on services and on a path']]);
+  group
+    .child('remove', 'remove a custom role, and revoke it from all identities')
+    .argument('<name>', 'name of the role')
+    .option(...FORCE_OPTION)
+    .option(...REASON_OPTION)
+    .quickAction(removeRole)
+    .examples([['deployer', 'identities with this role lose its permissions']]);
 }
 
 function addTokens(group: Command): void {
@@ -133,7 +143,7 @@ function addTokens(group: Command): void {
     )
     .option('--replace', 'rotate the token; the old one stays valid for one more hour')
     .option('--leaked', 'rotate the token; the old one is revoked immediately')
-    .option(...YES_OPTION)
+    .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
     .quickAction(
       (client, nameArgument: string | undefined, options: Omit<CreateTokenOptions, 'name'>) => {
@@ -150,33 +160,41 @@ function addTokens(group: Command): void {
       ['web --leaked', 'replace a compromised token immediately'],
     ]);
   group
-    .child('revoke', 'revoke a token immediately')
+    .child('remove', 'remove a token, which revokes it immediately')
     .argument('<name>', 'name of the token')
-    .option(...YES_OPTION)
+    .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
     .quickAction(revokeToken)
     .examples([['web', 'clients that use the token are denied from now on']]);
 }
 
-function addIssuer(group: Command): void {
+function addIssuer(access: Command): void {
+  const group = access
+    .child('issuer', 'set and remove trusted JWT issuers')
+    .examples([['set corp https://login.example.com --audience rollcall', 'trust its JWTs']]);
   group
-    .child('issuer', 'trust the JWTs of an issuer: Kubernetes, or an OpenID Connect provider')
+    .child('set', 'trust the JWTs of an issuer: Kubernetes, or an OpenID Connect provider')
     .argument('<name>', 'a name you choose, used in "jwt:NAME:SUBJECT"')
-    .argument('[issuer]', 'issuer URL, as in the iss claim of its tokens')
-    .option('--audience <name>', 'required audience (aud claim) of its tokens')
+    .argument('<issuer>', 'issuer URL, as in the iss claim of its tokens')
+    .requiredOption('--audience <name>', 'required audience (aud claim) of its tokens')
     .option(
       '--keys <keys>',
       'its public keys (JWKS): a URL, @FILE, or - for standard input; default: OpenID Connect discovery',
     )
-    .option('--remove', 'stop trusting the issuer; its tokens are rejected immediately')
-    .option(...YES_OPTION)
+    .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
-    .quickAction(runIssuer)
+    .quickAction(setIssuer)
     .examples([
       ['corp https://login.example.com --audience rollcall', 'discover its keys from that URL'],
       ["rollcall access grant 'jwt:corp:*' caller", 'grant a role to all its subjects'],
-      ['corp --remove', 'reject all tokens of that issuer'],
     ]);
+  group
+    .child('remove', 'stop trusting an issuer')
+    .argument('<name>', 'name of the issuer')
+    .option(...FORCE_OPTION)
+    .option(...REASON_OPTION)
+    .quickAction(removeIssuer)
+    .examples([['corp', 'its tokens are rejected immediately']]);
 }
 
 function addExplain(group: Command): void {
@@ -197,11 +215,14 @@ function addExplain(group: Command): void {
 interface ChangeFlags {
   readonly reason?: string | undefined;
   /** Confirms the change even if it deregisters many instances. */
-  readonly yes?: true | undefined;
+  readonly force?: true | undefined;
 }
 
 /** Converts the shared flags to the options that the SDK expects. */
-const toChangeOptions = ({ reason, yes }: ChangeFlags) => ({ reason, allowDeregistrations: yes });
+const toChangeOptions = ({ reason, force }: ChangeFlags) => ({
+  reason,
+  allowDeregistrations: force,
+});
 
 interface RuleRow {
   readonly kind: string;
@@ -254,24 +275,21 @@ export async function runMode(
   printLine(`${currentMode}: ${MODE_DESCRIPTIONS[currentMode]}`);
 }
 
-async function runRole(
+async function removeRole(client: Client, name: string, flags: ChangeFlags): Promise<void> {
+  await previewDeregistrations(client, { kind: 'role', name, removed: true });
+  const revision = await client.admin.access
+    .remove('role', name, toChangeOptions(flags))
+    .catch(rethrowUnknownRule);
+  printText(`role ${name} removed, revision ${revision}`);
+}
+
+async function setRole(
   client: Client,
   name: string,
   grants: readonly string[],
-  { remove, ...flags }: ChangeFlags & { readonly remove?: true },
+  flags: ChangeFlags,
 ): Promise<void> {
   const { access } = client.admin;
-  if (remove === true && grants.length > 0)
-    throw new UsageError('--remove takes no grants', 'omit either --remove or the grants');
-  if (remove === true) {
-    await previewDeregistrations(client, { kind: 'role', name, removed: true });
-    const revision = await access
-      .remove('role', name, toChangeOptions(flags))
-      .catch(rethrowUnknownRule);
-    return printText(`role ${name} removed, revision ${revision}`);
-  }
-  if (grants.length === 0)
-    throw new UsageError('missing grants', 'add at least one, such as "read /config"');
   await previewDeregistrations(client, { kind: 'role', name, grants });
   const revision = await access.setRole(name, grants, toChangeOptions(flags));
   printText(`role ${name} grants ${grants.join(', ')}, revision ${revision}`);
@@ -317,32 +335,27 @@ export async function revokeRoles(
 }
 
 interface IssuerFlags extends ChangeFlags {
-  readonly audience?: string;
+  readonly audience: string;
   /** A URL, "@FILE", or "-" for standard input. */
   readonly keys?: string;
-  readonly remove?: true;
 }
 
-async function runIssuer(
+async function removeIssuer(client: Client, name: string, flags: ChangeFlags): Promise<void> {
+  await previewDeregistrations(client, { kind: 'issuer', name, removed: true });
+  const revision = await client.admin.access
+    .remove('issuer', name, toChangeOptions(flags))
+    .catch(rethrowUnknownRule);
+  printText(`issuer ${name} is no longer trusted, revision ${revision}`);
+}
+
+async function setIssuer(
   client: Client,
   name: string,
-  url: string | undefined,
+  url: string,
   options: IssuerFlags,
 ): Promise<void> {
-  const { audience, remove } = options;
+  const { audience } = options;
   const { access } = client.admin;
-  if (remove === true) {
-    await previewDeregistrations(client, { kind: 'issuer', name, removed: true });
-    const revision = await access
-      .remove('issuer', name, toChangeOptions(options))
-      .catch(rethrowUnknownRule);
-    return printText(`issuer ${name} is no longer trusted, revision ${revision}`);
-  }
-  if (url === undefined || audience === undefined)
-    throw new UsageError(
-      'the issuer URL and --audience are required',
-      'use the iss and aud claims of its tokens, such as https://login.example.com --audience rollcall',
-    );
   const keys = await resolveKeys(options.keys);
   const revision = await access.setIssuer(
     name,
@@ -402,7 +415,7 @@ function toJsonRow({ kind, name, permissions, expiresAt }: RuleRow): object {
 
 /**
  * Prints how many instances a rule change would deregister, before the change is made. If there are
- * many, the member rejects the change unless `--yes` is given.
+ * many, the member rejects the change unless `--force` is given.
  */
 async function previewDeregistrations(client: Client, change: RuleChange): Promise<void> {
   for (const { service, instances, leaving } of await client.admin.access.preview(change))
@@ -441,7 +454,7 @@ async function findUnknownRoleError(
   const unknownRole = roles.find((role) => !knownRoles.has(role) && !isServiceRole(role));
   if (unknownRole === undefined) return undefined;
   const message = `unknown role ${unknownRole}${formatDidYouMean(findSimilarNames(unknownRole, knownRoles))}`;
-  const hint = 'see `rollcall access list`, or create it with `rollcall access role`';
+  const hint = 'see `rollcall access list`, or create it with `rollcall access role set`';
   return new Exit(EXIT.usage, message, hint);
 }
 

@@ -454,7 +454,7 @@ function grantPath(path: string): string {
 function formatGrantHint(identity: string, path: string): string {
   const resource = grantPath(path);
   return (
-    `an admin can allow it: \`rollcall access role locker "read ${resource}" "write ${resource}"\`, then \`rollcall access grant ` +
+    `an admin can allow it: \`rollcall access role set locker "read ${resource}" "write ${resource}"\`, then \`rollcall access grant ` +
     `${identity} ROLE locker\`, where ROLE is its current role: roles that are not listed are revoked`
   );
 }

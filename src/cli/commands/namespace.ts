@@ -33,7 +33,7 @@ export function addNamespace(program: Command): void {
         'rollcall --namespace staging access token create ci --role operator',
         'create a token for it',
       ],
-      ['rollcall --namespace staging tree quota / --nodes 10000', 'set its quota'],
+      ['rollcall --namespace staging tree quota set / --nodes 10000', 'set its quota'],
     ]);
   // Namespaces are always managed from the default namespace, whatever ROLLCALL_NAMESPACE says.
   group.hook('preAction', () => {

@@ -120,7 +120,7 @@ export function addServices(program: Command): void {
     ]);
   addSet(group);
   group
-    .child('callers', 'list the clients that watch services, and whether they are up to date')
+    .child('subscribers', 'list the clients that watch services, and whether they are up to date')
     .argument('[service]', 'only clients that watch this service', parseName)
     .option('--limit <n>', 'maximum number of clients to show', parsePositiveInteger, LIMIT_DEFAULT)
     .output('wide')
@@ -147,7 +147,7 @@ export function addServices(program: Command): void {
     ['', 'all services with their instance counts and health'],
     ['show web', 'settings, instances, subscribers and recent departures'],
     ['set web --expect 10', 'set the expected number of instances'],
-    ['callers web', 'clients that watch web, and whether they are up to date'],
+    ['subscribers web', 'clients that watch web, and whether they are up to date'],
   ]);
 }
 
@@ -581,7 +581,7 @@ interface CallerRow extends api.Caller {
 }
 
 const CALLER_COLUMNS: readonly Column<CallerRow>[] = [
-  { title: 'CALLER', value: ({ label, identities }) => label || identities.join(' ') },
+  { title: 'SUBSCRIBER', value: ({ label, identities }) => label || identities.join(' ') },
   { title: 'PROTOCOL', value: describeProtocol },
   { title: 'MEMBER', value: (row) => row.member },
   {
@@ -601,13 +601,13 @@ function sortStalestFirst(members: readonly api.MemberCallers[]): CallerRow[] {
   return rows.sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs);
 }
 
-/** Formats the caller totals, for example "812 callers: 809 current, 2 behind, 1 stale". */
+/** Formats the caller totals, for example "812 subscribers: 809 current, 2 behind, 1 stale". */
 function describeCounts(members: readonly Pick<api.MemberCallers, 'counts'>[]): string {
   const sum = (state: api.CallerState) =>
     members.reduce((total, { counts }) => total + counts[state], 0);
   const callerCount = CALLER_STATES.reduce((total, state) => total + sum(state), 0);
   const parts = [...CALLER_STATES].reverse().map((state) => `${sum(state)} ${state}`);
-  return `${count(callerCount, 'caller')}: ${parts.join(', ')}`;
+  return `${count(callerCount, 'subscriber')}: ${parts.join(', ')}`;
 }
 
 function describeProtocol({ protocol, userAgent }: api.Caller): string {

@@ -63,7 +63,7 @@ const WIDE_COLUMNS: readonly Column<SessionSummary>[] = [
 ];
 
 export function addSessions(program: Command): void {
-  const group = program.child('sessions', 'list client sessions; show or revoke one');
+  const group = program.child('sessions', 'list client sessions; show or remove one');
   group
     .list('list client sessions, oldest first')
     .option('--service <name>', 'only sessions that own an instance of this service', parseName)
@@ -99,7 +99,7 @@ export function addSessions(program: Command): void {
       ["332 -o json | jq -r '.paths[]'", 'for scripts'],
     ]);
   group
-    .child('revoke', 'close a session and delete its ephemeral nodes')
+    .child('remove', 'revoke a session and delete its ephemeral nodes')
     .argument('<id>', 'session ID, as listed by `rollcall sessions`: 0x14c, or 332', parseSessionId)
     .option('--reason <text>', 'required; shown by `rollcall events audit` and `rollcall why`')
     .dryRun()
@@ -111,7 +111,7 @@ export function addSessions(program: Command): void {
   group.examples([
     ['--service web', 'sessions that own instances of web'],
     ['show 0x14c', 'its client and its ephemeral nodes'],
-    ['revoke 0x14c --dry-run', 'show what would be removed'],
+    ['remove 0x14c --dry-run', 'show what would be removed'],
   ]);
 }
 

@@ -35,7 +35,7 @@ import {
 } from '../service-settings.js';
 import { warnOfUnweightedCallers } from '../unweighted-callers.js';
 
-type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; readonly yes?: true };
+type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; readonly force?: true };
 
 export function addSplit(program: Command): void {
   program
@@ -48,7 +48,7 @@ export function addSplit(program: Command): void {
       parseWeight,
     )
     .option('--end', 'remove the split, once the servers of one version are stopped')
-    .option('--yes', 'confirm moving traffic to a version that has only suspects')
+    .option('--force', 'move traffic even to a version that has only suspects')
     .option('--reason <text>', REASON_HELP)
     .dryRun()
     .output()
@@ -95,16 +95,16 @@ async function runSplit(
 }
 
 /**
- * Wraps a change of the traffic split so that it fails without `--yes` if it moves traffic to a
+ * Wraps a change of the traffic split so that it fails without `--force` if it moves traffic to a
  * version whose instances have all timed out. A dry run only warns.
  */
-function withConfirmation(splitUpdate: SplitUpdate, { yes, dryRun }: SplitFlags): SplitUpdate {
+function withConfirmation(splitUpdate: SplitUpdate, { force, dryRun }: SplitFlags): SplitUpdate {
   return (serviceState, oldSplit) => {
     const newSplit = splitUpdate(serviceState, oldSplit);
-    const risk = yes ? undefined : describeSuspectRisk(serviceState, oldSplit, newSplit);
+    const risk = force ? undefined : describeSuspectRisk(serviceState, oldSplit, newSplit);
     if (risk === undefined) return newSplit;
-    if (!dryRun) throw new Failure(risk, 'start a healthy instance first, or confirm with --yes');
-    note(printable(`${risk}; this change needs --yes`));
+    if (!dryRun) throw new Failure(risk, 'start a healthy instance first, or add --force');
+    note(printable(`${risk}; this change needs --force`));
     return newSplit;
   };
 }

@@ -121,7 +121,7 @@ export async function nodeNotFoundError(client: Client, path: string): Promise<E
     childPath(parent, missingName) === path ? '' : `: ${parent} has no child '${missingName}'`;
   const paths = suggestions.map((name) => childPath(parent, name));
   const message = `node ${path} not found${detail}${formatDidYouMean(paths)}`;
-  return new Failure(message, `list the existing nodes with \`rollcall tree ls ${parent}\``);
+  return new Failure(message, `list the existing nodes with \`rollcall tree list ${parent}\``);
 }
 
 async function findExistingAncestor(client: Client, path: string) {

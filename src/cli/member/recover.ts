@@ -17,7 +17,7 @@ import {
   recoverCluster,
 } from '../../server/disaster-recovery/recover.js';
 import { type RestoreResult, restoreBackup } from '../../server/disaster-recovery/restore.js';
-import { toBackupFailure } from '../commands/backup/inspect.js';
+import { toBackupFailure } from '../commands/backup/show.js';
 import { Failure, UsageError } from '../errors.js';
 import { type Column, printTable, printText } from '../output.js';
 import { validateMemberName } from './config/initial-members.js';

@@ -298,7 +298,7 @@ const DEREGISTERED_FRACTION_MAX = 0.3;
 
 const DEREGISTRATION_HINT =
   'first grant these servers a role with `register`, or accept that they will be deregistered ' +
-  '(--yes, `allowDeregistrations`)';
+  '(--force, `allowDeregistrations`)';
 const PEER_AUTH_HINT =
   'give all members certificates or a join secret first, or, if their peer ports are on a trusted network, accept the risk ' +
   '(--allow-unauthenticated-peers, `allowUnauthenticatedPeers`)';

@@ -277,7 +277,7 @@ export class CallStatsStore {
 
   /**
    * Returns whether the client may report call results for this service. If the service has a
-   * traffic split, denials are counted so that `rollout status` can show them.
+   * traffic split, denials are counted so that `rollout show` can show them.
    */
   #authorize(
     { identities }: ReportingClient,

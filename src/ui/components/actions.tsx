@@ -262,7 +262,7 @@ export function confirmRevokeSession(session: {
     ),
     needsReason: () => true,
     command: ({ reason }) =>
-      formatCommand(['sessions', 'revoke', id], { reason: reason || 'REASON' }),
+      formatCommand(['sessions', 'remove', id], { reason: reason || 'REASON' }),
     button: 'Revoke session',
     isDestructive: true,
     execute: async ({ reason }) => {

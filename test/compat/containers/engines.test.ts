@@ -145,7 +145,7 @@ test.for(ENGINES)(
 
     const url = `http://${bridge}:8657/api/v1/services/web`;
     const lookUp = (token: string) => get(`--header 'Authorization: Bearer ${token}' ${url}`);
-    await cli('access role db-reader', 'read db');
+    await cli('access role set db-reader', 'read db');
     expect(await lookUp(await cli('access token create other --role db-reader'))).toContain('403');
     expect(await lookUp(await cli('access token create own --role caller'))).toContain(ADDRESS);
     expect(await call(`http://${ADDRESS}:8080/`)).toContain('403');

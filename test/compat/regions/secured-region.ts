@@ -94,7 +94,7 @@ export class SecuredRegion {
 
   /** Returns a new token that may read only these services. */
   async createExportToken(name: string, services: readonly string[]): Promise<string> {
-    await this.cli(`access role ${name}`, ...services.map((service) => `read ${service}`));
+    await this.cli(`access role set ${name}`, ...services.map((service) => `read ${service}`));
     return this.cli(`access token create ${name} --role ${name}`);
   }
 

@@ -221,7 +221,7 @@ test('a rollout with only Envoy as caller rolls a failing version back from its 
   await run('rollout start web version=8 --steps 10,100 --detach');
   await poll(() => sample('web')).toHaveProperty('500');
   await poll(() => sample('web')).toEqual({ a: 100 });
-  expect(await run('rollout status web')).toContain('was rolled back');
+  expect(await run('rollout show web')).toContain('was rolled back');
 });
 
 describeSecured('Envoy', async () => {

@@ -22,9 +22,9 @@ async function setUp() {
   return { cluster, client, agent, listPorts };
 }
 
-test('`agent validate` names each broken file without a running agent', async () => {
+test('`agent check` names each broken file without a running agent', async () => {
   const { agent } = await setUp();
-  const validate = () => agent.cli.run('agent', 'validate', agent.servicesDir);
+  const validate = () => agent.cli.run('agent', 'check', agent.servicesDir);
   expect(await validate()).toMatchObject({ code: 0, out: mentioning('1 service') });
   agent.writeFile('broken.yaml', { service: 'db', prot: 5432 });
   agent.writeFile('db.hcl', 'service {}');

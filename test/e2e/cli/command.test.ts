@@ -195,7 +195,7 @@ describe('waiting for and looking up instances', () => {
       '10s',
     ];
     expect((await processes.run(...waitForMissingArgs)).code).toBe(0);
-    for (const command of ['instances', 'services callers', 'url', 'call']) {
+    for (const command of ['instances', 'services subscribers', 'url', 'call']) {
       expect((await processes.run(...command.split(' '), 'stoer')).err).toMatch(
         /stoer.*\bstore\b/s,
       );

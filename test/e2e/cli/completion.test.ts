@@ -112,7 +112,7 @@ describe('bash completion', () => {
   });
 
   it('tab completion offers node paths and member endpoints', async () => {
-    await expectCompletions('rollcall tree ls /services/w', ['/services/web', '/services/web/']);
+    await expectCompletions('rollcall tree list /services/w', ['/services/web', '/services/web/']);
     await expectCompletions('rollcall tree get /services/web/b', ['/services/web/blue']);
     // Bash replaces only what follows the last colon.
     const [host, port] = endpoints[0]!.split(':');

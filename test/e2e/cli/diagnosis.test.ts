@@ -80,7 +80,7 @@ test(
   async () => {
     await using client = connect(cluster.endpoints);
     await client.discover('web').ready({ min: 0 });
-    const { out } = await processes.run('services', 'callers', 'web', '-o', 'json');
+    const { out } = await processes.run('services', 'subscribers', 'web', '-o', 'json');
     expect(JSON.parse(out)).toMatchObject([{ state: 'current', services: ['web'] }]);
     await client.create('/large', 'x'.repeat(10_000));
     const slow = await processes.run('events', 'slow', '-o', 'json');

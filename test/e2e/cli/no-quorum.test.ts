@@ -46,7 +46,7 @@ const COMMANDS = [
   ['why', 'web/a'],
   ['undrain', 'web/a'],
   ['namespace', 'list'],
-  ['access', 'token', 'revoke', 'ci'],
+  ['access', 'token', 'remove', 'ci'],
   ['access', 'explain', 'me', 'read', '/'],
 ];
 

@@ -193,7 +193,7 @@ describe('rollcall why', () => {
 
   it('`why` reports the revoked session and the operator’s reason', async () => {
     const session = await findSessionId('revoked');
-    const args = ['sessions', 'revoke', session, '--reason', 'runaway'];
+    const args = ['sessions', 'remove', session, '--reason', 'runaway'];
     const [dryRunOutput, impactLine] = await runForLines(...args, '--dry-run');
     expect(normalizeOutput(dryRunOutput, { label: /\(.*\)/g })).toMatchInlineSnapshot(
       `"session <session> <label> would be revoked: 1 node deleted, including 1 instance"`,

@@ -155,7 +155,7 @@ test.each([
   await expect
     .poll(readRollout, POLL_OPTIONS)
     .toMatchObject({ split: { weight: 50 }, wait: { cause, isHeld: true } });
-  await runRolloutCommand('status');
+  await runRolloutCommand('show');
   expect(output).toEqual(mentioning('is held', '--verify'));
   await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toMatchObject({ code: 0 });
   expect(await readRollout()).toMatchObject({ state: 'done' });

@@ -164,7 +164,7 @@ test(
     `);
     const removal = await processes.run('namespace', 'remove', 'brief', '--recursive');
     expect(removal).toMatchObject({ code: 0, err: '' });
-    const accessAfterRemoval = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
+    const accessAfterRemoval = await processes.run('--namespace', 'brief', 'tree', 'list', '/');
     expect(normalizeOutput(accessAfterRemoval.err)).toMatchInlineSnapshot(`
       "error: namespace "brief" not found
         hint: see \`rollcall namespace list\`, or create it with \`rollcall namespace create\`"

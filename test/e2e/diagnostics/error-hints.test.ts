@@ -131,7 +131,7 @@ async function saveBackupOnDisk(prepare: (disk: SmallDisk) => void): Promise<Pro
 }
 
 const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> = {
-  unknownRule: () => runAgainst(plaintextCluster, 'access', 'token', 'revoke', 'nobody'),
+  unknownRule: () => runAgainst(plaintextCluster, 'access', 'token', 'remove', 'nobody'),
   unknownNamespace: () =>
     runAgainst(plaintextCluster, 'namespace', 'remove', 'nowhere', '--reason', 'test'),
   existingNamespace: async () => {

@@ -93,8 +93,8 @@ test(
     const doctor = await run('doctor');
     expect(doctorSummary(doctor.out)).toMatchInlineSnapshot(`"3 members diagnosed"`);
     expect(doctor.out).toMatch(/^ok +quorum, members, /m);
-    expect(normalizeOutput((await run('services', 'callers')).err)).toMatchInlineSnapshot(
-      `"0 callers: 0 current, 0 behind, 0 stale"`,
+    expect(normalizeOutput((await run('services', 'subscribers')).err)).toMatchInlineSnapshot(
+      `"0 subscribers: 0 current, 0 behind, 0 stale"`,
     );
   },
 );
@@ -152,7 +152,7 @@ test(
   TEST_OPTIONS,
   async () => {
     const ownerTokenFlags = ['--token-file', join(dir, 'r1', 'owner.token')];
-    const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
+    const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--force'];
     await runOn('r1', ...ownerTokenFlags, 'access', 'grant', 'cert:ann', 'admin');
     expect(await runOn('r1', ...ownerTokenFlags, ...enforceArgs)).toMatchObject({
       code: 0,
@@ -171,6 +171,6 @@ test(
     expect(
       doctorSummary((await runOn('r1', ...ownerTokenFlags, 'doctor')).out),
     ).toMatchInlineSnapshot(`"3 members diagnosed"`);
-    await runOn('r1', ...ownerTokenFlags, 'access', 'mode', 'open', '--yes');
+    await runOn('r1', ...ownerTokenFlags, 'access', 'mode', 'open', '--force');
   },
 );

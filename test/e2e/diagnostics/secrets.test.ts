@@ -106,7 +106,7 @@ async function runAdminCommands(): Promise<string> {
   const owner = readFileSync(join(cluster.member('r1').dataDir, OWNER_FILE), 'utf8');
   secrets.set('token of a data directory', secretPart(owner));
   const admin = await createToken('root', 'admin');
-  await run('access', 'issuer', 'corp', issuer.url, '--audience', AUDIENCE);
+  await run('access', 'issuer', 'set', 'corp', issuer.url, '--audience', AUDIENCE);
   await run('access', 'grant', 'jwt:corp:*', 'operator');
   await withToken(admin, async () => {
     await run('access', 'mode', 'enforce');

@@ -137,7 +137,7 @@ test('the rollout guide starts, pauses, resumes and undoes a rollout', TIMEOUT, 
     '>progress 2>&1 &\nuntil grep -q "of the traffic" progress; do kill -0 $!; sleep 0.1; done';
   await shell.run('operator', `${start.trimEnd()} ${untilPrinted}`);
   await shell.run('operator', findShellBlock(page, 'rollout pause'));
-  expect(await shell.run('operator', 'rollcall rollout status web 2>&1 || true')).toContain(
+  expect(await shell.run('operator', 'rollcall rollout show web 2>&1 || true')).toContain(
     'rolled back',
   );
 });
@@ -181,7 +181,7 @@ test('the backup guide saves, verifies and restores a backup', TIMEOUT, async (c
   const shell = await DocsShell.start();
   const { admin } = shell.cluster;
   await admin.put('/config/web/limits', 'max=5');
-  for (const [i, marker] of ['backup verify', 'zstd', 'tree export'].entries())
+  for (const [i, marker] of ['backup check', 'zstd', 'tree export'].entries())
     await shell.run(
       'admin',
       findShellBlock(page, marker).replace('/var/lib/rollcall2', `data${i}`),

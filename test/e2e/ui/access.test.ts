@@ -14,7 +14,7 @@ const uiFixture = useUiFixture();
 async function enforceAccess(cluster: ProcessCluster): Promise<void> {
   const endpointFlags = ['--endpoints', cluster.endpoints.join(',')];
   const ownerTokenFlags = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];
-  const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
+  const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--force'];
   expect(
     await uiFixture().processes.run(...endpointFlags, ...ownerTokenFlags, ...enforceArgs),
   ).toMatchObject({ code: 0 });

@@ -4,7 +4,7 @@ import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { startFirstStep } from '../../support/cli/rollouts.js';
 
-test('`rollout status` and `calls` name the missing permission when reports from a read-only caller are denied', async () => {
+test('`rollout show` and `traffic` name the missing permission when reports from a read-only caller are denied', async () => {
   await using cluster = await startTestCluster();
   const { access } = cluster.connect().admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
@@ -31,7 +31,7 @@ test('`rollout status` and `calls` name the missing permission when reports from
     vi.restoreAllMocks();
     vi.unstubAllEnvs();
   });
-  for (const command of [['rollout', 'status'], ['calls']]) {
+  for (const command of [['rollout', 'show'], ['traffic']]) {
     stderrWrite.mockClear();
     const args = [...command, 'web', '--endpoints', cluster.members[0]!.endpoint];
     await (await createProgram(args)).parseAsync(args, { from: 'user' });

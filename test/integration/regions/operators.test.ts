@@ -74,9 +74,9 @@ test('the summary of a backup does not count copies as instances', async () => {
   expect(await verifyBackup(`${east.directory}/backup`)).toMatchObject({ instances: 1 });
 });
 
-test('`tree rm` removes nothing from a subtree with copies, and its dry run says so', async () => {
+test('`tree remove` removes nothing from a subtree with copies, and its dry run says so', async () => {
   const { east } = await startPair();
-  expect.soft(await east.run('tree rm -r /services --dry-run')).toMatch(/error: .*@west:w1/);
+  expect.soft(await east.run('tree remove -r /services --dry-run')).toMatch(/error: .*@west:w1/);
   await east.add('db', 'e1');
   // The subtree is too large for one write.
   await east.client.create('/services/x');
@@ -84,6 +84,6 @@ test('`tree rm` removes nothing from a subtree with copies, and its dry run says
     await Promise.all(
       Array.from({ length: 500 }, (_, i) => east.client.create(`/services/x/${start + i}`)),
     );
-  expect(await east.run('tree rm -r /services')).toMatch(/error: .*@west:w1/);
+  expect(await east.run('tree remove -r /services')).toMatch(/error: .*@west:w1/);
   expect(await east.list('local', 'db')).toEqual(['e1']);
 });

@@ -162,11 +162,11 @@ describe('split, when the old version has only unlisted suspects', () => {
     await addSuspects('abc', 'unserved');
   });
 
-  it('`rollcall split` requires --yes to move traffic to a version whose instances have all timed out', async () => {
-    const expectedError = { hint: mentioning('--yes') };
+  it('`rollcall split` requires --force to move traffic to a version whose instances have all timed out', async () => {
+    const expectedError = { hint: mentioning('--force') };
     await expect(rollcall('split web version=8 --weight 0')).rejects.toMatchObject(expectedError);
     expect(await weight()).toBe('100');
-    await rollcall('split web version=8 --weight 0 --yes');
+    await rollcall('split web version=8 --weight 0 --force');
     expect(await weight()).toBe('0');
     await rollcall('split web version=8 --weight 100');
     expect(await weight()).toBe('100');
@@ -174,13 +174,13 @@ describe('split, when the old version has only unlisted suspects', () => {
 
   it('`rollcall split --dry-run` warns about a version whose instances have all timed out, and shows that they would get traffic', async () => {
     expect(await rollcall('split web version=8 --weight 0 --dry-run')).toEqual(
-      mentioning('needs --yes', 'with version=7: 3 suspects, each with 33.33 %'),
+      mentioning('needs --force', 'with version=7: 3 suspects, each with 33.33 %'),
     );
     expect(await weight()).toBe('100');
   });
 
-  it('`rollcall split` requires --yes before a new split sends traffic to timed-out instances', async () => {
-    const expectedError = { hint: mentioning('--yes') };
+  it('`rollcall split` requires --force before a new split sends traffic to timed-out instances', async () => {
+    const expectedError = { hint: mentioning('--force') };
     await expect(rollcall('split web version=7 --weight 5')).rejects.toMatchObject(expectedError);
   });
 });

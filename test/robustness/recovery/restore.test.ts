@@ -66,7 +66,7 @@ test('H14: connected clients keep working through two restores, and members of t
     out: mentioning('rollcall', file),
   });
   await load.stop();
-  const backupInfo = JSON.parse((await processes.run('backup', 'inspect', file, '-o', 'json')).out);
+  const backupInfo = JSON.parse((await processes.run('backup', 'show', file, '-o', 'json')).out);
   expect(backupInfo).toMatchObject({ cluster: 'rollcall', generation: 1, instances: 2 });
   expect(backupInfo.nodes).toBeGreaterThan(acknowledged);
 

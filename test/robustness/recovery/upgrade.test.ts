@@ -29,7 +29,7 @@ const HEALTHY_TIMEOUT_MS = 120_000;
 const [OLD, NEW] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
 const CURRENT_BUILD: LaunchOptions = {};
 const NEXT_BUILD: LaunchOptions = { changes: newerBuildPatches() };
-const QUOTA_COMMAND = ['tree', 'quota', '/', '--nodes', '1000000'];
+const QUOTA_COMMAND = ['tree', 'quota', 'set', '/', '--nodes', '1000000'];
 
 /** Performs the operator's steps of a rolling upgrade. */
 class Upgrader {

@@ -107,10 +107,10 @@ async function enforceAccessRules(
   ))
     tokens.set(service, await run(`token create --service ${service}`));
   if (truth.peers.length > 0) {
-    await run('role importer "read *"');
+    await run('role set importer "read *"');
     tokens.set(LINK_TOKEN, await run(`token create ${LINK_TOKEN} --role importer`));
   }
-  await run('role reporter "read *" "report *"');
+  await run('role set reporter "read *" "report *"');
   await run(`grant ip:${CALLER_NETWORK}.0/24 reporter`);
   await run('mode enforce --allow-unauthenticated-peers');
 }

@@ -50,9 +50,9 @@ describe('CLI error reporting', () => {
     expect(hintFor('token:web')).toContain('rollcall access grant');
   });
 
-  it('the hint for a NO_NODE error suggests `rollcall tree ls` unless the command supplies its own', () => {
+  it('the hint for a NO_NODE error suggests `rollcall tree list` unless the command supplies its own', () => {
     const { hint } = describeFailure(new RollcallError('NO_NODE', 'x'), ENDPOINT);
-    expect(hint).toContain('rollcall tree ls');
+    expect(hint).toContain('rollcall tree list');
   });
 
   it('an error with an unknown outcome says that the write may have been applied', () => {

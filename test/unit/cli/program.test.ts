@@ -21,7 +21,7 @@ function isVisible(command: Command): boolean {
   return parent === null || parent.createHelp().visibleCommands(parent).includes(command);
 }
 
-/** Returns the full name of a command, such as "tree ls". */
+/** Returns the full name of a command, such as "tree list". */
 function getFullName(command: Command): string {
   const { parent } = command;
   return parent?.parent ? `${getFullName(parent)} ${command.name()}` : command.name();
@@ -103,9 +103,9 @@ it.each([
   [['wait', 'web', '--timeout', '999h'], 'commander.invalidArgument', 'above the timer limit'],
   [['dev', '--for', '999h'], 'commander.invalidArgument', 'above the timer limit'],
   [['drain', 'web/a', '--reason', 'x', '--for', '1w'], 'commander.invalidArgument', 'no such unit'],
-  [['sessions', 'revoke', '12'], 'UsageError', 'no reason'],
+  [['sessions', 'remove', '12'], 'UsageError', 'no reason'],
   [['register', 'web', '--port', '1', '--address', 'a b'], 'commander.invalidArgument', 'no host'],
-  [['sessions', 'revoke', 'zz', '--reason', 'x'], 'commander.invalidArgument', 'no id'],
+  [['sessions', 'remove', 'zz', '--reason', 'x'], 'commander.invalidArgument', 'no id'],
   [['services', 'set', 'web'], 'UsageError', 'nothing to set'],
   [
     ['services', 'set', 'web', '--minimum-healthy', '101%'],
@@ -115,8 +115,12 @@ it.each([
   [['members', 'remov', 'r2'], 'UsageError', 'unknown subcommand'],
   [['members', 'remov', 'r2', '--dry-run'], 'UsageError', 'unknown subcommand with an option'],
   [['members', 'list', 'r2'], 'commander.excessArguments', 'takes no member name'],
-  [['tree', 'ls', 'config'], 'commander.invalidArgument', 'no path'],
-  [['tree', 'rm', '/a', '-r', '--if-version', '1'], 'UsageError', '--if-version conflicts with -r'],
+  [['tree', 'list', 'config'], 'commander.invalidArgument', 'no path'],
+  [
+    ['tree', 'remove', '/a', '-r', '--if-version', '1'],
+    'UsageError',
+    '--if-version conflicts with -r',
+  ],
   [['tree', 'set', '/a', 'x', '--if-version', 'y'], 'commander.invalidArgument', 'no version'],
   [
     ['tree', 'set', '/a', 'x', '--if-version', '1', '--create'],
@@ -129,7 +133,7 @@ it.each([
     '--ttl conflicts with --container',
   ],
   [['tree', 'create', '/a/'], 'UsageError', 'its name is empty'],
-  [['tree', 'quota', '--nodes', '5'], 'UsageError', 'missing PATH'],
+  [['tree', 'quota', 'set', '/a'], 'UsageError', 'missing limit'],
   [['services', 'set', 'web', '--suspect-timeout', '61m'], 'commander.invalidArgument', 'too long'],
   [
     ['tree', 'watch', '/a', '--from', 'then'],

@@ -111,7 +111,7 @@ export function addAgent(program: Command): void {
 
 function addValidate(parent: Command): void {
   parent
-    .child('validate', 'check service files without a running agent')
+    .child('check', 'check service files without a running agent')
     .argument('<dir>', 'directory of service files')
     .action(async (dir: string) => {
       const { loadConfig } = await import('../../../agent/config/load-config.js');

@@ -1,5 +1,5 @@
 /**
- * `rollcall backup save|inspect|verify|restore` and `rollcall recover`: back up the cluster state
+ * `rollcall backup save|show|check|restore` and `rollcall recover`: back up the cluster state
  * to a file, and restore a cluster from a backup or from surviving data directories.
  */
 
@@ -11,7 +11,7 @@ const FILE_HELP = 'backup file; - for standard input';
 
 export function addBackup(program: Command): void {
   const group = program
-    .child('backup', 'save, inspect, verify or restore a backup of the cluster')
+    .child('backup', 'save, show, check or restore a backup of the cluster')
     .examples([
       ['save rollcall.backup', 'back up a running cluster'],
       ['restore rollcall.backup --to /var/lib/rollcall2', 'create a new single-member cluster'],
@@ -27,23 +27,23 @@ export function addBackup(program: Command): void {
       ['- | zstd > rollcall.backup.zst', 'compress the backup'],
     ]);
   group
-    .child('inspect', 'show the cluster, the time and the size of a backup')
+    .child('show', 'show the cluster, the time and the size of a backup')
     .argument('<file>', FILE_HELP)
     .output()
     .action(async (file: string, { output }: Flags) =>
-      (await import('./inspect.js')).inspectBackup(file, output),
+      (await import('./show.js')).inspectBackup(file, output),
     )
     .examples([
       ['rollcall.backup', 'also reads and verifies the whole file'],
       ['rollcall.backup -o json', 'for scripts'],
     ]);
   group
-    .child('verify', 'verify all checksums of a backup; exit code 1 if it is corrupt')
+    .child('check', 'verify all checksums of a backup; exit code 1 if it is corrupt')
     .argument('<file>', FILE_HELP)
-    .action(async (file: string) => (await import('./inspect.js')).verifyBackup(file))
+    .action(async (file: string) => (await import('./show.js')).verifyBackup(file))
     .examples([
       ['rollcall.backup', 'check a backup before you need it'],
-      ['zstd -dc rollcall.backup.zst | rollcall backup verify -', 'verify a compressed backup'],
+      ['zstd -dc rollcall.backup.zst | rollcall backup check -', 'verify a compressed backup'],
     ]);
   group
     .child('restore', 'create a single-member cluster from a backup')

@@ -207,7 +207,8 @@ function checkLinks({ regions }: ClusterDiagnostics): Finding[] {
 function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'failed_over')
     return `\`rollcall why ${service}\` shows the region, and the rule that selected it`;
-  if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
+  if (reason === 'calls_failing')
+    return `\`rollcall traffic ${service}\` shows which instances fail`;
   if (reason === 'no_primary' || reason === 'primary_conflict')
     return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them`;
   if (reason === 'version_shortage')

@@ -29,8 +29,8 @@ import { isDataFormat, parseDurationOption, parseName } from '../../option-parse
 import { note, printLine, printObject, printText } from '../../output.js';
 import { requireSettings } from '../../service-settings.js';
 import { warnOfUnweightedCallers } from '../../unweighted-callers.js';
-import { warnAboutDeniedReports } from '../calls.js';
 import { parseVersion } from '../split.js';
+import { warnAboutDeniedReports } from '../traffic.js';
 import {
   createReplacedError,
   PROGRESS_DEADLINE_MS_DEFAULT,
@@ -70,7 +70,7 @@ export function addRollout(program: Command): void {
   addStart(group);
   addServiceSubcommand(
     group,
-    'status',
+    'show',
     'show the progress of a rollout and the results of both versions',
   )
     .output()
@@ -337,7 +337,7 @@ function describeDetached(service: string, { requiresVerify }: Rollout): string 
 function reportOutcome(service: string, rollout: Rollout | undefined): void {
   if (rollout === undefined) throw createReplacedError(service);
   if (rollout.state === 'done') return printRollout(rollout);
-  const resultsHint = `\`rollcall calls ${service}\` shows the results of each instance, and \`rollcall why ${service}\` the failed checks and crashes`;
+  const resultsHint = `\`rollcall traffic ${service}\` shows the results of each instance, and \`rollcall why ${service}\` the failed checks and crashes`;
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,
     rollout.requiresVerify ? `see the output of the --verify command; ${resultsHint}` : resultsHint,

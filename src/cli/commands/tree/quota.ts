@@ -1,6 +1,5 @@
 /** `rollcall tree quota|du`: manages subtree quotas, and shows node and byte usage by subtree. */
 
-import { Option } from 'commander';
 import type { Client, QuotaView } from '../../../client/index.js';
 import { describeSize } from '../../../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
@@ -15,7 +14,6 @@ import { listNodes } from '../../paginated-listing.js';
 type QuotaOptions = Flags & {
   readonly nodes?: number;
   readonly bytes?: number;
-  readonly remove?: true;
 };
 
 const COLUMNS: readonly Column<QuotaView>[] = [
@@ -24,30 +22,43 @@ const COLUMNS: readonly Column<QuotaView>[] = [
   { title: 'BYTES', value: formatByteUsage, align: 'right' },
 ];
 
-export function addQuota(group: Command): void {
+export function addQuota(tree: Command): void {
+  const group = tree.child('quota', 'list, set or remove limits on the size of subtrees').examples([
+    ['', 'all quotas, and how much of each is used'],
+    ['set /teams/a --nodes 1000', 'limit a subtree'],
+  ]);
   group
-    .child('quota', 'list, set or remove limits on the size of subtrees')
-    .argument('[path]', 'the root of the subtree', parsePath)
-    .option('--nodes <n>', 'maximum number of nodes, including the root', parseCount)
-    .option('--bytes <size>', 'maximum total data size, such as 64K or 10M', parseSizeOption)
-    .addOption(new Option('--remove', 'remove the quota').conflicts(['nodes', 'bytes']))
+    .list('list quotas and their usage')
+    .argument('[path]', 'only the quota of this subtree', parsePath)
     .output()
-    .quickAction(async (client, path: string | undefined, options: QuotaOptions) => {
-      const { nodes, bytes, remove, output } = options;
-      const isChange = remove === true || nodes !== undefined || bytes !== undefined;
-      if (isChange && path === undefined)
-        throw new UsageError('missing PATH', 'specify the subtree whose quota to change');
-      if (isChange) return changeQuota(client, path!, options);
+    .quickAction(async (client, path: string | undefined, { output }: Flags) => {
       await printRows(await readQuotas(client, path), output, {
         row: (quota) => quota,
         columns: COLUMNS,
       });
     })
+    .examples([['/teams/a', 'how much of this quota is used']]);
+  group
+    .child('set', 'limit the size of a subtree')
+    .argument('<path>', 'the root of the subtree', parsePath)
+    .option('--nodes <n>', 'maximum number of nodes, including the root', parseCount)
+    .option('--bytes <size>', 'maximum total data size, such as 64K or 10M', parseSizeOption)
+    .quickAction(changeQuota)
     .examples([
-      ['', 'all quotas, and how much of each is used'],
       ['/teams/a --nodes 1000 --bytes 10M', 'limits that are not specified stay unchanged'],
-      ['/teams/a --remove', 'remove the quota'],
     ]);
+  group
+    .child('remove', 'remove the quota of a subtree')
+    .argument('<path>', 'the root of the subtree', parsePath)
+    .quickAction(removeQuota)
+    .examples([['/teams/a', 'its nodes are kept']]);
+}
+
+async function removeQuota(client: Client, path: string): Promise<void> {
+  const quotas = await client.admin.quotas();
+  if (!quotas.some((quota) => quota.path === path)) throw createNoQuotaError(quotas, path);
+  const revision = await client.admin.setQuota(path, {});
+  printText(`${path} quota removed, revision ${revision}`);
 }
 
 async function readQuotas(client: Client, path: string | undefined): Promise<readonly QuotaView[]> {
@@ -59,14 +70,10 @@ async function readQuotas(client: Client, path: string | undefined): Promise<rea
 }
 
 async function changeQuota(client: Client, path: string, options: QuotaOptions): Promise<void> {
+  if (options.nodes === undefined && options.bytes === undefined)
+    throw new UsageError('missing limit', 'add --nodes, --bytes or both');
   const quotas = await client.admin.quotas();
   const existingQuota = quotas.find((quota) => quota.path === path);
-  if (options.remove) {
-    if (existingQuota === undefined) throw createNoQuotaError(quotas, path);
-    const revision = await client.admin.setQuota(path, {});
-    printText(`${path} quota removed, revision ${revision}`);
-    return;
-  }
   if ((await client.get(path)) === undefined) throw await nodeNotFoundError(client, path);
   const maxNodes = options.nodes ?? existingQuota?.maxNodes;
   const maxBytes = options.bytes ?? existingQuota?.maxBytes;

@@ -43,16 +43,16 @@ import { formatForTerminal, toPayloadJson } from '../../values/node-data.js';
 import { addDiff, addHistory, addRestore } from './history.js';
 import { addDu, addQuota } from './quota.js';
 import { addTreeWatch } from './watch.js';
-import { addCreate, addRm, addSet } from './write.js';
+import { addCreate, addRemove, addSet } from './write.js';
 
 export function addTree(program: Command): void {
   const group = program.child('tree', 'read, change and watch nodes of the tree');
   for (const addSubcommand of [
-    addLs,
+    addList,
     addGet,
     addSet,
     addCreate,
-    addRm,
+    addRemove,
     addTreeWatch,
     addHistory,
     addDiff,
@@ -66,24 +66,24 @@ export function addTree(program: Command): void {
     addSubcommand(group);
   }
   group.examples([
-    ['ls /', 'list the top-level nodes'],
+    ['list /', 'list the top-level nodes'],
     ['get /config/limits', 'the data of a node'],
     ['history /config/limits', 'previous values, with actor and reason'],
     ['watch /config --scope subtree', 'stream all changes in a subtree'],
   ]);
 }
 
-type LsOptions = Flags & { readonly long?: true };
+type ListOptions = Flags & { readonly long?: true };
 
-function addLs(group: Command): void {
+function addList(group: Command): void {
   group
-    .child('ls', 'list the children of a node, or its whole subtree')
+    .list('list the children of a node, or its whole subtree')
     .argument('[path]', 'path of the node', parsePath, ROOT)
     .option('-r, --recursive', 'list the paths of the node and all descendants, parents first')
     .option('-l, --long', 'with kind, version, size, children, owner and time, like -o wide')
     .option('--limit <n>', 'maximum number of nodes to show', parseCount)
     .output('wide')
-    .quickAction(runLs)
+    .quickAction(runList)
     .examples([
       ['/', 'names, one per line'],
       ['-l /services/web', 'with details'],
@@ -92,7 +92,7 @@ function addLs(group: Command): void {
     ]);
 }
 
-async function runLs(client: Client, path: string, options: LsOptions): Promise<void> {
+async function runList(client: Client, path: string, options: ListOptions): Promise<void> {
   const { output, long } = options;
   const print = isDataFormat(output) || long || output === 'wide' ? printDetailed : printNames;
   const nodes = listNodes(client, path, options.recursive);
@@ -100,7 +100,7 @@ async function runLs(client: Client, path: string, options: LsOptions): Promise<
 }
 
 /** Prints names as they arrive, so that a large listing does not have to fit in memory. */
-async function printNames(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
+async function printNames(nodes: AsyncIterable<TreeNode>, options: ListOptions): Promise<void> {
   const { limit = Infinity, recursive } = options;
   let printedCount = 0;
   for await (const { path } of nodes) {
@@ -112,7 +112,7 @@ async function printNames(nodes: AsyncIterable<TreeNode>, options: LsOptions): P
   }
 }
 
-async function printDetailed(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
+async function printDetailed(nodes: AsyncIterable<TreeNode>, options: ListOptions): Promise<void> {
   const { limit = Infinity, recursive, output } = options;
   const fetchedNodes = await takeFirst(nodes, limit + 1);
   const page = fetchedNodes.slice(0, limit);

@@ -1,5 +1,5 @@
 /**
- * `rollcall tree set|create|rm`: commands that change nodes. An ephemeral node exists for as long
+ * `rollcall tree set|create|remove`: commands that change nodes. An ephemeral node exists for as long
  * as this command, or the COMMAND that it wraps, is running.
  */
 
@@ -294,14 +294,14 @@ function describeAbortReason({ reason }: AbortSignal): string {
   return reason instanceof Error ? reason.message : String(reason);
 }
 
-export function addRm(group: Command): void {
+export function addRemove(group: Command): void {
   group
-    .child('rm', 'remove a node')
+    .child('remove', 'remove a node')
     .argument('<path>', 'path of the node', parsePath)
     .option('-r, --recursive', 'also remove all descendants')
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .dryRun()
-    .quickAction(runRm)
+    .quickAction(runRemove)
     .ifVersion('only if the node has this version')
     .examples([
       ['/config/limits', 'remove a node that has no children'],
@@ -311,7 +311,7 @@ export function addRm(group: Command): void {
     ]);
 }
 
-async function runRm(client: api.Client, path: string, options: Flags): Promise<void> {
+async function runRemove(client: api.Client, path: string, options: Flags): Promise<void> {
   const { recursive, ifVersion: version, dryRun } = options;
   if (recursive && version !== undefined) {
     throw new UsageError('--if-version cannot be combined with -r', 'omit one of them');

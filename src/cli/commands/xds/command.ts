@@ -48,7 +48,7 @@ export function addXds(program: Command): void {
     )
     .option('--agent', "use the agent on the client's host, without TLS")
     .option('--zone <zone>', "the client's zone, whose instances it prefers")
-    .option('--node-id <id>', 'name in `rollcall services callers` (default: this host name)')
+    .option('--node-id <id>', 'name in `rollcall services subscribers` (default: this host name)')
     .option('--with-credentials', "include this command's token and client certificate")
     .action((flags: BootstrapFlags) => printBootstrap(command, flags))
     .examples([

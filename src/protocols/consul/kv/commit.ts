@@ -246,6 +246,6 @@ async function submit({ deps, principal, signal }: KvContext, plan: Plan) {
 
 function rethrowWithQuotaHint(error: unknown): never {
   if (!isRollcallError(error, 'QUOTA_EXCEEDED')) throw error;
-  const text = `${messageWithoutCode(error)}: delete keys, or raise the quota with \`rollcall tree quota\``;
+  const text = `${messageWithoutCode(error)}: delete keys, or raise the quota with \`rollcall tree quota set\``;
   throw new RollcallError('QUOTA_EXCEEDED', text);
 }

@@ -99,7 +99,7 @@ export function NoInstancesNotice({ name }: { readonly name: string }) {
       <p>
         <b>{name} has no instances.</b> If the service is no longer needed, delete it:
       </p>
-      <Command text={formatCommand(['tree', 'rm', `/services/${name}`])} />
+      <Command text={formatCommand(['tree', 'remove', `/services/${name}`])} />
     </div>
   );
 }

@@ -150,7 +150,7 @@ export function confirmWeight(
   const version = formatVersionTag(split);
   const gainingSide = weight > split.weight ? 'new' : 'old';
   const needsConfirmation = splitView[gainingSide].suspectRisk !== undefined;
-  const args = ['split', name, version, ...(needsConfirmation ? ['--yes'] : [])];
+  const args = ['split', name, version, ...(needsConfirmation ? ['--force'] : [])];
   showConfirmDialog({
     title: `Send ${weight} % of the users of ${name} to ${version} in ${view.frame.cluster}?`,
     body: (

@@ -193,7 +193,7 @@ export function confirmDelete({ path, value, children, hasMore }: TreeView): voi
     ...(hasChildren ? { confirmText: name } : {}),
     isDestructive: true,
     command: ({ reason }) =>
-      formatCommand(['tree', 'rm', ...(hasChildren ? ['-r'] : []), path], { reason }),
+      formatCommand(['tree', 'remove', ...(hasChildren ? ['-r'] : []), path], { reason }),
     button: hasChildren ? `Delete ${name} and its subtree` : `Delete ${name}`,
     execute: (inputs) => deleteNode(path, { hasChildren, revision: value?.revision }, inputs),
   });

@@ -68,7 +68,7 @@ describe('tree commands: node data', () => {
     expect((await runTree('get', '/stamp')).out).toBe('now\n');
   });
 
-  it('tree set and tree rm with --version fail unless the node has that version', async () => {
+  it('tree set and tree remove with --version fail unless the node has that version', async () => {
     await outputLines('create', '/counter', '0');
     const set = await outputLines('set', '/counter', '1', '--if-version', '0');
     expect(normalizeOutput(set.join('\n'))).toMatchInlineSnapshot(
@@ -77,29 +77,29 @@ describe('tree commands: node data', () => {
     const { code, err } = await runTree('set', '/counter', '2', '--if-version', '0');
     expect(code).toBe(1);
     expect(err).toContain('BAD_VERSION');
-    expect((await runTree('rm', '/counter', '--if-version', '0', '--dry-run')).code).toBe(1);
-    await outputLines('rm', '/counter', '--if-version', '1');
+    expect((await runTree('remove', '/counter', '--if-version', '0', '--dry-run')).code).toBe(1);
+    await outputLines('remove', '/counter', '--if-version', '1');
   });
 });
 
 describe('tree commands: node kinds', () => {
-  it('tree create makes sequential nodes with their parents, and tree ls lists them', async () => {
+  it('tree create makes sequential nodes with their parents, and tree list lists them', async () => {
     await outputLines('create', '/jobs/open/j-', 'x', '--sequential', '--parents');
     await outputLines('create', '/jobs/open/j-', '--sequential', '--', '-5');
     expect((await runTree('get', '/jobs/open/j-0000000001')).out).toBe('-5');
     const names = ['j-0000000000', 'j-0000000001'];
-    expect(await outputLines('ls', '/jobs/open')).toEqual(names);
-    expect(await outputLines('ls', '-r', '/jobs')).toEqual([
+    expect(await outputLines('list', '/jobs/open')).toEqual(names);
+    expect(await outputLines('list', '-r', '/jobs')).toEqual([
       '/jobs',
       '/jobs/open',
       ...names.map((name) => `/jobs/open/${name}`),
     ]);
-    const { out, err } = await runTree('ls', '/jobs/open', '--limit', '1');
+    const { out, err } = await runTree('list', '/jobs/open', '--limit', '1');
     expect(out).toBe('j-0000000000\n');
     expect(normalizeOutput(err)).toMatchInlineSnapshot(
       `"only the first 1 are shown: raise --limit to see more"`,
     );
-    const long = await outputLines('ls', '-l', '/jobs/open');
+    const long = await outputLines('list', '-l', '/jobs/open');
     expect(long[1]).toMatch(/^persistent +0 +1 +0 +\d+ +- +\S+ +j-0000000000$/);
   });
 
@@ -124,7 +124,7 @@ describe('tree commands: node kinds', () => {
     expect((await ownerProcess.ended).code).toBe(7);
     expect(normalizeOutput((await runTree('get', '/e')).err)).toMatchInlineSnapshot(`
       "error: node /e not found
-        hint: list the existing nodes with \`rollcall tree ls /\`"
+        hint: list the existing nodes with \`rollcall tree list /\`"
     `);
   });
 
@@ -170,7 +170,7 @@ describe('tree commands: node kinds', () => {
     await until(async () => (await runTree('get', '/held')).code === 0, 'the node exists');
     const { out } = await runTree('get', '/held', '-o', 'json');
     const { owner } = (JSON.parse(out) as { stat: { owner: number } }).stat;
-    await processes.run('sessions', 'revoke', String(owner), '--reason', 'drill');
+    await processes.run('sessions', 'remove', String(owner), '--reason', 'drill');
     const { code, err } = await ownerProcess.ended;
     expect(code).toBe(1);
     // The reported cause depends on whether the CLI first sees the node's deletion or the end of
@@ -181,13 +181,13 @@ describe('tree commands: node kinds', () => {
     `);
   });
 
-  it('tree get and tree ls suggest a similar path when the node does not exist', async () => {
+  it('tree get and tree list suggest a similar path when the node does not exist', async () => {
     expect((await runTree('get', '/stmp')).err).toEqual(mentioning('/stmp', '/stamp'));
-    const { code, err } = await runTree('ls', '/jops/open');
+    const { code, err } = await runTree('list', '/jops/open');
     expect(code).toBe(1);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: node /jops/open not found: / has no child 'jops'; did you mean /jobs?
-        hint: list the existing nodes with \`rollcall tree ls /\`"
+        hint: list the existing nodes with \`rollcall tree list /\`"
     `);
   });
 });
@@ -214,7 +214,7 @@ describe('tree commands: value history', () => {
     );
     const expectedDiff = ['@@ -1,3 +1,3 @@', ' {', '-"rps": 1', '+"rps": 2', ' }'];
     expect((await outputLines('diff', path)).slice(2)).toEqual(expectedDiff);
-    await outputLines('rm', '-r', '/settings', '--reason', 'not used');
+    await outputLines('remove', '-r', '/settings', '--reason', 'not used');
     const revision = String(previous.revision);
     await outputLines('restore', path, revision, '--reason', 'it was');
     expect((await client.get(path))?.data.toString()).toBe('{\n"rps": 1\n}');
@@ -236,22 +236,22 @@ describe('tree commands: value history', () => {
   });
 });
 
-describe('tree rm', () => {
-  it('tree rm -r previews a subtree with --dry-run and otherwise deletes it at one revision', async () => {
+describe('tree remove', () => {
+  it('tree remove -r previews a subtree with --dry-run and otherwise deletes it at one revision', async () => {
     await outputLines('create', '/old/a/b', 'data', '--parents');
-    expect(await outputLines('rm', '-r', '/old', '--dry-run')).toMatchInlineSnapshot(`
+    expect(await outputLines('remove', '-r', '/old', '--dry-run')).toMatchInlineSnapshot(`
       [
         "/old would be removed: 3 nodes, 4 B",
       ]
     `);
-    expect((await runTree('rm', '/old')).err).toContain('-r');
+    expect((await runTree('remove', '/old')).err).toContain('-r');
     expect(
-      normalizeOutput((await outputLines('rm', '-r', '/old')).join('\n')),
+      normalizeOutput((await outputLines('remove', '-r', '/old')).join('\n')),
     ).toMatchInlineSnapshot(`"/old removed, 3 nodes, revision <revision>"`);
-    expect((await runTree('ls', '/old')).code).toBe(1);
+    expect((await runTree('list', '/old')).code).toBe(1);
   });
 
-  it('`tree rm -r` deletes a subtree in batches, and says so, when it is too large to delete atomically', async () => {
+  it('`tree remove -r` deletes a subtree in batches, and says so, when it is too large to delete atomically', async () => {
     await using client = connect(processes.endpoints);
     await client.create('/large');
     for (let group = 0; group < 11; group++) {
@@ -260,7 +260,7 @@ describe('tree rm', () => {
         for (let i = 0; i < 1_000; i++) t.create(`/large/${group}/${i}`);
       });
     }
-    const { code, out, err } = await runTree('rm', '-r', '/large');
+    const { code, out, err } = await runTree('remove', '-r', '/large');
     expect(code).toBe(0);
     expect(err.split('\n')[0]).toMatchInlineSnapshot(
       `"too large to remove atomically: removing it in batches"`,
@@ -287,7 +287,7 @@ describe('tree watch', () => {
     expect(changed).toMatchObject({ path: '/watched', data: 'two', cause: 'client' });
     await outputLines('create', '/watched/child');
     expect(await waitForEvent('created')).toMatchObject({ path: '/watched/child' });
-    await outputLines('rm', '-r', '/watched');
+    await outputLines('remove', '-r', '/watched');
     await waitForEvent('deleted');
     const from = String(Number(changed.revision) - 1);
     const resumedWatch = processes.start('tree', 'watch', '/watched', '--from', from);
@@ -303,7 +303,7 @@ describe('tree watch', () => {
 describe('tree commands: quotas and ACLs', () => {
   it('a subtree quota can be set, is shown by tree du, rejects an oversized write, and can be removed', async () => {
     await outputLines('create', '/team/a', 'x'.repeat(2048), '--parents');
-    const set = await outputLines('quota', '/team', '--nodes', '3', '--bytes', '4K');
+    const set = await outputLines('quota', 'set', '/team', '--nodes', '3', '--bytes', '4K');
     expect(normalizeOutput(set[0])).toMatchInlineSnapshot(
       `"/team quota set, revision <revision>: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
     );
@@ -322,7 +322,7 @@ describe('tree commands: quotas and ACLs', () => {
     expect((await outputLines('du', '/team/a')).at(-1)).toMatchInlineSnapshot(
       `"within the quota of /team: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
     );
-    await outputLines('quota', '/team', '--remove');
+    await outputLines('quota', 'remove', '/team');
     await outputLines('set', '/team/a', 'y'.repeat(5000));
   });
 

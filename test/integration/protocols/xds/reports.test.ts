@@ -50,7 +50,7 @@ async function setUp() {
   }
   const open = (credential = token) => new LrsClient(member.xds!, credential);
   /** Waits, by a linearizable read, until the member has applied all earlier writes. */
-  const waitForMember = () => run('tree', 'ls', '/');
+  const waitForMember = () => run('tree', 'list', '/');
   const startCanary = async () => {
     await startFirstStep(admin, 'web', { version: 'v=new', steps: [5, 100], everyMs: 60_000 });
     await waitForMember();
@@ -86,7 +86,7 @@ test('load reports are counted for each instance, without latency and without ef
     token: adminToken,
   });
   expect((await local.services()).map(({ health }) => health)).toEqual(['healthy', 'healthy']);
-  const output = await run('calls', 'web');
+  const output = await run('traffic', 'web');
   expect(output).toMatch(/old +1005 +900 \(90%\) +- +- +-/);
   expect(output).not.toContain(' ms');
 });
@@ -168,10 +168,10 @@ test('an xDS client is listed as a caller with its last rejected update, and wit
       },
     ]);
   expect(await list('db')).toEqual([]);
-  const output = await run('services', 'callers');
+  const output = await run('services', 'subscribers');
   expect(output).toMatch(/shop-1 +xds \(gRPC Go 1\.86\.0\)/);
   expect(output).toMatch(/shop-1 rejected a ClusterLoadAssignment update .*: duplicate address/);
-  expect(await run('services', 'callers', '-o', 'json')).not.toContain(token);
+  expect(await run('services', 'subscribers', '-o', 'json')).not.toContain(token);
   client.request('assignment', ['db']);
   await client.responses.end();
   await expect.poll(() => list(''), POLL).toEqual([]);

@@ -7,7 +7,7 @@ import { revokeRoles, revokeToken, runMode } from '../../../../src/cli/commands/
 import { mentioning } from '../../../support/assertions/errors.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 
-test('an access rule change lists the instances it would deregister, and needs --yes if there are many', async () => {
+test('an access rule change lists the instances it would deregister, and needs --force if there are many', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
@@ -24,7 +24,7 @@ test('an access rule change lists the instances it would deregister, and needs -
   const anonymousClient = cluster.connect();
   await anonymousClient.register('db', { address: '10.0.0.1', port: 1 });
   await expect(runMode(ann, 'enforce', { allowUnauthenticatedPeers: true })).rejects.toMatchObject({
-    message: mentioning('db', '--yes'),
+    message: mentioning('db', '--force'),
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
   // The change was rejected, so the message says "would" and no instance was deregistered.
@@ -32,7 +32,7 @@ test('an access rule change lists the instances it would deregister, and needs -
     "db: 1 of 1 instances would be deregistered
     "
   `);
-  await runMode(ann, 'enforce', { yes: true, allowUnauthenticatedPeers: true });
+  await runMode(ann, 'enforce', { force: true, allowUnauthenticatedPeers: true });
   await expect.poll(async () => (await ann.instances('db')).instances.length).toBe(0);
   await revokeToken(ann, 'old', {});
   expect(stderr.mock.calls.join('')).toMatchInlineSnapshot(`
@@ -43,7 +43,7 @@ test('an access rule change lists the instances it would deregister, and needs -
   `);
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(3);
   await expect(revokeRoles(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web would lose permission to register: first grant these servers a role with \`register\`, or accept that they will be deregistered (--yes, \`allowDeregistrations\`)]`,
+    `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web would lose permission to register: first grant these servers a role with \`register\`, or accept that they will be deregistered (--force, \`allowDeregistrations\`)]`,
   );
   expect(stdout).toHaveBeenCalled();
 });

@@ -65,7 +65,10 @@ it("a denied lock suggests grants for the lock's path, not for its generated seq
   expect(await describeDenial(web, PATH)).toEqual({
     exitCode: 125,
     message: mentioning('token:web', PATH),
-    hint: mentioning('rollcall access role locker "read /locks" "write /locks"', 'grant token:web'),
+    hint: mentioning(
+      'rollcall access role set locker "read /locks" "write /locks"',
+      'grant token:web',
+    ),
   });
   expect((await describeDenial(web, PATH)).message).not.toContain('lock-');
   expect((await describeDenial(web, '/own/place')).hint).toContain(

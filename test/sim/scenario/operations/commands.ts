@@ -219,7 +219,7 @@ async function runRotate(system: System, { token, leaked }: Operation<'rotate'>)
   truth.changeCluster();
   // A second rotation also revokes the token that the programs still have.
   let isRevoked = leaked;
-  const line = `access token create ${token} ${leaked ? '--leaked' : '--replace'} --yes`;
+  const line = `access token create ${token} ${leaked ? '--leaked' : '--replace'} --force`;
   const { stdout } = await system.operator.runUntilDone(line, () => {
     isRevoked = true;
   });

@@ -1,5 +1,5 @@
 /**
- * Tells the ground truth what `rollcall split` and `rollcall rollout status` would display, when the
+ * Tells the ground truth what `rollcall split` and `rollcall rollout show` would display, when the
  * first member applies it. Commands would learn it late, and not at all without a quorum.
  */
 import { parseRollout } from '../../../../src/catalog/rollout.js';

@@ -23,7 +23,7 @@ it('shell completion offers command names with their descriptions, and omits hid
 });
 
 it('completes the subcommands of a command', () => {
-  expect(completeLine('tree ').values).toEqual(expect.arrayContaining(['ls', 'get', 'rm']));
+  expect(completeLine('tree ').values).toEqual(expect.arrayContaining(['list', 'get', 'remove']));
 });
 
 it('completes command options and global options by their long names', () => {
@@ -39,7 +39,7 @@ it.each([
   ['why web/', { live: 'instances', word: 'web/' }],
   ['drain web/a ', { live: 'instances' }],
   ['sessions show ', { live: 'sessions' }],
-  ['tree ls /serv', { live: 'paths', word: '/serv' }],
+  ['tree list /serv', { live: 'paths', word: '/serv' }],
   ['wait web --id ', { live: 'ids', service: 'web' }],
   ['sessions --service ', { live: 'services' }],
   ['sessions list --service ', { live: 'services' }],

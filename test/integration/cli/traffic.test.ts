@@ -1,9 +1,9 @@
-/** Tests the table that `rollcall calls` prints. */
+/** Tests the table that `rollcall traffic` prints. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('`calls` shows 100% for an instance whose calls all failed, and failed connects separately', async () => {
+test('`traffic` shows 100% for an instance whose calls all failed, and failed connects separately', async () => {
   await using cluster = await startTestCluster();
   const [server, caller] = [cluster.connect(), cluster.connect()];
   await server.register('web', { port: 80, address: '10.0.0.1' });
@@ -19,9 +19,9 @@ test('`calls` shows 100% for an instance whose calls all failed, and failed conn
   const output = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
-  const args = ['calls', 'web', '--endpoints', cluster.members[0]!.endpoint];
+  const args = ['traffic', 'web', '--endpoints', cluster.members[0]!.endpoint];
   await (await createProgram(args)).parseAsync(args, { from: 'user' });
   expect(output.mock.calls.join('')).toMatch(/ 1 \(100%\).* 1000 +600 \(60%\)/);
-  // Unlike `calls`, service health uses the counts from the members' periodic status messages.
+  // Unlike `traffic`, service health uses the counts from the members' periodic status messages.
   await expect.poll(() => server.services()).toMatchObject([{ reason: 'calls_failing' }]);
 });

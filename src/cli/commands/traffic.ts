@@ -1,5 +1,5 @@
 /**
- * `rollcall calls [SERVICE]`: shows call statistics as reported by callers, for all services or for
+ * `rollcall traffic [SERVICE]`: shows call statistics as reported by callers, for all services or for
  * each instance of one service.
  */
 
@@ -55,9 +55,9 @@ const INSTANCE_COLUMNS: readonly Column<InstanceCalls>[] = [
   ...STATS_COLUMNS,
 ];
 
-export function addCalls(program: Command): void {
+export function addTraffic(program: Command): void {
   program
-    .child('calls', 'show call statistics reported by callers: requests, failures and latency')
+    .child('traffic', 'show call statistics reported by callers: requests, failures and latency')
     .argument('[service]', 'show each instance of this service', parseName)
     .duration(
       '--since <duration>',
