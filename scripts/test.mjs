@@ -56,15 +56,18 @@ const print = (line) => process.stdout.write(`${line}\n`);
 
 function parseOptions(args) {
   const { values, positionals } = parseArgs({ args, options: OPTIONS, allowPositionals: true });
-  // A path selects tests of any tier, unless a tier is named too.
-  const name = values.tier ?? (positionals.length > 0 ? 'all' : 'default');
+  const name = values.tier ?? 'default';
   if (!Object.hasOwn(TIERS, name))
     throw new Error(`unknown tier "${name}": use one of ${Object.keys(TIERS).join(', ')}`);
   const seed = values.seed ?? String(commitSeed());
   if (!/^\d{1,10}$/.test(seed) || Number(seed) >= 2 ** 32)
     throw new Error(`invalid --seed "${seed}": use an integer from 0 to ${2 ** 32 - 1}`);
   const isPartial = positionals.length > 0 || values.name !== undefined;
-  return { ...values, tier: TIERS[name], paths: positionals, seed, isPartial };
+  // A path selects tests of any tier, unless a tier is named too.
+  const isAnyTier = positionals.length > 0 && values.tier === undefined;
+  const projects = Object.values(TIERS).flatMap((tier) => tier.projects);
+  const tier = isAnyTier ? { projects } : TIERS[name];
+  return { ...values, tier, paths: positionals, seed, isPartial };
 }
 
 async function runChecks(report) {

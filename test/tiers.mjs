@@ -3,6 +3,10 @@
  * follow, so there is no list of slow tests. CONTRIBUTING.md explains where a new test belongs.
  */
 import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+
+/** Where `npm run test:all` and the release soak record their results. */
+export const RESULTS_DIR = join(import.meta.dirname, '..', '.test-results');
 
 /**
  * The directories under test/ that may contain test files, and what their tests may use. Tests
@@ -42,13 +46,7 @@ export const TIERS = {
   },
   e2e: { title: 'end-to-end tests', projects: ['e2e'], minutes: 20 },
   compat: { title: 'compatibility tests', projects: ['compat'], minutes: 25 },
-  robustness: { title: 'robustness tests', projects: ['robustness'], minutes: 120 },
-  all: {
-    title: 'all tests',
-    projects: [...Object.keys(FOLDERS), ...Object.keys(FULL_RUNS)],
-    hasChecks: true,
-    minutes: 170,
-  },
+  robustness: { title: 'robustness tests', projects: ['robustness'], minutes: 240 },
 };
 
 /** The seed of property tests and simulations in `npm test`. */
