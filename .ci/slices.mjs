@@ -116,9 +116,14 @@ export const SLICES = {
 
 /**
  * Test directories that are not in the CI rotation. CI always runs the first one, and a sample of
- * each of the others.
+ * each of the next two.
  */
-export const NOT_SLICED = ['e2e/core', 'robustness/crash-points', 'robustness/planted-bugs'];
+export const NOT_SLICED = [
+  'e2e/core',
+  'robustness/crash-points',
+  'robustness/planted-bugs',
+  'robustness/release-soak',
+];
 
 /** Lists the slices in the CI rotation, with a separate entry for each shard of a directory. */
 function listSlices() {

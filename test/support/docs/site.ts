@@ -27,17 +27,17 @@ exec $(cat ~/hosts/"\${1#root@}.enter") bash --norc -ec "$2"
 
 export class Site {
   readonly #home = temporaryDirectory();
-  readonly #hosts = new Hosts();
+  readonly hosts = new Hosts();
   readonly #enterByMachine = new Map<string, readonly string[]>();
 
   /** `units` are the installed units that the hosts can start. */
   async boot(addresses: Readonly<Record<string, string>>, units: readonly string[]): Promise<void> {
-    onTestFinished(() => this.#hosts.close());
+    onTestFinished(() => this.hosts.close());
     await this.#createWorkstation();
     for (const [name, address] of Object.entries(addresses)) {
-      this.#hosts.add(name, `${address}/24`);
-      this.#hosts.ip(name, 'route', 'add', 'default', 'dev', 'eth0');
-      const host = await SystemdHost.boot(this.#hosts, name, units);
+      this.hosts.add(name, `${address}/24`);
+      this.hosts.ip(name, 'route', 'add', 'default', 'dev', 'eth0');
+      const host = await SystemdHost.boot(this.hosts, name, units);
       this.#enterByMachine.set(name, host.enter);
       symlinkSync(host.home, join(this.#home, 'hosts', address));
       writeFileSync(join(this.#home, 'hosts', `${address}.enter`), host.enter.join(' '));
@@ -56,8 +56,8 @@ export class Site {
     const saveState = `trap '{ export -p; echo "cd $PWD"; } > ~/state' EXIT`;
     writeFileSync(join(home, 'state'), 'cd ~/clone\n');
     writeFileSync(join(home, 'profile'), `unset BASH_ENV\n. ~/state\n${saveState}\n`);
-    this.#hosts.add('workstation', '10.0.0.100/24');
-    const network = ['ip', 'netns', 'exec', this.#hosts.getNamespaceName('workstation')];
+    this.hosts.add('workstation', '10.0.0.100/24');
+    const network = ['ip', 'netns', 'exec', this.hosts.getNamespaceName('workstation')];
     const env = [`HOME=${home}`, `PATH=${home}/bin:/usr/bin:/bin`, `BASH_ENV=${home}/profile`];
     this.#enterByMachine.set('workstation', [...network, 'env', '-i', ...env]);
   }
