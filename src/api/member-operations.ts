@@ -109,12 +109,17 @@ export const MEMBER_OPERATIONS: MemberOperations<
   Status: { requires: 'anyRole', handle: getStatus },
   Members: {
     requires: 'anyRole',
-    handle: (_, { service }) => ({
-      members: service.members().map(({ status, reachable, configuredAddress, isVoter: voter }) => {
+    handle: (_, { service }) => {
+      const { uptimeMs } = service.status();
+      const members = service.members().map((member) => {
+        const { status, reachable, silentMs, configuredAddress, isVoter: voter } = member;
         const role = reachable || status.role === 'fenced' ? status.role : 'unreachable';
-        return { ...status, address: status.clientAddress, role, configuredAddress, voter };
-      }),
-    }),
+        const unreachableMs = reachable ? 0 : Math.round(Math.min(silentMs, uptimeMs));
+        const address = status.clientAddress;
+        return { ...status, address, role, configuredAddress, voter, unreachableMs };
+      });
+      return { members };
+    },
   },
   Events: { requires: 'operate', handle: recentEvents },
   Callers: {

@@ -290,10 +290,9 @@ export function findQuorumDamage(
  * Returns the problem description and hint for a member that does not respond. The hints never
  * suggest stopping a process that may be working.
  */
-function findAbsenceIssue(
-  { member, reportedBy, reachability, otherClusterId }: MemberView,
-  { clusterVersion, hasQuorum }: ReferenceStatus,
-): MemberIssue {
+function findAbsenceIssue(row: MemberView, reference: ReferenceStatus): MemberIssue {
+  const { member, reportedBy, reachability, otherClusterId } = row;
+  const { clusterVersion, hasQuorum } = reference;
   const { address, maxSupportedVersion } = member;
   if (maxSupportedVersion > 0 && maxSupportedVersion < clusterVersion) {
     const hint =
@@ -313,9 +312,26 @@ function findAbsenceIssue(
       message: `${description}, although it is running`,
       hint: 'it rejected this request, so it is alive: leave it running, and check its log and the network between the members',
     };
+  if (mayBeRestarting(row, reference)) return { message: description, hint: WAIT_HINT };
   return { message: description, hint: hasQuorum ? RESTART_HINT : CHECK_FIRST_HINT };
 }
 
+/** How long a restart may take, including that of a pod, before an operator should intervene. */
+const RESTART_GRACE_MS = 60_000;
+
+/**
+ * Returns whether a member has been absent so briefly that it may be restarting. A normal restart
+ * keeps the quorum, so without one the operator is never told to wait.
+ */
+export function mayBeRestarting(
+  { member, view }: MemberView,
+  { hasQuorum }: ReferenceStatus,
+): boolean {
+  const isDown = view === undefined && member.role === 'unreachable';
+  return hasQuorum && isDown && member.unreachableMs < RESTART_GRACE_MS;
+}
+
+const WAIT_HINT = 'it may be restarting; wait up to a minute for it to return';
 const RESTART_HINT =
   'check its log and, unless it reports overload, restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join';
 /**

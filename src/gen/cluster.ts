@@ -259,6 +259,11 @@ export interface MemberInfo {
    * - unknown: the member has not reported its mode.
    */
   readonly peerAuth: string;
+  /**
+   * For how long the responding member has had no contact with this one, in milliseconds, or 0 if
+   * it is reachable. It is at most the uptime of the responding member.
+   */
+  readonly unreachableMs: number;
 }
 
 export interface MembersResponse {

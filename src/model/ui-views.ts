@@ -406,6 +406,8 @@ export interface MemberRow {
   readonly isHealthy: boolean;
   /** True if the member is unreachable, so that an operator should check its machine. */
   readonly isAbsent: boolean;
+  /** Set if the member has been absent so briefly that an operator should only wait. */
+  readonly mayBeRestarting?: true;
   readonly issue: string;
   readonly version: string;
   /** The number of changes that the member has not applied yet. Undefined if unknown. */

@@ -31,7 +31,7 @@ export function ClusterPage() {
           <MemberCard key={member.name} member={member} />
         ))}
       </ul>
-      {unhealthyMembers.length > 0 && <RecoveryHelp view={view} />}
+      {unhealthyMembers.some((member) => !member.mayBeRestarting) && <RecoveryHelp view={view} />}
       {view.regions && <RegionsCard regions={view.regions} />}
       {view.tokenWarning !== undefined && (
         <section class="card help">
@@ -57,14 +57,16 @@ export function ClusterPage() {
  * restarting a member or recovering from the disks restores the cluster.
  */
 function RecoveryHelp({ view }: { readonly view: ClusterView }) {
-  const unreachableNames = view.members.filter(({ isAbsent }) => isAbsent).map(({ name }) => name);
+  const unreachableNames = view.members
+    .filter(({ isAbsent, mayBeRestarting }) => isAbsent && !mayBeRestarting)
+    .map(({ name }) => name);
   const hasLeader = view.frame.leaderlessSince === 0;
   if (unreachableNames.length === 0) {
     return (
       <section class="card help">
         <h2>What to do</h2>
         <p>
-          All members are responding.{' '}
+          {!view.members.some(({ isAbsent }) => isAbsent) && 'All members are responding. '}
           {!hasLeader &&
             'If they do not elect a leader within a few seconds, they cannot reach each other. '}
           This command checks their disks, clocks and connectivity:

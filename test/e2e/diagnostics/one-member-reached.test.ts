@@ -99,32 +99,33 @@ test(
   },
 );
 
-test(
-  'status and doctor report only the hung member as faulty when one member hangs',
-  TEST_OPTIONS,
-  async () => {
-    const { leader } = await statusRows();
-    const hung = leader === 'r2' ? 'r3' : 'r2';
-    members.get(hung)!.kill('SIGSTOP');
-    await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
-    const { code, out, err } = await run('status');
-    expect(code).toBe(1);
-    expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
-      `"error: <hung> is not responding to <member>: check its log and, unless it reports overload, restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
-    );
-    expect(normalizeOutput(statusHeader(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+test('status and doctor report only the hung member as faulty when one member hangs', {
+  timeout: 240_000,
+}, async () => {
+  const { leader } = await statusRows();
+  const hung = leader === 'r2' ? 'r3' : 'r2';
+  members.get(hung)!.kill('SIGSTOP');
+  await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
+  const { code, out, err } = await run('status');
+  expect(code).toBe(1);
+  expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
+    `"error: <hung> is not responding to <member>: it may be restarting; wait up to a minute for it to return"`,
+  );
+  expect(normalizeOutput(statusHeader(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 2 of 3 members follow <member>
     failures    one more failure stops writes"
   `);
-    const doctor = await run('doctor');
-    expect(normalizeOutput(doctorSummary(doctor.out), { hung })).toMatchInlineSnapshot(
-      `"2 of 3 members diagnosed, without <hung>"`,
-    );
-    expect(doctor.out).not.toMatch(/^ok +(?! |on ).*disk/m);
-    members.get(hung)!.kill('SIGCONT');
-    expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
-  },
-);
+  const doctor = await run('doctor');
+  expect(normalizeOutput(doctorSummary(doctor.out), { hung })).toMatchInlineSnapshot(
+    `"2 of 3 members diagnosed, without <hung>"`,
+  );
+  expect(doctor.out).not.toMatch(/^ok +(?! |on ).*disk/m);
+  await expect
+    .poll(async () => (await run('status')).err, { timeout: 120_000, interval: 5_000 })
+    .toContain('restart it, even if its process is still running');
+  members.get(hung)!.kill('SIGCONT');
+  expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
+});
 
 test(
   'status through a partitioned member reports loss of quorum for that member only, not for the cluster',

@@ -111,6 +111,19 @@ test(
 );
 
 test(
+  'the cluster page suggests no repair for a member that has just stopped',
+  async () => {
+    const { cluster, open } = uiFixture();
+    const { page } = await open('cluster');
+    cluster.signal('r3', 'SIGSTOP');
+    const hint = page.locator('body:not(:has(.help))').getByText('it may be restarting');
+    await hint.waitFor().finally(() => cluster.signal('r3', 'SIGCONT'));
+    await expect.poll(() => page.locator('.unhealthy').count(), { timeout: SLOW_TEST_MS }).toBe(0);
+  },
+  SLOW_TEST_MS,
+);
+
+test(
   'without a quorum the UI shows the last known state and disables all actions',
   async () => {
     const { client, cluster, open } = uiFixture();

@@ -25,7 +25,7 @@ const BASE_STATUS = {
   autoUpgrade: false,
 };
 /** The status that peers report for a member they have not heard from recently. */
-const UNREACHABLE = { role: 'unreachable' };
+const UNREACHABLE = { role: 'unreachable', unreachableMs: 60_000 };
 
 /** Matches hints that would disrupt a working member. */
 const DISRUPTIVE_HINT = /restart|empty|recover|stop that/;

@@ -15,6 +15,7 @@ import {
   isAbsent,
   isFollowingLeader,
   type MemberView,
+  mayBeRestarting,
 } from '../../../format/member-health.js';
 import { findLinkIssues } from '../../../format/regions.js';
 import { describeHealth } from '../../../format/service-health.js';
@@ -159,9 +160,14 @@ function checkQuorum({ members, status }: ClusterDiagnostics): Finding[] {
   const failureTolerance = healthyVoterCount - quorumSize(voters.length);
   if (failureTolerance > 0) return [];
   const message = describeFailures(status, members);
+  const absenceHint = voters.every(
+    (row) => isFollowingLeader(row, status) || mayBeRestarting(row, status),
+  )
+    ? 'do not stop another member until all have returned'
+    : 'restore the unavailable members listed in this report';
   const hint =
     healthyVoterCount < voters.length
-      ? 'restore the unavailable members listed in this report'
+      ? absenceHint
       : 'run at least three members: `rollcall serve --join` adds one';
   const level = status.hasQuorum ? 'warning' : 'broken';
   return [{ check: 'quorum', level, subject: '', message, hint }];
@@ -217,7 +223,7 @@ function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
     return `\`rollcall instances ${service}\` shows the instances that are not UP`;
   return suspect === 0
     ? `\`rollcall why ${service}\` shows which instances left, and why`
-    : `\`rollcall events\` shows what the suspects have in common; if they will not return, run \`rollcall deregister ${service} --suspects\``;
+    : `\`rollcall events\` shows what the suspects have in common; if they will not return, run \`rollcall deregister ${service} --suspects --reason TEXT\``;
 }
 
 /**

@@ -17,6 +17,7 @@ import {
   isFollowingLeader,
   isQuorumUnderreported,
   type MemberView,
+  mayBeRestarting,
   toleratesFailure,
 } from '../../../format/member-health.js';
 import { asSentence } from '../../../format/sentence-case.js';
@@ -203,6 +204,7 @@ function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): Me
     version,
     isHealthy: issue === '' && isDiskHealthy(row),
     isAbsent: isAbsent(row),
+    ...(mayBeRestarting(row, reference) && { mayBeRestarting: true }),
     ...(applyLag !== undefined && { behind: applyLag }),
   };
 }

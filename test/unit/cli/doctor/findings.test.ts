@@ -69,6 +69,7 @@ function member(
       name,
       role: view === null ? 'unreachable' : 'follower',
       voter: true,
+      unreachableMs: view === null ? 60_000 : 0,
       ...peers,
       ...builds,
     },
@@ -320,5 +321,14 @@ it('`rollcall doctor` warns about a held rollout, and not about one that waits',
   });
   expect(lines).toEqual([
     'warning services web: the rollout of version=8 is held at 5 %: too few requests',
+  ]);
+});
+
+it('advises waiting, and no repair, while a member may be restarting', () => {
+  const row = member('r3', {}, null);
+  const { hints } = collectFindings({ ...row, member: { ...row.member, unreachableMs: 59_999 } });
+  expect(hints).toEqual([
+    'it may be restarting; wait up to a minute for it to return',
+    'do not stop another member until all have returned',
   ]);
 });
