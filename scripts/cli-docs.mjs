@@ -19,7 +19,10 @@ directory or a parent directory, and otherwise 127.0.0.1:8655.
 
 **Lists.** \`rollcall members\` is the same as \`rollcall members list\`. The same applies to every command that has a \`list\`.
 
-**Output.** Results go to stdout, everything else to stderr. \`-o json\` prints a list as one array, and events as one object on each line. \`-o yaml\` prints a list as
+**Verbs.** \`list\` prints many objects, \`show\` prints one, and \`remove\` deletes one. No command prompts: if a change is refused as risky, \`--force\` makes it anyway.
+
+**Output.** Results go to stdout, everything else to stderr. Commands that print data accept \`-o\`; those that only report a change, or print a file or a response
+body, do not. \`-o json\` prints a list as one array, and events as one object on each line. \`-o yaml\` prints a list as
 one sequence, and each event as one document. Later versions may add fields, and never rename one. In a terminal the output has colours, unless \`NO_COLOR\` is set.
 
 **Durations** are written as \`500ms\`, \`10s\`, \`2m\` or \`1h30m\`. A number alone means seconds.

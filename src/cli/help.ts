@@ -1,7 +1,7 @@
 /**
- * Help handling: validates a command line that asks for help, shortens the default help, and
- * expands legacy command names. Without validation, a misspelled command with `--help` would show
- * the general help with exit code 0 and appear to exist.
+ * Help handling: validates a command line that asks for help, and shortens the default help.
+ * Without validation, a misspelled command with `--help` would show the general help with exit
+ * code 0 and appear to exist.
  */
 import { type Command, Help, type Option } from 'commander';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';

@@ -90,6 +90,16 @@ export async function printObject(value: unknown, format: DataFormat): Promise<v
   else getCommandDeps().write('stdout', await formatYaml(value));
 }
 
+/** Prints `value` if `output` is JSON or YAML, and otherwise its description in `lines`. */
+export async function printResult(
+  value: object,
+  output: Output,
+  lines: readonly string[],
+): Promise<void> {
+  if (isDataFormat(output)) return printObject(value, output);
+  for (const line of lines) printText(line);
+}
+
 /**
  * Prints a list as a YAML sequence, or as a JSON array with one element per line, which suits both
  * `jq` and `grep`.

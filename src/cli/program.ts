@@ -8,7 +8,7 @@ import { type Help, Option } from 'commander';
 import { DEFAULT_CA } from '../client/find-endpoints.js';
 import { VERSION } from '../gen/version.js';
 import { addContext, useContext } from './cluster-contexts.js';
-import { Command } from './command-helpers.js';
+import { Command, type Flags } from './command-helpers.js';
 import {
   ALL_FLAG,
   findCommandIndex,
@@ -17,7 +17,7 @@ import {
   ShortHelp,
 } from './help.js';
 import { parseEndpoints } from './option-parsers.js';
-import { printableError } from './output.js';
+import { printableError, printResult } from './output.js';
 import { useSystemAgentSettings } from './system-agent.js';
 
 type CommandRegistrar = (program: Command) => void;
@@ -81,6 +81,7 @@ const COMMAND_GROUPS: Readonly<
   },
   'Shell:': {
     completion: async () => (await import('./commands/completion.js')).addCompletion,
+    version: async () => addVersion,
   },
 };
 const COMMAND_NAMES = new Set(Object.values(COMMAND_GROUPS).flatMap(Object.keys));
@@ -138,6 +139,14 @@ export async function createProgram(
     ['instances web', 'list the registered instances'],
   ]);
   return program;
+}
+
+function addVersion(program: Command): void {
+  program
+    .child('version', 'print the version of this program')
+    .output()
+    .action(({ output }: Flags) => printResult({ version: VERSION }, output, [VERSION]))
+    .examples([['', 'for the versions of the members, see `rollcall status`']]);
 }
 
 /** Makes a usage error in this command or any subcommand point to that command's `--help`. */

@@ -27,13 +27,13 @@ import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, EXIT, Exit, Failure, rethrowWithHint, UsageError } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { toIsoTime } from '../json-output.js';
-import { isDataFormat, parseDurationOrForever, parseName } from '../option-parsers.js';
+import { isDataFormat, type Output, parseDurationOrForever, parseName } from '../option-parsers.js';
 import {
   type Column,
   note,
   printable,
-  printLine,
   printObject,
+  printResult,
   printRows,
   printText,
 } from '../output.js';
@@ -63,6 +63,7 @@ export function addAccess(program: Command): void {
     )
     .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
+    .output()
     .quickAction(runMode)
     .examples([
       ['', 'show the current mode'],
@@ -145,6 +146,7 @@ function addTokens(group: Command): void {
     .option('--leaked', 'rotate the token; the old one is revoked immediately')
     .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
+    .output()
     .quickAction(
       (client, nameArgument: string | undefined, options: Omit<CreateTokenOptions, 'name'>) => {
         const name = nameArgument ?? options.service;
@@ -264,15 +266,18 @@ export async function runMode(
   newMode: AccessMode | undefined,
   {
     allowUnauthenticatedPeers,
+    output = 'table',
     ...flags
-  }: ChangeFlags & { readonly allowUnauthenticatedPeers?: true },
+  }: ChangeFlags & { readonly allowUnauthenticatedPeers?: true; readonly output?: Output },
 ): Promise<void> {
   const { access } = client.admin;
   if (newMode === 'enforce') await previewDeregistrations(client, { kind: 'mode', mode: newMode });
   if (newMode !== undefined)
     await access.setMode(newMode, { ...toChangeOptions(flags), allowUnauthenticatedPeers });
   const currentMode = findAccessMode(await access.rules());
-  printLine(`${currentMode}: ${MODE_DESCRIPTIONS[currentMode]}`);
+  await printResult({ mode: currentMode }, output, [
+    `${currentMode}: ${MODE_DESCRIPTIONS[currentMode]}`,
+  ]);
 }
 
 async function removeRole(client: Client, name: string, flags: ChangeFlags): Promise<void> {
@@ -558,6 +563,7 @@ interface CreateTokenOptions extends ChangeFlags {
   readonly replace?: true;
   /** The previous token may be compromised, so it is revoked immediately. */
   readonly leaked?: true;
+  readonly output?: Output;
 }
 
 /**
@@ -595,9 +601,10 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   const sendCreateRequest = () =>
     access.createToken(name, { roles, ttlMs, overlapMs }, changeOptions);
   const token = await withUnknownRoleHint(client, roles, sendCreateRequest);
-  printLine(token);
-  const expiry = ttlMs === undefined ? 'does not expire' : `expires ${toIsoTime(wallMs() + ttlMs)}`;
+  const expiryTime = ttlMs === undefined ? null : toIsoTime(wallMs() + ttlMs);
+  const expiry = expiryTime === null ? 'does not expire' : `expires ${expiryTime}`;
   const identity = `token:${parseToken(token)?.name ?? name}`;
+  await printResult({ token, identity, roles, expiryTime }, options.output ?? 'table', [token]);
   note(`${identity} has role ${roles.join(', ')}; it ${expiry}. It will not be shown again`);
   if (options.role?.includes('service') && !rules.some(isRole('service')))
     note('the role "service" may register as any service; --service NAME allows only one');

@@ -12,13 +12,13 @@ import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { isHealthy } from '../../model/instance.js';
-import type { Command } from '../command-helpers.js';
+import type { Command, Flags } from '../command-helpers.js';
 import { describeCause, Failure, UsageError } from '../errors.js';
 import { fetchDirectly } from '../fetch-without-proxy.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import { STALE_NOTE } from '../instance-event-format.js';
 import { parseHeader, parseName } from '../option-parsers.js';
-import { note, printLine } from '../output.js';
+import { note, printResult } from '../output.js';
 
 const TIMEOUT_MS_DEFAULT = 10_000;
 
@@ -152,8 +152,10 @@ export function addUrl(program: Command): void {
   program
     .child('url', 'print the URL of one healthy instance of a service')
     .argument('<service>', 'name of the service', parseName)
-    .clientAction(async (client, service: string) => {
-      printLine(pickHealthy(await openServiceView(client, service)).url);
+    .output()
+    .clientAction(async (client, service: string, { output }: Flags) => {
+      const { url } = pickHealthy(await openServiceView(client, service));
+      await printResult({ url }, output, [url]);
     })
     .examples([
       ['web', 'http://127.0.0.1:41873'],

@@ -255,7 +255,7 @@ export function addUndrain(program: Command): void {
     .examples([
       ['web/a', 'the instance returns to its self-reported state'],
       ['web/a web/b --reason "disk replaced"', '`rollcall events audit` shows the reason'],
-      ['--host node7', 'undo `rollcall drain --host node7`'],
+      ['--host node7', 'end the drain of a host'],
     ]);
 }
 

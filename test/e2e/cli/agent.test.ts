@@ -32,6 +32,11 @@ test('`agent check` names each broken file without a running agent', async () =>
     code: 1,
     out: expect.stringMatching(/broken\.yaml.*db\.hcl/s),
   });
+  const { out } = await agent.cli.run('agent', 'check', agent.servicesDir, '-o', 'json');
+  expect(JSON.parse(out)).toMatchObject({
+    services: 1,
+    errors: [{ file: mentioning('broken.yaml') }, { file: mentioning('db.hcl') }],
+  });
 });
 
 test('a leftover token in a service file is ignored until access control is enforced', async () => {

@@ -8,10 +8,10 @@ import { findEndpoints } from '../../../client/find-endpoints.js';
 import { count, describeDuration } from '../../../format/units.js';
 import { validateHostName } from '../../../model/hosts.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
-import { type Command, getExplicitEndpoints } from '../../command-helpers.js';
+import { type Command, type Flags, getExplicitEndpoints } from '../../command-helpers.js';
 import { Failure, UsageError } from '../../errors.js';
 import { parseHost, parseName, parsePort } from '../../option-parsers.js';
-import { note, printLine, printText } from '../../output.js';
+import { note, printLine, printResult } from '../../output.js';
 import { SYSTEM_AGENT_DATA_DIR } from '../../system-agent.js';
 import { addVariables, checkVariables } from './environment.js';
 import { addListenFlags, type ListenFlags, toNetworkOptions } from './listen-flags.js';
@@ -106,25 +106,27 @@ export function addAgent(program: Command): void {
   addVariables(command);
   addControl(command, 'reload', 'apply the service files, or change nothing if one is invalid');
   addControl(command, 'leave', 'drain and deregister all instances of the running agent');
-  addValidate(command);
+  addCheck(command);
 }
 
-function addValidate(parent: Command): void {
+function addCheck(parent: Command): void {
   parent
     .child('check', 'check service files without a running agent')
     .argument('<dir>', 'directory of service files')
-    .action(async (dir: string) => {
+    .output()
+    .action(async (dir: string, { output }: Flags) => {
       const { loadConfig } = await import('../../../agent/config/load-config.js');
       const flags = parent.opts<AgentFlags>();
       const settings = { host: resolveHostName(flags), address: flags.address };
       const { services, errors } = await loadConfig(resolve(dir), settings);
-      for (const { file, message } of errors) printText(`${file}: ${message}`);
+      const lines = errors.map(({ file, message }) => `${file}: ${message}`);
+      if (errors.length === 0) lines.push(`valid: ${count(services.length, 'service')}`);
+      await printResult({ services: services.length, errors }, output, lines);
       if (errors.length > 0)
         throw new Failure(
           `the agent would skip ${count(errors.length, 'file')}`,
           'correct the errors above',
         );
-      printLine(`valid: ${count(services.length, 'service')}`);
     })
     .examples([['/etc/rollcall-agent/services', 'before the agent is started']]);
 }

@@ -5,7 +5,7 @@
 import { isIP } from 'node:net';
 import { InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
-import type { Command } from '../../command-helpers.js';
+import type { Command, Flags } from '../../command-helpers.js';
 import { parseHost, parsePositiveInteger } from '../../option-parsers.js';
 import type { ClientFlags, InitFlags, MemberFlags } from './issue.js';
 
@@ -59,7 +59,10 @@ export function addCert(program: Command): void {
   group
     .child('show', 'show the identity and expiry of a certificate, and any problems with it')
     .argument('<file>', 'certificate in PEM format')
-    .action(async (file: string) => (await import('./show.js')).showCertificate(file))
+    .output()
+    .action(async (file: string, { output }: Flags) =>
+      (await import('./show.js')).showCertificate(file, output),
+    )
     .examples([['certs/r1.crt', 'works for certificates from any CA']]);
 }
 

@@ -13,15 +13,15 @@ import {
   parseClientIdentities,
   parseMemberIdentities,
 } from '../../../security/tls/uri-identity.js';
-import { printable, printLine } from '../../output.js';
+import type { Output } from '../../option-parsers.js';
+import { printResult } from '../../output.js';
 
-export async function showCertificate(path: string): Promise<void> {
+export async function showCertificate(path: string, output: Output): Promise<void> {
   const [certificate] = parseCertificates(await readSmallFile(path), path);
   const identities = parseMemberIdentities(certificate.subjectAltName);
   const members = identities.map(({ cluster, member }) => `${member} of cluster ${cluster}`);
-  const clients = parseClientIdentities(certificate.subjectAltName).map(
-    ({ cluster, client }) => `${client} of cluster ${cluster}`,
-  );
+  const clientIdentities = parseClientIdentities(certificate.subjectAltName);
+  const clients = clientIdentities.map(({ cluster, client }) => `${client} of cluster ${cluster}`);
   const isMemberCertificate = !certificate.ca && clients.length === 0;
   const problems = [
     validateValidityPeriod(certificate, Date.now()),
@@ -38,5 +38,15 @@ export async function showCertificate(path: string): Promise<void> {
     ['expires', certificate.validTo],
     ['problems', problems.join('; ') || 'none'],
   ];
-  for (const [name, value] of rows) printLine(`${name!.padEnd(9)} ${printable(value!)}`);
+  const summary = {
+    subject: formatSubject(certificate),
+    isCa: certificate.ca,
+    members: identities,
+    clients: clientIdentities,
+    names: certificate.subjectAltName?.split(', ') ?? [],
+    expiryTime: new Date(certificate.validTo).toISOString(),
+    problems,
+  };
+  const lines = rows.map(([name, value]) => `${name!.padEnd(9)} ${value}`);
+  await printResult(summary, output, lines);
 }

@@ -6,8 +6,9 @@ import { InvalidArgumentError } from 'commander';
 import { extractHost, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
 import { ROOT } from '../../../model/path.js';
 import { type Command, withClient } from '../../command-helpers.js';
+import { UsageError } from '../../errors.js';
 import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';
-import { parseEndpoints, parseName } from '../../option-parsers.js';
+import { isDataFormat, type Output, parseEndpoints, parseName } from '../../option-parsers.js';
 import type { MirrorSource } from './source-interface.js';
 
 const HELP = `
@@ -40,6 +41,7 @@ type SourceFactory = () => Promise<MirrorSource>;
 interface MirrorFlags {
   readonly as: string;
   readonly dryRun?: true;
+  readonly output: Output;
 }
 
 export function addMirror(program: Command): void {
@@ -53,9 +55,16 @@ export function addMirror(program: Command): void {
     )
     .requiredOption('--as <tag>', 'tag of the copies: mirrored-from=TAG', parseName)
     .option('--dry-run', 'list what will not carry over; change nothing')
+    .output()
+    .hook('preAction', (_, invoked) => {
+      const { output, dryRun } = command.opts<MirrorFlags>();
+      if (isDataFormat(output) && !(dryRun && invoked === command))
+        throw new UsageError(`-o ${output} applies only to the --dry-run of a source`, 'omit -o');
+    })
     .action(async (createSource: SourceFactory, flags: MirrorFlags) => {
       const source = await createSource();
-      if (flags.dryRun) return (await import('./dry-run.js')).printDryRun(source, flags.as);
+      if (flags.dryRun)
+        return (await import('./dry-run.js')).printDryRun(source, flags.as, flags.output);
       const { runMirror } = await import('./reconciler.js');
       await withClient(command, async (client) => {
         // Exit without closing the client. Closing would deregister the mirrored instances, which

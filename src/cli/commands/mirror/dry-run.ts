@@ -1,11 +1,16 @@
 /** `rollcall mirror --dry-run`: reads the source once, and does not connect to the cluster. */
 import { count } from '../../../format/units.js';
 import { Failure } from '../../errors.js';
-import { printText } from '../../output.js';
+import type { Output } from '../../option-parsers.js';
+import { printResult } from '../../output.js';
 import { InstanceCopier } from './reconcile-plan.js';
 import type { MirrorSource } from './source-interface.js';
 
-export async function printDryRun(source: MirrorSource, tag: string): Promise<void> {
+export async function printDryRun(
+  source: MirrorSource,
+  tag: string,
+  output: Output,
+): Promise<void> {
   const controller = new AbortController();
   try {
     for await (const read of source.watch(controller.signal)) {
@@ -13,9 +18,12 @@ export async function printDryRun(source: MirrorSource, tag: string): Promise<vo
       const { specs, unusable } = new InstanceCopier(tag).copy(list);
       const gaps = [...unusable, ...((await source.listGaps?.(controller.signal)) ?? [])];
       const total = count(specs.size, 'instance');
-      printText(`would mirror ${total} from ${source.name}, read as ${list.identity}`);
-      if (gaps.length > 0) printText('will not carry over:');
-      for (const gap of gaps) printText(`  ${gap}`);
+      const summary = { source: source.name, identity: list.identity, instances: specs.size, gaps };
+      await printResult(summary, output, [
+        `would mirror ${total} from ${source.name}, read as ${list.identity}`,
+        ...(gaps.length > 0 ? ['will not carry over:'] : []),
+        ...gaps.map((gap) => `  ${gap}`),
+      ]);
       return;
     }
   } catch (error) {

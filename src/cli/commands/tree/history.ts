@@ -19,6 +19,7 @@ import {
   printable,
   printLine,
   printObject,
+  printResult,
   printRows,
   printText,
 } from '../../output.js';
@@ -114,7 +115,7 @@ function toVersionJson(value: NodeVersion): object {
 async function purgeHistory(
   client: Client,
   path: string,
-  { purge, reason }: Pick<HistoryOptions, 'purge' | 'reason'>,
+  { purge, reason, output }: HistoryOptions,
 ): Promise<void> {
   const revisionToPurge = purge === true ? undefined : purge;
   try {
@@ -122,7 +123,9 @@ async function purgeHistory(
       value: revisionToPurge,
       reason,
     });
-    printText(`${path}: ${count(values, 'previous value')} erased, revision ${revision}`);
+    await printResult({ path, values, revision }, output, [
+      `${path}: ${count(values, 'previous value')} erased, revision ${revision}`,
+    ]);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;
     const hint = `list the retained values with \`rollcall tree history ${path}\``;

@@ -34,6 +34,7 @@ import {
   printLine,
   printList,
   printObject,
+  printResult,
   printTable,
   printText,
   writeBytes,
@@ -235,7 +236,7 @@ async function runAcl(client: Client, path: string, options: AclOptions): Promis
     if (set !== undefined) {
       const { stat, revision } = await client.setAcl(path, set, { version });
       const message = `${path} ACL version ${stat.aclVersion}, revision ${revision}`;
-      return printText(message);
+      return printResult({ path, version: stat.aclVersion, revision }, output, [message]);
     }
     const aclResult = await client.acl(path);
     if (aclResult === undefined) throw await nodeNotFoundError(client, path);

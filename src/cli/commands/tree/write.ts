@@ -24,12 +24,14 @@ import {
 import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
 import { computeImpact, describeImpact, toInstanceNames } from '../../instance-actions.js';
 import {
+  isDataFormat,
+  type Output,
   parseAclEntry,
   parseDurationOption,
   parseNewPath,
   parsePath,
 } from '../../option-parsers.js';
-import { note, printable, printText } from '../../output.js';
+import { note, printable, printResult, printText } from '../../output.js';
 import { listNodes } from '../../paginated-listing.js';
 import { readPayload } from '../../values/node-data.js';
 
@@ -137,6 +139,7 @@ async function setOrCreate(
 }
 
 interface CreateFlags {
+  readonly output?: Output;
   readonly ephemeral?: true;
   readonly sequential?: true;
   readonly container?: true;
@@ -181,6 +184,7 @@ export function addCreate(group: Command): void {
     )
     .option('--parents', 'create missing parents')
     .option('--acl <scheme:id:cdrwa>', 'ACL entry, repeatable', parseAclEntry)
+    .output()
     .timeout()
     .action((path: string, ...[data, words, flags]: [string?, string[]?, CreateFlags?]) => {
       const positionals = data === undefined ? [] : [data, ...(words ?? [])];
@@ -223,6 +227,8 @@ export function splitCommand(positionals: readonly string[], argv: readonly stri
 async function runCreate(command: Command, request: CreateRequest): Promise<void> {
   if (request.commandLine.length > 0) execInitShellIfPid1();
   const { path, text, flags } = request;
+  if (request.commandLine.length > 0 && isDataFormat(flags.output ?? 'table'))
+    throw new UsageError('-o cannot be used with a command, which owns standard output', 'omit -o');
   const validationError = validatePath(path, flags.sequential === true);
   if (validationError !== undefined)
     throw new UsageError(`invalid path: ${validationError}`, 'see `rollcall tree create --help`');
@@ -230,7 +236,7 @@ async function runCreate(command: Command, request: CreateRequest): Promise<void
   await withClient(command, async (client) => {
     if (flags.ephemeral) return createEphemeral(client, request, data);
     const createdNode = await client.create(path, data, createOptions(flags));
-    printText(createdNode.path);
+    await printPath(createdNode.path, flags);
   });
 }
 
@@ -247,11 +253,15 @@ async function createEphemeral(
   const holdResult = keepSessionOpen(session, commandLine);
   // Print only now that the signal handlers are installed: a script that waits for this line may
   // send a signal immediately.
-  if (commandLine.length === 0) printText(createdNode.path);
+  if (commandLine.length === 0) await printPath(createdNode.path, flags);
   const { code, signal, lostReason } = await holdResult;
   if (lostReason !== undefined)
     throw new Failure(`the ephemeral node ${createdNode.path} was lost: ${lostReason}`);
   if (code !== 0) throw new Exit(code, '', '', signal);
+}
+
+function printPath(path: string, { output = 'table' }: CreateFlags): Promise<void> {
+  return printResult({ path }, output, [path]);
 }
 
 function createOptions(flags: CreateFlags): api.CreateOptions {

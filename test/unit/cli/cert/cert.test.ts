@@ -135,3 +135,11 @@ it('a member certificate never expires later than its CA', async () => {
     new X509Certificate(textOf('ca.crt')).notAfter,
   );
 });
+
+it('`cert show -o json` prints the identity and the problems as data', async () => {
+  expect(JSON.parse(await cert('show', pathOf('r1.crt'), '-o', 'json'))).toMatchObject({
+    members: [{ cluster: 'demo', member: 'r1' }],
+    names: expect.arrayContaining(['DNS:r1.example']),
+    problems: [],
+  });
+});
