@@ -84,7 +84,8 @@ export function describeAge(time: number, now: number): string {
  * it is removed. `host` is the name of the host, if the drain is a host's.
  */
 export function describeUntil(until: number, now: number, host?: string): string {
-  if (until === 0) return `until \`rollcall undrain${host ? ` --host ${host}` : ''}\``;
+  if (until === 0)
+    return host ? `until \`rollcall undrain --host ${host}\`` : 'until `rollcall undrain`';
   const remainingText = until > now ? ` (${describeDuration(until - now)})` : '';
   return `until ${describeTime(until, now)}${remainingText}`;
 }

@@ -18,7 +18,7 @@ share: zone, host, member or version.
 
 const SAFE_STEPS_HELP = `| Step | How to undo it |
 |---|---|
-| \`rollcall drain web/a --for 1h\`: callers stop picking the instance | \`rollcall undrain web/a\`, or wait an hour |
+| \`rollcall drain web/a --for 1h --reason TEXT\`: callers stop picking the instance | \`rollcall undrain web/a\`, or wait an hour |
 | \`rollcall members transfer-leader r2\`: another member leads | \`rollcall members transfer-leader r1\` |
 | restart a member with its existing data directory | nothing to undo |
 

@@ -90,7 +90,7 @@ export function confirmSave({ path, text, base, onSaved }: SaveRequest): void {
     isWide: true,
     command: ({ reason }) =>
       base === undefined
-        ? formatCommand(['tree', 'create', path, toCliValue(text), '--parents'], { reason })
+        ? formatCommand(['tree', 'set', path, toCliValue(text), '--create'], { reason })
         : formatCommand(['tree', 'set', path, toCliValue(text)], {
             'if-version': String(base.version),
             reason,
