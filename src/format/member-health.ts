@@ -321,7 +321,7 @@ const RESTART_GRACE_MS = 60_000;
 
 /**
  * Returns whether a member has been absent so briefly that it may be restarting. A normal restart
- * keeps the quorum, so without one the operator is never told to wait.
+ * keeps the quorum, so this is false without one.
  */
 export function mayBeRestarting(
   { member, view }: MemberView,
