@@ -16,6 +16,7 @@ import { identifyTlsClient } from '../security/tls/client-identity.js';
 import {
   classifyClientCertificateError,
   describeInboundTlsError,
+  isUntrustedByPeer,
 } from '../security/tls/error-messages.js';
 import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/protocol-sniffer.js';
 
@@ -59,8 +60,13 @@ export class TlsMux {
         timeoutMs: CLIENT_HANDSHAKE_MS_MAX,
         queueTimeoutMs: HANDSHAKE_WAIT_MS_MAX,
         onSecureConnection: (socket) => this.#acceptSecured(socket),
-        onHandshakeError: (error, socket) =>
-          this.#logRejection(socket, describeInboundTlsError(error, 'the client')),
+        onHandshakeError: (error, socket) => {
+          // A browser without the CA aborts handshakes even after its user has accepted the
+          // certificate, which is no problem of the cluster.
+          const mayBeBrowser = protocols?.includes('http/1.1') && isUntrustedByPeer(error);
+          const reason = describeInboundTlsError(error, 'the client');
+          this.#logRejection(socket, reason, mayBeBrowser ? 'info' : 'warn');
+        },
       });
   }
 
@@ -98,10 +104,10 @@ export class TlsMux {
     });
   }
 
-  #logRejection(socket: Socket, reason: string): void {
+  #logRejection(socket: Socket, reason: string, level: 'info' | 'warn' = 'warn'): void {
     const logFields = { peer: formatRemoteAddress(socket), reason };
     if (this.#logThrottle.shouldLog(logFields, this.#options.time.nowMs()))
-      this.#options.logger.warn(
+      this.#options.logger[level](
         { event: 'client.refused', ...logFields },
         `rejected a client: ${reason}`,
       );

@@ -178,6 +178,7 @@ export function createRoutes(
     c.set('bodyBudget', bodyBudget);
     return next();
   });
+  app.get('/ui/', redirectToHttps);
   serveUiFiles(app);
   serveLogin(app, authenticator);
   app.use(createAuthMiddleware(context, authenticator, admission));
@@ -196,6 +197,18 @@ export function createRoutes(
     },
   };
 }
+
+/**
+ * Redirects a browser to HTTPS on the same port if the member requires TLS, before the user can
+ * enter a token. A request from a proxy is not redirected, because it would return in plaintext.
+ */
+const redirectToHttps: MiddlewareHandler<HttpEnv> = async (c, next) => {
+  const socket = c.env?.incoming?.socket;
+  const needsTls = socket && acceptedConnections.get(socket)?.error?.reason === 'TLS_REQUIRED';
+  if (!needsTls || c.req.header('x-forwarded-for') !== undefined) return next();
+  const { hostname, port } = new URL(c.req.url);
+  return c.body(null, 302, { location: `https://${hostname}:${port || 80}/ui/` });
+};
 
 /**
  * Matches "." and ".." path segments. URL normalization removes them, so the request would read or

@@ -33,6 +33,9 @@ const PLAINTEXT_PEER =
 /** ALPN mismatch: a gRPC client connected to an HTTP port, or vice versa. */
 const ALPN_MISMATCH = /no.application.protocol/i;
 const CERTIFICATE_REQUIRED = /certificate.required|alert handshake failure|Endpoint read failed/i;
+/** The alerts with which a peer rejects the local certificate. */
+const NOT_TRUSTED =
+  /alert (unknown ca|bad certificate|unsupported certificate|certificate unknown)/i;
 
 /** Lists every required key usage, because OpenSSL does not report which one is missing. */
 const KEY_USAGE_HINT = 'must allow serverAuth and clientAuth, with the key usage digitalSignature';
@@ -88,7 +91,7 @@ const OUTBOUND_RULES: readonly ErrorRule[] = [
     (peer) => `${peer} reports that the local certificate has expired: renew it on this machine`,
   ],
   [
-    /alert (unknown ca|bad certificate|unsupported certificate)/i,
+    NOT_TRUSTED,
     (peer) => `${peer} does not trust the local certificate: compare the CA files and see its log`,
   ],
   [
@@ -99,6 +102,11 @@ const OUTBOUND_RULES: readonly ErrorRule[] = [
 ];
 
 const INBOUND_RULES: readonly ErrorRule[] = [
+  [
+    NOT_TRUSTED,
+    (peer) =>
+      `${peer} does not trust the certificate of this member: give it the CA certificate, and use a host name that the certificate lists`,
+  ],
   [
     /UNABLE_TO_GET_ISSUER_CERT(?!_LOCALLY)/,
     (peer) =>
@@ -230,6 +238,14 @@ export function classifyMemberCertificateError(text: string): ErrorReason | unde
   return HOSTNAME_MISMATCH.test(text) ? 'HOSTNAME_MISMATCH' : undefined;
 }
 
+/** Returns whether a handshake failed because the peer does not trust the local certificate. */
+export function isUntrustedByPeer({ message }: Error): boolean {
+  return NOT_TRUSTED.test(message);
+}
+
+/** Captures the reason in an OpenSSL error, between its codes and its source location. */
+const OPENSSL_REASON = /:SSL routines:[^:]*:([^:]+)/;
+
 interface PeerInfo {
   readonly peer: string;
   readonly certificate: PeerCertificateInfo;
@@ -246,5 +262,7 @@ function translateTlsError(
   };
   const errorText = `${code} ${message}`;
   const rule = rules.find(([pattern]) => pattern.test(errorText));
-  return rule === undefined ? `${peer}: ${message}` : rule[1](peer, certificate);
+  if (rule !== undefined) return rule[1](peer, certificate);
+  const reason = OPENSSL_REASON.exec(message)?.[1];
+  return reason ? `the TLS handshake with ${peer} failed: ${reason}` : `${peer}: ${message}`;
 }

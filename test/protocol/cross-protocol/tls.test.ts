@@ -6,10 +6,12 @@
  */
 
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { connect as connectPlain } from 'node:net';
+import { Duplex } from 'node:stream';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { Client, credentials, status } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
 import type { TlsOptions } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
@@ -243,6 +245,35 @@ describe('TLS on the HTTP listener', () => {
     }
     expect(await httpGet(address, '/metrics', false)).toMatch(/^HTTP\/1\.1 403 .*ROLLCALL_CA/s);
     expect(await httpGet(address, '/metrics', true)).toMatch(/^HTTP\/1\.1 200 .*rollcall_/s);
+  });
+
+  test('redirects the web UI to HTTPS only when TLS is required', async () => {
+    const { address } = await startListener(startHttpServer, 'require');
+    const { status, headers } = await fetch(`http://${address}/ui/`, { redirect: 'manual' });
+    expect([status, headers.get('location')]).toEqual([302, `https://${address}/ui/`]);
+    expect(await httpGet(address, '/ui/', true)).not.toContain('location:');
+    const optional = await startListener(startHttpServer, 'prefer');
+    expect(await httpGet(optional.address, '/ui/', false)).not.toContain('location:');
+  });
+
+  test.each([
+    ['certificate_unknown', 46, 'info', /^the client does not trust the certificate/],
+    ['unknown_ca', 48, 'info', /^the client does not trust the certificate/],
+    ['internal_error', 80, 'warn', /^the TLS handshake with the client failed: [\w ]+$/],
+  ] as const)('logs the alert %s without the raw OpenSSL error', async (_, alert, level, text) => {
+    const { address } = await startListener(startHttpServer, 'require');
+    const log = vi.spyOn(logger, level);
+    onTestFinished(() => log.mockRestore());
+    const socket = connectPlain(Number(address.split(':')[1]), '127.0.0.1');
+    // A real ClientHello, followed by the fatal alert with which a browser rejects a certificate.
+    const wire = new Duplex({ read() {}, write: (hello) => void socket.write(hello) });
+    const client = connectTls({ socket: wire, maxVersion: 'TLSv1.2' });
+    onTestFinished(() => void client.destroy());
+    socket.once('data', () => socket.write(Uint8Array.of(21, 3, 3, 0, 2, 2, alert)));
+    await once(socket, 'close');
+    expect(log.mock.calls).toMatchObject([
+      [{ reason: expect.stringMatching(text) }, expect.any(String)],
+    ]);
   });
 
   test('counts plaintext HTTP connections in a metric, excluding health probes', async () => {
