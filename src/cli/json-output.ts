@@ -151,8 +151,8 @@ export function toStatJson(stat: NodeStat): object {
   return {
     ...pick(stat, 'kind', 'version', 'dataLength', 'childCount'),
     ...pick(stat, 'createRevision', 'modifyRevision', 'childrenRevision'),
-    createTime: toIsoTime(stat.createTime),
-    modifyTime: toIsoTime(stat.modifyTime),
+    createTime: stat.createTime === 0 ? null : toIsoTime(stat.createTime),
+    modifyTime: stat.modifyTime === 0 ? null : toIsoTime(stat.modifyTime),
     ...pick(stat, 'createCount', 'aclVersion', 'owner', 'ttlMs'),
   };
 }

@@ -58,8 +58,12 @@ function formatTwoUnits(
   return small === 0 ? `${large}${largeUnit}` : `${large}${largeUnit}${small}${smallUnit}`;
 }
 
-/** Formats a local time, adding the date unless it is today: 14:02:11 or 2026-11-21 14:02:11. */
+/**
+ * Formats a local time, adding the date unless it is today: 14:02:11 or 2026-11-21 14:02:11. The
+ * time 0 means that none was recorded, as for the root node.
+ */
 export function describeTime(time: number, now: number): string {
+  if (time === 0) return '-';
   const date = new Date(time);
   const timeOfDay = date.toTimeString().slice(0, 8);
   return formatDate(date) === formatDate(new Date(now))
@@ -72,6 +76,7 @@ export function describeTime(time: number, now: number): string {
  * as now.
  */
 export function describeAgo(time: number, now: number): string {
+  if (time === 0) return '-';
   return `${describeAge(time, now)} ago (${describeTime(time, now)})`;
 }
 

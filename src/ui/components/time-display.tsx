@@ -4,9 +4,10 @@ import { formatDuration, formatMoment, memberClock, zone } from '../format/time-
 
 const toIsoString = (time: number) => new Date(time).toISOString();
 
-/** Displays a point in time, such as "12:04:31". */
+/** Displays a point in time, such as "12:04:31". The time 0 means that none was recorded. */
 export function Moment({ at }: { readonly at: number }) {
   const text = useComputed(() => formatMoment(at, memberClock.value));
+  if (at === 0) return <>time unknown</>;
   return <time dateTime={toIsoString(at)}>{text}</time>;
 }
 

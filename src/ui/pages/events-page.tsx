@@ -27,9 +27,11 @@ export function EventsPage() {
     <>
       <div class="head">
         <h1>Events</h1>
-        <p class="faint">
-          Instance and member events since <Moment at={since} key={since} />
-        </p>
+        {since > 0 && (
+          <p class="faint">
+            Instance and member events since <Moment at={since} key={since} />
+          </p>
+        )}
       </div>
       <div class="filters">
         <Filter label="Filter by name, host or actor" />

@@ -105,7 +105,7 @@ function toVersionJson(value: NodeVersion): object {
   const { time, end } = value;
   return {
     ...pick(value, 'revision', 'version'),
-    time: toIsoTime(time),
+    time: time === 0 ? null : toIsoTime(time),
     ...pick(value, 'actor', 'reason'),
     ...toPayloadJson(value),
     end: end === undefined ? null : { ...end, time: toIsoTime(end.time) },

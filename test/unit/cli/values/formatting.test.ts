@@ -124,3 +124,7 @@ describe('node data', () => {
     await expect(readPayload(`@${largeFile}`)).rejects.toThrow('1 MiB');
   });
 });
+
+it('a time that was never recorded is not printed as 1970', () => {
+  expect([describeTime(0, 1e12), describeAgo(0, 1e12)]).toEqual(['-', '-']);
+});
