@@ -132,7 +132,14 @@ export const MEMBER_OPERATIONS: MemberOperations<
         ...caller,
         behindMs: Math.round(caller.behindMs),
       }));
-      return { member: member.status().self.name, callers, current, behind, stale };
+      return {
+        member: member.status().self.name,
+        callers,
+        current,
+        behind,
+        stale,
+        calls: page.calls,
+      };
     },
   },
   Calls: { requires: 'anyRole', handle: getCallStats },

@@ -567,7 +567,10 @@ export interface ServiceSummary {
   readonly suspect: number;
   /** Number of instances by which the UP count falls short of `expected`. */
   readonly missing: number;
-  /** Time at which the counts last changed, in Unix milliseconds. */
+  /**
+   * When the instances that determine the service's health changed, or else any count, in Unix
+   * milliseconds.
+   */
   readonly since: number;
   /**
    * Service health: "healthy", "degraded" or "down". The web UI, the CLI and the metrics display

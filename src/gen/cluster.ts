@@ -480,7 +480,7 @@ export interface Caller {
   readonly state: string;
   /** How long the client has been lagging, in milliseconds. */
   readonly behindMs: number;
-  /** The services that the client watches, at most 20. */
+  /** The services that the client watches, at most 20. `*` is a watch of all services. */
   readonly services: readonly string[];
   /** Number of service watches that the client has open. */
   readonly watches: number;
@@ -515,6 +515,23 @@ export interface CallersResponse {
   readonly current: number;
   readonly behind: number;
   readonly stale: number;
+  /** The calls that clients have reported to this member, busiest first and at most `limit`. */
+  readonly calls: readonly CallerRate[];
+}
+
+/**
+ * The calls from the clients of one name to one service, in this minute and the previous one. A
+ * connection whose requests the client cannot see counts as one call.
+ */
+export interface CallerRate {
+  /**
+   * The client's label, or else its identities or its address. Empty for the sum of the clients
+   * that the member does not track individually.
+   */
+  readonly caller: string;
+  readonly service: string;
+  readonly perSecond: number;
+  readonly failuresPerSecond: number;
 }
 
 export type DiagnoseRequest = Readonly<Record<never, never>>;

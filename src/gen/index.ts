@@ -33,6 +33,7 @@ export interface Messages {
   CallReport: calls.CallReport;
   CallTimes: calls.CallTimes;
   Caller: cluster.Caller;
+  CallerRate: cluster.CallerRate;
   CallersRequest: cluster.CallersRequest;
   CallersResponse: cluster.CallersResponse;
   CallsRequest: calls.CallsRequest;

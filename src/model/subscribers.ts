@@ -60,13 +60,24 @@ export interface Caller {
   readonly label: string;
   readonly state: CallerState;
   readonly behindMs: number;
-  /** The services that it watches, at most `CALLER_SERVICES_MAX`. */
+  /** The services that it watches, at most `CALLER_SERVICES_MAX`. `*` is a watch of all services. */
   readonly services: readonly string[];
   /** The number of service watches on the connection. */
   readonly watches: number;
 }
 
+/** The calls from the clients of one name to one service, in this minute and the previous one. */
+export interface CallerRate {
+  /** As in `Caller.name`. Empty for the sum of the clients that are not tracked individually. */
+  readonly caller: string;
+  readonly service: string;
+  readonly perSecond: number;
+  readonly failuresPerSecond: number;
+}
+
 export interface CallersPage {
+  /** The reported calls, busiest first, up to the requested limit. */
+  readonly calls: readonly CallerRate[];
   readonly counts: CallerCounts;
   /** The subscribers, most out of date first, up to the requested limit. */
   readonly callers: readonly Caller[];

@@ -203,7 +203,9 @@ export interface GraphPoint {
   readonly p99Ms?: number;
   /** The number of registered instances at the end of the minute. */
   readonly instances?: number;
-  readonly fewestInstances?: number;
+  /** The number of UP instances at the end of the minute, and the lowest within it. */
+  readonly up?: number;
+  readonly fewestUp?: number;
 }
 
 export interface ServiceGraphs {
@@ -211,7 +213,7 @@ export interface ServiceGraphs {
   readonly points: readonly GraphPoint[];
   /**
    * Up to 200 events of the service, newest first. Besides the kinds of the event list, there are
-   * deploy, rollout and failing.
+   * deploy, rollout, config and failing.
    */
   readonly markers: readonly EventRow[];
   readonly gap?: StatsGap;
@@ -261,6 +263,15 @@ export interface DepartedInstanceRow {
   readonly hasReturned: boolean;
 }
 
+/** The other end of a service's calls: a service, an agent, or a client of no known service. */
+export interface DependencyRow {
+  readonly name: string;
+  /** The page of the service or of the agent's host. Empty if there is none. */
+  readonly route: string;
+  readonly perSecond: number;
+  readonly failedShare: number;
+}
+
 export interface CallerRow {
   readonly name: string;
   readonly protocol: CallerProtocol;
@@ -294,8 +305,12 @@ export interface ServicePageView extends WithViewMetadata {
   readonly callers: readonly CallerRow[];
   /** Set if the service has more callers than are listed. */
   readonly hasMoreCallers?: boolean;
-  /** The services that this service watches. Present only if the query has `links=true`. */
-  readonly dependencies?: { readonly services: readonly string[]; readonly isTruncated: boolean };
+  /** The reported calls to and from the service. Present only if the query has `links=true`. */
+  readonly dependencies?: {
+    readonly inbound: readonly DependencyRow[];
+    readonly outbound: readonly DependencyRow[];
+    readonly isTruncated: boolean;
+  };
   /** Members that did not return call statistics. */
   readonly callsUnreachableMembers: readonly string[];
   /** Members that did not return their list of subscribers. */

@@ -200,7 +200,7 @@ export const BULK_CHANGE_EVENTS_MAX = 1_000;
 export const SERVICE_HISTORY_ROWS_MAX = 10_000;
 /** Approximate size of a row. A larger rollout step counts as several rows. */
 export const SERVICE_HISTORY_ROW_BYTES = 600;
-/** Maximum number of version tags that are read, and of rollout steps that are kept, per row. */
+/** Maximum number of version tags, of rollout steps and of configuration changes per row. */
 export const SERVICE_HISTORY_SAMPLES_MAX = 8;
 /**
  * Maximum number of health events that a member retains. They are stored apart from other events,
@@ -330,3 +330,8 @@ export const WATCHES_MAX = 1_000_000;
  * others catch up from the event history in later event loop iterations.
  */
 export const WATCHES_NOTIFIED_AT_ONCE_MAX = 5_000;
+/**
+ * Maximum number of pairs of a caller and a service that are counted in one minute, which take
+ * about 1 MB. Further callers of a service are summed in one row.
+ */
+export const CALLER_RATES_MAX = 10_000;

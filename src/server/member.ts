@@ -244,8 +244,10 @@ export class Member implements MemberApi, TransportHandler {
     return this.core.members();
   }
 
-  callers: MemberApi['callers'] = (request) =>
-    listSubscribers(this.#subscriberDeps, request, this.#deps.clock.nowMs());
+  callers: MemberApi['callers'] = (request) => ({
+    ...listSubscribers(this.#subscriberDeps, request, this.#deps.clock.nowMs()),
+    calls: this.core.parts.clients.calls.callerRates.list(request, this.#deps.clock.nowMs()),
+  });
 
   countCallers(): CallerCounts {
     return countSubscribers(this.#subscriberDeps, this.#deps.clock.nowMs());
@@ -274,11 +276,14 @@ export class Member implements MemberApi, TransportHandler {
     return this.core.parts.readers;
   }
 
-  serviceHistory: MemberApi['serviceHistory'] = (service, principal) =>
-    this.core.parts.recentEvents.services.read(
-      qualifyName(resolveNamespaceRoot(principal), service),
-      (path) => this.access.isVisibleByAcl(principal.identities, path),
-    );
+  serviceHistory: MemberApi['serviceHistory'] = (service, principal) => {
+    const { recentEvents, clients, state } = this.core.parts;
+    const name = qualifyName(resolveNamespaceRoot(principal), service);
+    const isVisible = (path: string) =>
+      this.access.isVisibleByAcl(principal.identities, path) &&
+      state.tree.canRead(path, principal.identities);
+    return { ...recentEvents.services.read(name, isVisible), ...clients.counts.getUpCount(name) };
+  };
   timeline: MemberApi['timeline'] = (...args) => this.core.parts.recentEvents.timeline(...args);
 
   changeMembers: MemberApi['changeMembers'] = (request, timeoutMs, respond) => {

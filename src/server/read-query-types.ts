@@ -292,8 +292,8 @@ export interface StateCounts {
   /** Instances that timed out, so that it is unknown whether they are still UP. */
   readonly suspect: number;
   /**
-   * Time of the last change to these counts or to the expected count, in milliseconds since the
-   * Unix epoch.
+   * When the instances that determine the service's health changed, or else any count or the
+   * expected count, in Unix milliseconds.
    */
   readonly since: number;
 }

@@ -624,6 +624,8 @@ function describeRejectedUpdate({ name, rejectedUpdate }: api.Caller): string[] 
 const LISTED_SERVICES_MAX = 3;
 
 function describeWatched({ services, watches }: api.Caller): string {
+  if (services.includes('*')) return 'all services';
+  if (services.length === 0) return count(watches, 'service');
   const listed = services.slice(0, LISTED_SERVICES_MAX);
   const otherWatches = watches - listed.length;
   return [...listed, ...(otherWatches > 0 ? [`and ${otherWatches} more`] : [])].join(', ');

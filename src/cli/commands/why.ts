@@ -3,6 +3,7 @@
  * cluster's record of recent deregistrations.
  */
 
+import { getStateSince } from '../../catalog/state-since.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type {
   AuditView,
@@ -266,8 +267,9 @@ function describePresence(
   if (current === undefined) return `${name} is not registered.`;
   const { instance, changedTime, session } = current;
   const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
-  const since = Math.max(changedTime, ...(instance.checks ?? []).map((check) => check.since));
-  const sinceText = `for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
+  const since = getStateSince(instance, changedTime);
+  const sinceText =
+    since === 0 ? '' : `, for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const host = getHostName(instance);
   const location = formatAddress(instance) + (host === instance.address ? '' : ` on host ${host}`);
   const isDrainedByOperator = override?.action === 'drain' || drainedHost !== undefined;
@@ -276,7 +278,7 @@ function describePresence(
   const state = isDrainedByOperator
     ? `DRAINING (set by an operator) at ${location}; ${ownStateLabel} ${instance.state}`
     : `${getDisplayState(instance)} at ${location}`;
-  return `${name} is registered: ${state}, ${sinceText}, revision ${instance.revision}; ${owner}.`;
+  return `${name} is registered: ${state}${sinceText}, revision ${instance.revision}; ${owner}.`;
 }
 
 function describeStarting({ connectError, registrar }: StartingDetails): string {

@@ -48,9 +48,10 @@ export class MemberXdsBackend implements XdsBackend {
   }
 
   /** The member checks the `report` permission, as for any other caller. */
-  openCallReporter({ principal }: XdsClient): CallReporter {
+  openCallReporter({ principal, node }: XdsClient): CallReporter {
     const sink = { deliver: () => {}, unsentBytes: () => 0 };
     const attachment = this.#service.attach({ ...principal, ordered: false }, sink);
+    attachment.submit([{ type: 'label', label: node.id }]);
     return {
       report: (reports) =>
         attachment.submit(

@@ -43,7 +43,7 @@ import {
   resolveNamespaceRoot,
   toClientName,
 } from '../../model/namespace.js';
-import { validateName } from '../../model/path.js';
+import { ROOT, validateName } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
 import {
   CALLS_BYTES_MAX,
@@ -52,6 +52,7 @@ import {
   SPLIT_REPORTERS_MAX,
 } from '../limits.js';
 import type { AttachOptions } from '../member-api.js';
+import { CallerRates } from './caller-rates.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 
 const MINUTE_MS = 60_000;
@@ -118,6 +119,8 @@ export class CallStatsStore {
   #completeSince: number;
   /** Number of reports received, and number of those that were rejected in whole or in part. */
   readonly reportCounts = { received: 0, refused: 0 };
+  /** Covers only the default namespace, like the list of subscribers. */
+  readonly callerRates = new CallerRates();
 
   constructor(deps: CallStatsDeps) {
     this.#deps = deps;
@@ -131,6 +134,7 @@ export class CallStatsStore {
     reporter: ReportLimiter,
     client: ReportingClient,
     services: readonly ServiceReport[],
+    callerName = '',
   ): void {
     const nowMs = this.#deps.clock.nowMs();
     this.reportCounts.received++;
@@ -146,6 +150,7 @@ export class CallStatsStore {
         this.#authorize(client, qualifiedName, report) &&
         this.#add(minute, client, qualifiedName, report.instances);
       if (!isAdded || !this.#splitStats.add(qualifiedName, client, report)) isFullyAccepted = false;
+      if (isAdded && client.root === ROOT) this.callerRates.add(callerName, report, nowMs);
       if (isAdded && reporter.isFirstReportInMinute(minute.number, qualifiedName))
         minute.services.get(qualifiedName)!.callers++;
     }

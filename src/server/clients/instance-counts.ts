@@ -6,6 +6,7 @@
 
 import { isRoutable } from '../../catalog/routing.js';
 import type { HealthInput } from '../../catalog/service-health.js';
+import { getStateSince } from '../../catalog/state-since.js';
 import { getExpectedCount, isSinglePrimary } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
@@ -15,6 +16,8 @@ import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/id-types.js';
 import { type DisplayState, getDisplayState, type Instance } from '../../model/instance.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
+import type { HealthReason } from '../../model/service-health.js';
+import type { ServiceHistory } from '../../model/service-history.js';
 import type { State } from '../../state/state-machine.js';
 import type { StateCounts } from '../read-query-types.js';
 import { InstanceLosses } from './instance-losses.js';
@@ -25,20 +28,32 @@ export class InstanceCounts {
   readonly #state: State;
   /** The counts of each tracked service, by service path. */
   readonly #countsByPath = new Map<string, ServiceCounts>();
+  /** The timestamp of the last applied entry. */
+  #appliedTime = 0;
 
   constructor(state: State) {
     this.#state = state;
   }
 
-  /** Updates the counts from applied events. `time` is the timestamp of their log entry. */
-  onApplied(events: readonly TreeEvent[], time: number): void {
-    if (this.#countsByPath.size === 0) return;
+  /**
+   * Updates the counts from applied events. `time` is the timestamp of their log entry. Returns the
+   * change in the UP count of each fully counted service, by service path, if there is any.
+   */
+  onApplied(events: readonly TreeEvent[], time: number): ReadonlyMap<string, number> | undefined {
+    this.#appliedTime = time;
+    if (this.#countsByPath.size === 0) return undefined;
+    let upChanges: Map<string, number> | undefined;
     for (const event of events) {
-      if (isInstancePath(event.path))
-        this.#countsByPath.get(parentPath(event.path)!)?.applyEvent(event, time);
-      else if (event.type === 'deleted') this.#countsByPath.delete(event.path);
+      if (isInstancePath(event.path)) {
+        const path = parentPath(event.path)!;
+        const change = this.#countsByPath.get(path)?.applyEvent(event, time);
+        if (!change) continue;
+        upChanges ??= new Map();
+        upChanges.set(path, (upChanges.get(path) ?? 0) + change);
+      } else if (event.type === 'deleted') this.#countsByPath.delete(event.path);
       else this.#countsByPath.get(event.path)?.setSettings(event.data, time);
     }
+    return upChanges;
   }
 
   /** Drops all counts. Called when the state machine is replaced. */
@@ -46,9 +61,26 @@ export class InstanceCounts {
     this.#countsByPath.clear();
   }
 
-  /** Returns the instance counts of a service, given its namespace-qualified name. */
-  getCounts(service: string): StateCounts {
-    return this.#getOrCount(service);
+  /**
+   * Returns the instance counts of a service, given its namespace-qualified name. With the reason
+   * for its health, `since` is when that condition began, as far as it is known.
+   */
+  getCounts(service: string, reason?: HealthReason): StateCounts {
+    const counts = this.#getOrCount(service);
+    const { up, starting, draining, down, suspect } = counts;
+    return {
+      up,
+      starting,
+      draining,
+      down,
+      suspect,
+      since: counts.getConditionStart(reason) ?? counts.since,
+    };
+  }
+
+  getUpCount(service: string): Pick<ServiceHistory, 'up' | 'upCountedSince'> {
+    const { up, countedSince } = this.#getOrCount(service);
+    return { up, upCountedSince: countedSince };
   }
 
   /**
@@ -104,9 +136,12 @@ export class InstanceCounts {
     const { nodes = [], more } = this.#state.tree.children(servicePath(service), request) ?? {};
     for (const node of nodes) {
       if (!isInstancePath(node.path)) continue;
-      counts.set(lastPathSegment(node.path), toInstanceEntry(node));
-      counts.since = Math.max(counts.since, node.stat.modifyTime);
+      const entry = toInstanceEntry(node);
+      counts.set(lastPathSegment(node.path), entry);
+      counts.since = Math.max(counts.since, node.stat.modifyTime, entry?.since ?? 0);
     }
+    counts.countedSince = this.#appliedTime;
+    counts.upChangeTime = counts.since;
     counts.cursor = more ? lastPathSegment(nodes.at(-1)!.path) : undefined;
     return nodes.length;
   }
@@ -119,6 +154,10 @@ class ServiceCounts implements StateCounts {
   down = 0;
   suspect = 0;
   since = 0;
+  /** When the UP count or the expected count last changed. */
+  upChangeTime = 0;
+  /** The timestamp of the last entry before the initial count was complete. */
+  countedSince = 0;
   /** The last instance ID that the initial count has read, or undefined once it is complete. */
   cursor: string | undefined = '';
   readonly #entries = new Map<string, InstanceEntry>();
@@ -157,13 +196,32 @@ class ServiceCounts implements StateCounts {
     const expected = getExpectedCount(fields);
     this.#isSinglePrimary = isSinglePrimary(fields);
     this.#hasVersionShortage = SHORTAGE_FIELD in fields;
-    if (expected !== this.#expected) this.since = time;
+    if (expected !== this.#expected) {
+      this.since = time;
+      this.upChangeTime = time;
+    }
     this.#expected = expected;
   }
 
-  applyEvent(event: TreeEvent, time: number): void {
-    const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event);
+  /** Returns when a condition began, so that a change of an unrelated instance does not move it. */
+  getConditionStart(reason: HealthReason | undefined): number | undefined {
+    if (reason === 'none_up' || reason === 'below_expected') return this.upChangeTime;
+    if (reason === 'instances_lost') return this.#losses?.lastLossTime;
+    if (reason !== 'instances_down' && reason !== 'suspects') return undefined;
+    const state = reason === 'suspects' ? 'SUSPECT' : 'DOWN';
+    let start = this.since;
+    for (const entry of this.#entries.values())
+      if (entry.state === state) start = Math.min(start, entry.since);
+    return start;
+  }
+
+  /** Returns the change in the UP count, or 0 during the initial count. */
+  applyEvent(event: TreeEvent, time: number): number {
+    const { up } = this;
+    const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event, time);
     if (this.set(lastPathSegment(event.path), entry)) this.since = time;
+    if (this.up !== up) this.upChangeTime = time;
+    return this.cursor === undefined ? this.up - up : 0;
   }
 
   /** Sets or removes the state of one instance. Returns whether an input of the health changed. */
@@ -176,6 +234,8 @@ class ServiceCounts implements StateCounts {
     if (entry === undefined) this.#entries.delete(id);
     else {
       this[COUNTER_BY_STATE[entry.state]]++;
+      if (previousEntry?.state === entry.state)
+        entry.since = Math.min(entry.since, previousEntry.since);
       this.#entries.set(id, entry);
     }
     return (['state', 'claim', 'failover'] as const).some(
@@ -190,6 +250,8 @@ type ClaimKind = 'served' | 'suspect' | 'conflicting';
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
   readonly state: DisplayState;
+  /** When the instance entered its state, or 0 if that is unknown. */
+  since: number;
   readonly failover: string | undefined;
   readonly createRevision: Revision;
 }
@@ -206,12 +268,16 @@ export const COUNTER_BY_STATE = {
  * Returns the state and create revision of an instance node, or undefined if the node is not an
  * instance.
  */
-function toInstanceEntry(node: Parameters<typeof decodeInstance>[0]): InstanceEntry | undefined {
+function toInstanceEntry(
+  node: Parameters<typeof decodeInstance>[0],
+  eventTime?: number,
+): InstanceEntry | undefined {
   const instance = decodeInstance(node);
   if (instance === undefined) return undefined;
   const { createRevision } = instance;
   return {
     state: getDisplayState(instance),
+    since: eventTime ?? getStateSince(instance, node.stat.modifyTime),
     createRevision,
     claim: getClaimKind(instance),
     failover: instance.annotations?.failover,

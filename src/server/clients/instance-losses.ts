@@ -48,6 +48,13 @@ export class InstanceLosses {
       });
   }
 
+  /** The time of the latest loss, if there is one. */
+  get lastLossTime(): number | undefined {
+    return this.#losses.length === 0
+      ? undefined
+      : Math.max(...this.#losses.map(({ time }) => time));
+  }
+
   /**
    * Returns the number of lost instances at `now`. Any new instance offsets a lost one regardless
    * of its ID, so a crash loop counts only once.

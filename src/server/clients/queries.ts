@@ -510,12 +510,13 @@ function listServices(
   }
   const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
     const qualifiedName = qualifyName(root, name);
+    const health = healthOf(qualifiedName);
     return {
       name,
       instances: count,
       ...settings,
-      counts: counts.getCounts(qualifiedName),
-      health: healthOf(qualifiedName),
+      counts: counts.getCounts(qualifiedName, health.reason),
+      health,
     };
   });
   return { type: 'services', services: summaries, more: more || length < services.length };
@@ -559,6 +560,7 @@ function viewService(
 ): QueryResult {
   const node = tree.get(servicePath(service));
   const storedSettings = tree.settings(service);
+  const health = healthOf(service);
   const view = {
     service: toClientName(service),
     exists: node !== undefined,
@@ -566,8 +568,8 @@ function viewService(
     version: storedSettings?.version ?? 0,
     settingsRevision: storedSettings?.revision ?? NO_INDEX,
     instances: tree.regions.countLocal(servicePath(service)),
-    counts: counts.getCounts(service),
-    health: healthOf(service),
+    counts: counts.getCounts(service, health.reason),
+    health,
     subscribers: watches.subscribersOf(service),
   };
   return { type: 'service', service: view };

@@ -50,6 +50,7 @@ import type { PollReports } from './poll-reports.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { ReadScheduler } from './read-scheduler.js';
 import type { SessionReporter, SessionTracker } from './session-tracking.js';
+import { getCallerName } from './subscriber-status.js';
 
 /** The queue of writes that have been admitted but not applied yet. */
 interface ChangeQueue {
@@ -157,6 +158,7 @@ export class RequestAdmission {
           connection.reporter,
           connection.binding,
           request.services,
+          getCallerName({ label: connection.label, identities: connection.binding.identities }),
         );
       case 'polls':
         return this.#deps.polls.record(connection, request);

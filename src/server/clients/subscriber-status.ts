@@ -17,7 +17,11 @@ import {
 } from '../../model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
 import type { AttachOptions, MemberApi } from '../member-api.js';
-import { getWatchedService, type WatchHub } from '../watches/watch-dispatcher.js';
+import {
+  getWatchedService,
+  type WatchHub,
+  watchesAllServices,
+} from '../watches/watch-dispatcher.js';
 import type { ClientConnection } from './connection.js';
 
 /**
@@ -56,7 +60,7 @@ export function listSubscribers(
   deps: SubscriberDeps,
   { service, limit }: Parameters<MemberApi['callers']>[0],
   nowMs: number,
-): CallersPage {
+): Omit<CallersPage, 'calls'> {
   const subscribers = findSubscribers(deps, service, nowMs).filter(({ root }) => root === ROOT);
   const callers = subscribers
     .sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs)
@@ -122,7 +126,7 @@ function getFreshness(
   return { state: behindSinceMs === undefined ? 'current' : 'behind', behindMs };
 }
 
-function getCallerName({ label, identities }: Pick<Caller, 'label' | 'identities'>): string {
+export function getCallerName({ label, identities }: Pick<Caller, 'label' | 'identities'>): string {
   const address = identities.find((identity) => identity.startsWith(ADDRESS_PREFIX)) ?? '';
   const credentials = identities.filter(
     (identity) => identity !== address && identity !== LOCAL_MEMBER_IDENTITY,
@@ -134,7 +138,7 @@ function listWatchedServices({ watches }: ClientConnection): ReadonlySet<string>
   const services = new Set<string>();
   let scannedCount = 0;
   for (const { channel } of watches.values()) {
-    const service = getWatchedService(channel);
+    const service = watchesAllServices(channel) ? '*' : getWatchedService(channel);
     if (service !== undefined) services.add(service);
     if (++scannedCount >= SCANNED_WATCHES_MAX) break;
   }

@@ -1,7 +1,7 @@
 /**
  * Bounded in-memory record of how each service changed in the last hour: its instance count,
- * registrations, departures and rollout steps. It stores differences only, so an unchanged service
- * costs nothing, and earlier counts follow from the current one.
+ * registrations, departures, rollout steps and configuration. It stores differences only, so an
+ * unchanged service costs nothing, and earlier counts follow from the current one.
  */
 import { parseRollout } from '../../catalog/rollout.js';
 import { decodeSpec, isInstancePath, isServicesRoot, servicePath } from '../../codec/instance.js';
@@ -10,9 +10,14 @@ import { type BulkChangeKind, CHANGE_KIND_BY_REASON } from '../../model/cluster-
 import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/id-types.js';
 import { CALLS_MINUTES } from '../../model/limits.js';
-import { extractNamespaceRoot } from '../../model/namespace.js';
+import { extractNamespaceRoot, qualifyName, toClientPath } from '../../model/namespace.js';
 import { parentPath, ROOT } from '../../model/path.js';
-import type { InstanceChanges, RolloutStep, ServiceHistory } from '../../model/service-history.js';
+import type {
+  ConfigChange,
+  InstanceChanges,
+  RolloutStep,
+  ServiceHistory,
+} from '../../model/service-history.js';
 import { DEPARTURE_REASONS } from '../../state/departed-instances.js';
 import type { ApplyResult, State } from '../../state/state-machine.js';
 import {
@@ -24,6 +29,8 @@ import {
 } from '../limits.js';
 
 const MINUTE_MS = 60_000;
+/** Captures the service in the path of its configuration, as its built-in role defines it. */
+const CONFIG_PATH = /^(?:\/kv)?\/config\/([^/]+)/;
 
 type VersionList = 'versions' | 'earlierVersions';
 
@@ -37,7 +44,9 @@ interface Row {
   /** Tells the service's namespace apart from an earlier one with the same name. */
   readonly namespaceRevision: number;
   netChange: number;
-  lowestChange: number;
+  upChange: number;
+  lowestUpChange: number;
+  readonly configChanges: ConfigChange[];
   readonly revision: Revision;
   /** The number of instances whose version tag was read, for each list of versions. */
   readonly sampleCounts: Record<VersionList, number>;
@@ -77,6 +86,7 @@ export class ServiceHistories {
     for (const event of events) {
       if (event.type !== 'changed' && isInstancePath(event.path)) this.#recordCount(event, time);
       else if (isServicesRoot(parentPath(event.path))) this.#recordRollout(event, time);
+      else if (event.path.includes('/config/')) this.#recordConfig(event, time);
     }
     if (departures === undefined) return;
     for (const { node, departureCause, data } of departures) {
@@ -89,11 +99,23 @@ export class ServiceHistories {
     }
   }
 
+  /** Records how one entry changed the number of UP instances, by service path. */
+  recordUpChanges(changes: ReadonlyMap<string, number>, time: number): void {
+    for (const [path, change] of changes) {
+      const row = this.#getRow(path, time);
+      row.upChange += change;
+      row.lowestUpChange = Math.min(row.lowestUpChange, row.upChange);
+    }
+  }
+
   /**
-   * Returns the history of a service, given its namespace-qualified name. It has the versions only
-   * of the instances whose path is visible.
+   * Returns the history of a service, given its namespace-qualified name. It has only the versions
+   * and configuration changes whose path is visible.
    */
-  read(service: string, isVisible: (path: string) => boolean): ServiceHistory {
+  read(
+    service: string,
+    isVisible: (path: string) => boolean,
+  ): Omit<ServiceHistory, 'up' | 'upCountedSince'> {
     const path = servicePath(service);
     const listVisible = (samples: readonly VersionSample[]) =>
       samples.filter((sample) => isVisible(sample.path)).map(({ version }) => version);
@@ -101,6 +123,9 @@ export class ServiceHistories {
       ...minute,
       versions: listVisible(minute.versions),
       earlierVersions: listVisible(minute.earlierVersions),
+      configChanges: minute.configChanges
+        .filter((change) => isVisible(change.path))
+        .map((change) => ({ ...change, path: toClientPath(change.path) })),
     }));
     return { since: this.#since, instances: this.#state.tree.regions.countLocal(path), minutes };
   }
@@ -122,10 +147,23 @@ export class ServiceHistories {
     if (type !== 'created' && type !== 'deleted') return;
     const row = this.#getRow(parentPath(path)!, time);
     row.netChange += type === 'created' ? 1 : -1;
-    row.lowestChange = Math.min(row.lowestChange, row.netChange);
     if (type === 'deleted') return;
     addChange(row, 'joined', time);
     sampleVersion(row, 'versions', path, data);
+  }
+
+  #recordConfig({ type, path, revision }: TreeEvent, time: number): void {
+    const name = CONFIG_PATH.exec(toClientPath(path))?.[1];
+    if (name === undefined) return;
+    const service = servicePath(qualifyName(extractNamespaceRoot(path), name));
+    if (this.#state.tree.stat(service) === undefined) return;
+    const { configChanges } = this.#getRow(service, time);
+    // The last event of a revision is the node that was named, not a parent or child that the
+    // write also created or deleted.
+    if (configChanges.at(-1)?.revision === revision) configChanges.pop();
+    configChanges.push({ type, path, revision, time });
+    if (configChanges.length > SERVICE_HISTORY_SAMPLES_MAX) configChanges.shift();
+    this.#grow(Math.floor((2 * path.length) / SERVICE_HISTORY_ROW_BYTES));
   }
 
   #recordRollout({ type, path, data, revision }: TreeEvent, time: number): void {
@@ -165,7 +203,9 @@ export class ServiceHistories {
     const row: Row = {
       namespaceRevision,
       netChange: 0,
-      lowestChange: 0,
+      upChange: 0,
+      lowestUpChange: 0,
+      configChanges: [],
       revision: this.#state.tree.revision,
       sampleCounts: { versions: 0, earlierVersions: 0 },
       earlierVersions: [],

@@ -200,7 +200,8 @@ export class Applier {
     const result = tree.apply(command, context);
     if (result.applied === undefined) return 0;
     this.#deps.watches.publish(result.events);
-    this.#deps.counts.onApplied(result.events, context.time);
+    const upChanges = this.#deps.counts.onApplied(result.events, context.time);
+    if (upChanges) this.#deps.recentEvents.services.recordUpChanges(upChanges, context.time);
     this.#deps.routing.onApplied(result.events);
     this.#deps.versions.onApplied(result.events);
     this.#deps.recentEvents.onApplied(result, context.time);

@@ -229,7 +229,7 @@ function catalogAncestorPaths(service: string): readonly string[] {
   return [servicesRootPath, parentPath(servicesRootPath)!];
 }
 
-function watchesAllServices({ path, scope }: EventTarget): boolean {
+export function watchesAllServices({ path, scope }: EventTarget): boolean {
   return scope === 'subtree' && (isServicesRoot(path) || parentPath(path) === undefined);
 }
 

@@ -26,6 +26,7 @@ const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   primary: 'next',
   promote: 'next',
   change: 'edit',
+  config: 'edit',
   settings: 'edit',
   access: 'edit',
   leader: 'cluster',

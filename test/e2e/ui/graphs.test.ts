@@ -25,9 +25,15 @@ test('the graphs say that there were no calls, then show calls, a deploy, a drai
     await client.register('web', { port: 80, tags: { version: '7' } }, { id });
   const { page, browserErrors } = await open('services/web?tab=graphs');
   await page.getByText('No calls to web were reported in the last hour.').waitFor();
-  await page.getByRole('img', { name: /^Instances .* Registered: from 0 to 2/ }).waitFor();
+  await page
+    .getByRole('img', { name: /^Instances .* UP: from 2 to 2.* Registered: from [12] to 2/ })
+    .waitFor();
   await page.getByText(/are incomplete: r1, r2, r3 have none/).waitFor();
   expect(await page.locator('canvas').count()).toBe(1);
+  // The minutes before the first registration are not shown.
+  expect(await page.locator('.graph-table tbody td:last-child').allTextContents()).not.toContain(
+    '0',
+  );
 
   const caller = connect(cluster.endpoints);
   const web = await caller.discover('web').ready();
@@ -71,6 +77,18 @@ test('a sparkline leads to graphs that load on demand, have a table, and are acc
   expect(await page.locator('canvas').count()).toBe(4);
   await page.getByText('Show the graphs as a table').click();
   expect(await page.locator('.graph-table tbody tr').count()).toBe(60);
+  const countMinutes = () => page.locator('.graph-table tbody tr').count();
+  const plot = page.locator('.u-over').first();
+  const minuteWidth = (await plot.boundingBox())!.width / 60;
+  await plot.hover({ position: { x: 25.5 * minuteWidth, y: 50 } });
+  await page.mouse.down();
+  await plot.hover({ position: { x: 34.5 * minuteWidth, y: 50 } });
+  await page.mouse.up();
+  await expect.poll(countMinutes).toBe(10);
+  await page.getByLabel('Time range').selectOption('last 5 minutes');
+  await expect.poll(countMinutes).toBe(5);
+  await page.getByRole('button', { name: 'Reset zoom' }).click();
+  await expect.poll(countMinutes).toBe(60);
   expect(await findAccessibilityViolations(page)).toEqual([]);
   expect(await measureHorizontalOverflow(page)).toBe(0);
   await page.setViewportSize(NARROW_VIEWPORT);

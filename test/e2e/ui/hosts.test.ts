@@ -140,7 +140,12 @@ test('the Callers tab names each caller with its protocol, and links to the call
   await agent.register('stock', at(8), { id: 'a' });
   await shop.register('shop', at(7), { id: 'a' });
   for (const client of [shop, agent]) await client.discover('stock').ready();
+  // A client sends its last call report when it closes.
+  const caller = connectAs('shop pid 41 on node7');
+  (await caller.discover('stock').ready()).acquire().report('ok', 1);
+  await caller.close();
   const { page } = await uiFixture().open('services/stock?tab=callers');
+  await page.getByRole('row', { name: /^shop 0\.\d+ 0\s%/ }).waitFor();
   await page.getByRole('row', { name: /shop pid 41 on node7 part of shop SDK/ }).waitFor();
   await page.getByRole('link', { name: 'agent node8' }).waitFor();
   await checkLayout(page);

@@ -73,7 +73,7 @@ export function createFakeMemberContext(
       trends: [],
       incompleteUntil: 0,
     }),
-    serviceHistory: () => ({ since: 0, instances: 0, minutes: [] }),
+    serviceHistory: () => ({ since: 0, instances: 0, up: 0, upCountedSince: 0, minutes: [] }),
     timeline: () => ({ since: 0, events: [] }),
     changeMembers: () => {},
     backup: () => {

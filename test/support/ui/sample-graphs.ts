@@ -22,7 +22,8 @@ export function makeGraphs(scene: { time: number; isDegraded: boolean }): Servic
       medianMs: 4 + Math.sin(i) / 2,
       p99Ms: (isFailing ? 120 : 38) + 4 * Math.sin(i * 3),
       instances,
-      fewestInstances: i === 30 ? 10 : instances,
+      up: instances,
+      fewestUp: i === 30 ? 10 : instances,
     };
   });
   const marker = (minute: number, kind: string, text: string): EventRow => {

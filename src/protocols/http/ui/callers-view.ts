@@ -1,17 +1,19 @@
 /**
- * Builds the web UI's list of a service's callers, and its links to other services. A caller
- * belongs to the services that it has registered, or else to the one that its label names.
+ * Builds the web UI's list of the clients that watch a service, and its dependencies, which come
+ * from call reports. A client belongs to the services that it has registered, or else to the one
+ * that its label names.
  */
 
 import { groupBy } from '../../../lib/collections/group-by.js';
 import { NO_SESSION } from '../../../model/id-types.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import { parseAgentLabel } from '../../../model/session.js';
-import { CALLER_SERVICES_MAX, type Caller } from '../../../model/subscribers.js';
-import type { CallerRow, ServicePageView } from '../../../model/ui-views.js';
+import { CALLER_SERVICES_MAX, type Caller, type CallerRate } from '../../../model/subscribers.js';
+import type { CallerRow, DependencyRow, ServicePageView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { listOwnedInstances, listSessions } from './instance-owners.js';
+import { toServiceRoute } from './query-params.js';
 
 const ADDRESS_PREFIX = 'ip:';
 
@@ -28,7 +30,8 @@ export async function buildCallers(
 ): Promise<CallerFields> {
   const page = await queryCallers(source, { service, limit: UI_ROWS_MAX + 1 });
   if (page === undefined) {
-    const accessNotice = 'Callers are shown only in the default namespace, to cluster operators.';
+    const accessNotice =
+      'Callers are shown only in the default namespace, with the grant "operate /".';
     return { callers: [], unreachableMembers: [], accessNotice };
   }
   const getServices = withLinks ? await createServiceLookup(source) : () => [];
@@ -53,13 +56,14 @@ async function queryCallers(source: ViewDataSource, request: { service: string; 
   const pages = [localResponse, ...responses];
   return {
     callers: pages.flatMap(({ callers }) => callers as readonly Caller[]),
-    isTruncated: pages.some(({ callers }) => callers.length >= request.limit),
+    calls: pages.flatMap(({ calls }) => calls),
+    hasMoreCalls: pages.some(({ calls }) => calls.length >= request.limit),
     unreachableMembers,
   };
 }
 
 /** Returns the services that a caller belongs to. */
-type ServiceLookup = (caller: Caller) => readonly string[];
+type ServiceLookup = (caller: Pick<Caller, 'session' | 'label'>) => readonly string[];
 
 async function createServiceLookup(source: ViewDataSource): Promise<ServiceLookup> {
   const owned = await listOwnedInstances(source);
@@ -89,16 +93,54 @@ async function findDependencies(
   service: string,
   getServices: ServiceLookup,
 ): Promise<NonNullable<ServicePageView['dependencies']>> {
-  const page = await queryCallers(source, { service: '', limit: PAGE_NODES_MAX });
-  const clients = (page?.callers ?? []).filter((caller) => getServices(caller).includes(service));
-  const services = [...new Set(clients.flatMap((caller) => caller.services))].sort();
+  const [toService, toAll] = await Promise.all(
+    [service, ''].map((name) => queryCallers(source, { service: name, limit: PAGE_NODES_MAX })),
+  );
+  const getOwners = ({ caller }: CallerRate) => getServices({ label: caller, session: NO_SESSION });
+  const inbound = sumRates(toService?.calls ?? [], (rate) =>
+    linkCaller(rate.caller, getOwners(rate)),
+  );
+  const outbound = sumRates(
+    (toAll?.calls ?? []).filter((rate) => getOwners(rate).includes(service)),
+    (rate) => linkService(rate.service),
+  );
   return {
-    services: services.slice(0, UI_ROWS_MAX),
+    inbound: inbound.slice(0, UI_ROWS_MAX),
+    outbound: outbound.slice(0, UI_ROWS_MAX),
     isTruncated:
-      page?.isTruncated === true ||
-      services.length > UI_ROWS_MAX ||
-      clients.some((caller) => caller.services.length >= CALLER_SERVICES_MAX),
+      toAll?.hasMoreCalls === true || Math.max(inbound.length, outbound.length) > UI_ROWS_MAX,
   };
+}
+
+type Link = Pick<DependencyRow, 'name' | 'route'>;
+
+const linkService = (name: string): Link => ({
+  name,
+  route: `${toServiceRoute(name)}?tab=callers`,
+});
+
+/** A client with several services keeps its own name, because any of them may have called. */
+function linkCaller(caller: string, services: readonly string[]): Link {
+  if (services.length === 1) return linkService(services[0]!);
+  const host = parseAgentLabel(caller);
+  return {
+    name: caller || 'other clients',
+    route: host ? `hosts/${encodeURIComponent(host)}` : '',
+  };
+}
+
+/** Sums the rates that have the same link, busiest first. */
+function sumRates(
+  rates: readonly CallerRate[],
+  toLink: (rate: CallerRate) => Link,
+): DependencyRow[] {
+  return [...groupBy(rates, (rate) => JSON.stringify(toLink(rate))).values()]
+    .map((group) => {
+      const perSecond = group.reduce((sum, rate) => sum + rate.perSecond, 0);
+      const failures = group.reduce((sum, rate) => sum + rate.failuresPerSecond, 0);
+      return { ...toLink(group[0]!), perSecond, failedShare: failures / perSecond };
+    })
+    .sort((a, b) => b.perSecond - a.perSecond);
 }
 
 const isBehind = ({ state }: Caller): boolean => state !== 'current';

@@ -68,7 +68,7 @@ export async function getEventsSince(source: ViewDataSource, since: number): Pro
 }
 
 const HIDDEN_EVENTS_NOTICE =
-  'Instance and member events are shown only in the default namespace, to cluster operators.';
+  'Instance and member events are shown only in the default namespace, with the grant "operate /".';
 
 /** Returns the audit entries since the given time, or undefined if the user may not see them. */
 async function readAuditSince(
@@ -159,7 +159,7 @@ function getEventRoute(event: TimelineEvent): string {
  * Returns the UI route of a node. Path segments are encoded because they may contain URL
  * metacharacters.
  */
-function toNodeRoute(path: string): string {
+export function toNodeRoute(path: string): string {
   return `tree${path.split('/').map(encodeURIComponent).join('/')}`;
 }
 

@@ -58,7 +58,8 @@ export async function buildServiceView(
   const routed = new Set(versions && route(serviceState.instances, versions).endpoints);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
-  const since = failingSince.get(name) ?? (service.counts.since || (departures[0]?.time ?? 0));
+  const emptySince = service.exists ? 0 : departures[0]!.time;
+  const since = failingSince.get(name) ?? (service.counts.since || emptySince);
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
     instances: await toInstanceRows(source, page, calls, (instance) =>

@@ -1,5 +1,6 @@
 /** Builds the web UI's graphs of one service for the last hour, and the events that they mark. */
 
+import type { TimelineEvent } from '../../../format/cluster-events.js';
 import { describeRollout } from '../../../format/instance-counts.js';
 import { count } from '../../../format/units.js';
 import type { CallsRow } from '../../../gen/index.js';
@@ -10,7 +11,7 @@ import type { EventRow, GraphPoint, ServiceGraphs, ServiceRow } from '../../../m
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getLastHour, toStatsGap } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
-import { getEventsSince, INSTANCE_ACTIONS, toEventRow } from './events-view.js';
+import { getEventsSince, INSTANCE_ACTIONS, toEventRow, toNodeRoute } from './events-view.js';
 
 const MINUTE_MS = 60_000;
 
@@ -43,6 +44,7 @@ export async function buildServiceGraphs(
   });
   const markers = [
     ...listHistoryMarkers(history, instances),
+    ...listConfigMarkers(history, events),
     ...serviceEvents.map((event) => ({ ...toEventRow(event), route: '' })),
     ...[...failingSince.values()].map((time) =>
       toMarker('failing', time, 'calls began to fail in this minute'),
@@ -85,16 +87,36 @@ export function buildPoints(
 
 /** Derives the instance counts of a minute from the current count and the changes since. */
 function countInstances(
-  { since, instances, minutes }: ServiceHistory,
+  history: ServiceHistory,
   time: number,
-): Pick<GraphPoint, 'instances' | 'fewestInstances'> {
+): Pick<GraphPoint, 'instances' | 'up' | 'fewestUp'> {
+  const { since, upCountedSince, minutes } = history;
   if (time + MINUTE_MS <= since) return {};
-  const atEnd = minutes.reduce(
-    (sum, minute) => (minute.time > time ? sum - minute.netChange : sum),
-    instances,
+  const later = minutes.filter((minute) => minute.time > time);
+  const instances = later.reduce((sum, { netChange }) => sum - netChange, history.instances);
+  if (time + MINUTE_MS <= upCountedSince) return { instances };
+  const up = later.reduce((sum, { upChange }) => sum - upChange, history.up);
+  const { upChange = 0, lowestUpChange = 0 } = minutes.find((minute) => minute.time === time) ?? {};
+  return { instances, up, fewestUp: up - upChange + lowestUpChange };
+}
+
+/** Returns the configuration changes, with the author of those that are among the audit events. */
+function listConfigMarkers(
+  { minutes }: ServiceHistory,
+  events: readonly TimelineEvent[],
+): EventRow[] {
+  const entries = new Map(
+    events.flatMap((event) =>
+      event.type === 'audit' ? [[event.entry.revision, event.entry] as const] : [],
+    ),
   );
-  const { netChange = 0, lowestChange = 0 } = minutes.find((minute) => minute.time === time) ?? {};
-  return { instances: atEnd, fewestInstances: atEnd - netChange + lowestChange };
+  return minutes
+    .flatMap(({ configChanges }) => configChanges)
+    .map(({ type, path, revision, time }) => {
+      const { actor = '', reason = '' } = entries.get(revision) ?? {};
+      const marker = toMarker('config', time, `${path} ${type}`);
+      return { ...marker, id: `config ${revision}`, actor, reason, route: toNodeRoute(path) };
+    });
 }
 
 /**

@@ -1,8 +1,9 @@
-/** The Callers tab of a service: the clients that watch it, and the services that it calls. */
+/** The Callers tab of a service: the calls to and from it, and the clients that watch it. */
 import type { CallerProtocol } from '../../../model/subscribers.js';
-import type { CallerRow, ServicePageView } from '../../../model/ui-views.js';
+import type { CallerRow, DependencyRow, ServicePageView } from '../../../model/ui-views.js';
 import { Icon } from '../../components/status-icons.js';
-import { buildHref } from '../../router.js';
+import { formatPercent, formatRate } from '../../format/number-format.js';
+import { buildHref, routeToHref } from '../../router.js';
 import './callers-tab.css';
 
 const PROTOCOL_NAMES: Readonly<Record<CallerProtocol, string>> = {
@@ -34,7 +35,7 @@ export function CallersTab({ view }: { readonly view: ServicePageView }) {
         <table class="callers">
           <thead>
             <tr>
-              <th>Caller</th>
+              <th>Watched by</th>
               <th>Protocol</th>
               <th class="wide">Address</th>
               <th>Instance list</th>
@@ -55,47 +56,56 @@ export function CallersTab({ view }: { readonly view: ServicePageView }) {
 }
 
 function Dependencies({ view }: { readonly view: ServicePageView }) {
-  const { dependencies, callers, service } = view;
+  const { dependencies, service } = view;
   if (dependencies === undefined) return null;
-  const callingServices = [...new Set(callers.flatMap(({ services }) => services))].sort();
   return (
     <section class="card dependencies">
       <div>
         <h2>Services that call {service.name}</h2>
-        <ServiceLinks names={callingServices} />
-        {view.hasMoreCallers && <p class="faint">This list may be incomplete.</p>}
+        <DependencyTable rows={dependencies.inbound} />
       </div>
       <div>
         <h2>Services that {service.name} calls</h2>
-        <ServiceLinks names={dependencies.services} />
-        {dependencies.isTruncated && <p class="faint">This list may be incomplete.</p>}
+        <DependencyTable rows={dependencies.outbound} />
       </div>
       <p class="faint">
-        A caller is part of a service if a client with its label registered an instance of it, or if
-        its label is the name of the service.
+        From the call reports of the last two minutes. Calls through an agent are listed under that
+        agent, and a client whose service is unknown under its label.
+        {dependencies.isTruncated && ' Only the busiest callers are counted.'}
       </p>
     </section>
   );
 }
 
-function ServiceLinks({ names }: { readonly names: readonly string[] }) {
-  if (names.length === 0) return <p class="faint">None known</p>;
+function DependencyTable({ rows }: { readonly rows: readonly DependencyRow[] }) {
+  if (rows.length === 0) return <p class="faint">No calls were reported.</p>;
   return (
-    <ul>
-      {names.map((name) => (
-        <li key={name}>
-          <a href={buildHref('services', [name], { tab: 'callers' })}>
-            <bdi>{name}</bdi>
-          </a>
-        </li>
-      ))}
-    </ul>
+    <table class="callers">
+      <thead>
+        <tr>
+          <th>Name</th>
+          <th class="number">Requests/s</th>
+          <th class="number">Failed</th>
+        </tr>
+      </thead>
+      <tbody>
+        {rows.map(({ name, route, perSecond, failedShare }) => (
+          <tr key={route || name}>
+            <th scope="row">
+              <bdi>{route === '' ? name : <a href={routeToHref(route)}>{name}</a>}</bdi>
+            </th>
+            <td class="number">{formatRate(perSecond)}</td>
+            <td class="number">{formatPercent(failedShare)}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
   );
 }
 
 function CallerTableRow({ caller }: { readonly caller: CallerRow }) {
   const { name, protocol, userAgent, address, isBehind, rejection, services, host } = caller;
-  const details = [services.length > 0 ? `part of ${services.join(', ')}` : '', userAgent];
+  const details = [services.length === 1 ? `part of ${services[0]}` : '', userAgent];
   const label = <bdi>{name || 'unnamed'}</bdi>;
   return (
     <tr>

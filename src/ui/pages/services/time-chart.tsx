@@ -31,7 +31,7 @@ const FONT_FAMILY = 'system-ui, sans-serif';
 const COUNT_TICKS = [1, 10, 100, 1_000, 10_000].flatMap((unit) => [unit, 2 * unit, 5 * unit]);
 
 /** The kinds of events that stand out. Where labels would overlap, the later kind wins. */
-const MAJOR_KINDS = ['lost', 'drain', 'deploy', 'rollout'];
+const MAJOR_KINDS = ['lost', 'drain', 'config', 'deploy', 'rollout'];
 
 export const formatMinute = (time: number): string => formatTimeOfDay(time).slice(0, 5);
 
@@ -49,9 +49,11 @@ new MutationObserver(onSchemeChange).observe(document.documentElement, {
 interface TimeChartProps {
   readonly spec: ChartSpec;
   readonly graphs: ServiceGraphs;
+  /** Receives the times between which the user has dragged. */
+  readonly onZoom: (from: number, to: number) => void;
 }
 
-export function TimeChart({ spec, graphs }: TimeChartProps) {
+export function TimeChart({ spec, graphs, onZoom }: TimeChartProps) {
   const containerRef = useRef<HTMLDivElement>(null);
   const plotRef = useRef<uPlot | undefined>(undefined);
   const graphsRef = useRef(graphs);
@@ -59,6 +61,15 @@ export function TimeChart({ spec, graphs }: TimeChartProps) {
   useLayoutEffect(() => {
     const container = containerRef.current!;
     const options = buildOptions(spec, container, () => graphsRef.current);
+    options.hooks!.setSelect = [
+      (chart) => {
+        const { left, width } = chart.select;
+        // The other charts repeat the selection, without an event of their own.
+        if (width > 0 && chart.cursor.event)
+          onZoom(chart.posToVal(left, 'x'), chart.posToVal(left + width, 'x'));
+        chart.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+      },
+    ];
     const plot = new uPlot(options, toColumns(spec, graphs), container);
     plotRef.current = plot;
     const observer = new ResizeObserver(() =>
@@ -84,7 +95,7 @@ export function TimeChart({ spec, graphs }: TimeChartProps) {
 }
 
 /** Shows the values of the minute under the pointer, or else the latest values. */
-function Legend({ spec: { series, format }, graphs: { points } }: TimeChartProps) {
+function Legend({ spec: { series, format }, graphs: { points } }: Omit<TimeChartProps, 'onZoom'>) {
   const point =
     points[hoveredIndex.value ?? points.findLastIndex((point) => series[0]!.key in point)];
   if (point === undefined) return <p class="faint">No data yet</p>;
@@ -108,7 +119,7 @@ function describeChart({ title, series, format }: ChartSpec, { points }: Service
     if (values.length === 0) return `${label}: no data`;
     return `${label}: from ${format(Math.min(...values))} to ${format(Math.max(...values))}`;
   });
-  return `${title} in the last hour. ${ranges.join('. ')}.`;
+  return `${title} by minute. ${ranges.join('. ')}.`;
 }
 
 /** Places each value in the middle of its minute, where it lines up best with the markers. */
@@ -117,6 +128,10 @@ function toColumns({ series }: ChartSpec, { points }: ServiceGraphs): uPlot.Alig
     points.map(({ time }) => time + MINUTE_MS / 2),
     ...series.map(({ key }) => points.map((point) => point[key] ?? null)),
   ];
+}
+
+function getTimeRange({ points }: ServiceGraphs): [number, number] {
+  return [points[0]!.time, points.at(-1)!.time + MINUTE_MS];
 }
 
 /** Resolves a color variable for the canvas, which does not understand `light-dark()`. */
@@ -138,9 +153,9 @@ function buildOptions(
     height: HEIGHT,
     padding: [20, 20, 0, 0],
     legend: { show: false },
-    cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'service' } },
+    cursor: { y: false, drag: { setScale: false, dist: 8 }, sync: { key: 'service' } },
     scales: {
-      x: { time: false, range: (_, min, max) => [min - MINUTE_MS / 2, max + MINUTE_MS / 2] },
+      x: { time: false, range: () => getTimeRange(getGraphs()) },
       y: { range: (_, _min, max) => [0, Math.max(scaleMin, max ?? 0) * 1.1] },
     },
     axes: [
@@ -150,7 +165,7 @@ function buildOptions(
         gap: 9,
         space: 60,
         grid: { show: false },
-        incrs: [5, 10, 15, 30].map((minutes) => minutes * MINUTE_MS),
+        incrs: [1, 2, 5, 10, 15, 30].map((minutes) => minutes * MINUTE_MS),
         values: (_, times) => times.map(formatMinute),
       },
       {
@@ -199,7 +214,7 @@ function shadeGap(plot: uPlot, { gap }: ServiceGraphs, color: string): void {
   const width = Math.min(bbox.width, plot.valToPos(gap.until, 'x', true) - bbox.left);
   ctx.save();
   ctx.fillStyle = color;
-  ctx.fillRect(bbox.left, bbox.top, width, bbox.height);
+  ctx.fillRect(bbox.left, bbox.top, Math.max(0, width), bbox.height);
   ctx.restore();
 }
 

@@ -84,3 +84,39 @@ test('the graphs and hosts do not show the version or address of an instance tha
     expect(view).not.toContain('secret');
   }
 });
+
+test('events and callers need "operate /", and configuration changes need "read" on their path', async () => {
+  const { getView, connectWith } = await setUp();
+  const { access } = connectWith().admin;
+  const createViewer = async (name: string, ...grants: string[]) => {
+    await access.setRole(name, ['read *', ...grants]);
+    return { authorization: `Bearer ${await access.createToken(name, { roles: [name] })}` };
+  };
+  const reader = await createViewer('ann');
+  const operator = await createViewer('bob', 'operate /');
+  const owner = await createViewer('eve', 'read /config');
+  const token = await access.createToken('root', { roles: ['admin'] });
+  const admin = connectWith({ token, label: 'shop' });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  await admin.register('web', ADDRESS, { id: 'a' });
+  await admin.discover('web').ready();
+  for (const path of ['/config', '/config/web', '/config/webhooks']) await admin.create(path, '1');
+  await admin.set('/config/web', '2');
+  await admin.delete('/config/web');
+  for (const [path, list] of [
+    ['events', 'events'],
+    [GRAPHS, 'callers'],
+  ] as const) {
+    expect(JSON.parse(await getView(path, reader))).toMatchObject({
+      [list]: [],
+      accessNotice: expect.stringContaining('"operate /"'),
+    });
+    expect(JSON.parse(await getView(path, operator))[list]).not.toEqual([]);
+  }
+  expect(await getView(GRAPHS, reader)).not.toContain('/config');
+  expect((await getView(GRAPHS, owner)).match(/(?<=")\/config[^"]*/g)!.sort()).toEqual([
+    '/config/web changed',
+    '/config/web created',
+    '/config/web deleted',
+  ]);
+});

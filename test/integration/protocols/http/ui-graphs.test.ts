@@ -41,3 +41,36 @@ test('calls appear in the sparkline and the request rate once their minute is co
   });
   expect(await fetchView('service', 'name=web')).not.toHaveProperty('graphs');
 });
+
+test('a DOWN instance lowers the UP count, and later registrations do not move "DOWN since"', async () => {
+  const harness = await Harness.start({ extraListeners: [startHttpServer] });
+  onTestFinished(() => harness.stop());
+  const baseUrl = `http://${harness.member.protocolServers[1]!.address}`;
+  const url = `${baseUrl}/ui/views/service?name=web&graphs=true`;
+  const fetchView = async () => (await (await fetch(url)).json()) as Views['service'];
+  const put = (id: string, state: string) =>
+    fetch(`${baseUrl}/api/v1/services/web/instances/${id}?ttl=600s`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ address: '127.0.0.1', port: id.charCodeAt(0), state }),
+    });
+  for (const id of ['a', 'b']) await put(id, 'UP');
+  await fetchView();
+  await harness.time.advance(60_000);
+  await put('a', 'DOWN');
+  await harness.time.advance(60_000);
+  let downSince = 0;
+  await refreshUntil(harness, async () => {
+    const { service } = await fetchView();
+    expect(service.reason).toBe('instances_down');
+    downSince = service.since;
+  });
+  await put('c', 'UP');
+  await refreshUntil(harness, async () => {
+    const { service, graphs } = await fetchView();
+    expect(service).toMatchObject({ up: 2, since: downSince });
+    const known = graphs!.points.filter(({ up }) => up !== undefined);
+    const counts = new Set(known.map(({ up, instances }) => `${up} of ${instances}`));
+    expect([...counts]).toEqual(['2 of 2', '1 of 2', '2 of 3']);
+  });
+});

@@ -118,7 +118,7 @@ test('5,000 hosts are paged and filtered, with the unhealthy one first', async (
   expect(hosts.map(({ instances }) => instances.length)).toEqual(Array(5_000).fill(1));
 }, 120_000);
 
-test('callers have a name and a protocol, and link services in both directions', async () => {
+test('watchers have a name and a protocol, and are no dependency without calls', async () => {
   const { origin, getView, connectAs } = await setUp();
   const [shop, agent] = [connectAs('shop v2'), connectAs(formatAgentLabel('one'))];
   await agent.register('web', at('h'), { id: 'a' });
@@ -138,10 +138,42 @@ test('callers have a name and a protocol, and link services in both directions',
       { name: 'mail', protocol: 'sdk', services: ['mail'] },
       { name: 'shop v2', protocol: 'sdk', services: ['shop'] },
     ],
-    dependencies: { services: [] },
+    dependencies: { inbound: [], outbound: [] },
   });
-  const { dependencies } = await getView('service', 'name=shop&links=true');
-  expect(dependencies).toEqual({ services: called, isTruncated: false });
+});
+
+test('call reports link services in both directions with rates, and a mirror is not listed', async () => {
+  const { getView, connectAs } = await setUp();
+  const mirror = connectAs('rollcall mirror');
+  for (const service of ['orders', 'mail']) await mirror.register(service, at('h'), { id: 'a' });
+  await mirror.discover('orders').ready();
+  for (const id of ['1', '2']) await connectAs(`shop ${id}`).register('shop', at('h'), { id });
+  const callCounts = { 'shop 1': 20, 'shop 2': 20, [formatAgentLabel('one')]: 20, cron: 10 };
+  for (const [label, count] of Object.entries(callCounts)) {
+    const client = connectAs(label);
+    const orders = await client.discover('orders').ready();
+    for (let i = 0; i < count; i++) orders.acquire().report(i === 0 ? 'error' : 'ok', 1);
+    await client.close();
+  }
+  const { inbound } = (await getView('service', 'name=orders&links=true')).dependencies!;
+  expect(inbound).toMatchObject([
+    { name: 'shop', route: 'services/shop?tab=callers', failedShare: expect.closeTo(0.05) },
+    { name: 'agent one', route: 'hosts/one' },
+    { name: 'cron', route: '' },
+  ]);
+  expect(inbound[0]!.perSecond / inbound[2]!.perSecond).toBeCloseTo(4);
+  expect((await getView('service', 'name=shop&links=true')).dependencies).toMatchObject({
+    inbound: [],
+    outbound: [{ name: 'orders' }],
+  });
+});
+
+test('a client that watches the whole catalog is listed with the service *', async () => {
+  const { harness, connectAs } = await setUp();
+  const watch = connectAs('mirror').watch('/services', { scope: 'subtree' });
+  await watch[Symbol.asyncIterator]().next();
+  const { callers } = harness.member.service.callers({ service: '', limit: 10 });
+  expect(callers).toMatchObject([{ services: ['*'], watches: 1 }]);
 });
 
 test('the instance filter matches tags, and a clean stop is not a loss', async () => {

@@ -118,7 +118,7 @@ test('a UI session has the permissions of the token that it was created from', a
   expect([status, body.frame.actor]).toEqual([200, 'token:ann']);
   expect(body.frame.may).toEqual({ operate: false, write: false, readValues: true });
   expect(body.accessNotice).toMatchInlineSnapshot(
-    `"Instance and member events are shown only in the default namespace, to cluster operators."`,
+    `"Instance and member events are shown only in the default namespace, with the grant "operate /"."`,
   );
   const signOutResponse = await browserRequest('DELETE', '/a/b/ui/session', {
     ...sameOriginHeaders(),

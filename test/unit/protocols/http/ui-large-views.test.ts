@@ -25,7 +25,9 @@ function createCallerSource(count: number, onInstanceRead = () => {}): ViewDataS
     },
     readIfAllowed: async () => ({ sessions: [{ id: 1, label: 'v2' }], more: false }),
     queryLocalMember: async (_: string, { limit }: { limit: number }) => {
-      return { callers: Array(Math.min(count, limit)).fill(caller) };
+      const rate = { caller: 'v2', service: 'web', perSecond: 1, failuresPerSecond: 0 };
+      const length = Math.min(count, limit);
+      return { callers: Array(length).fill(caller), calls: Array(length).fill(rate) };
     },
     queryOtherMembers: NO_OTHER_MEMBERS,
   } as unknown as ViewDataSource;
@@ -35,7 +37,7 @@ test('linking callers that share a label reads each instance a constant number o
   let reads = 0;
   const source = createCallerSource(500, () => reads++);
   const { dependencies } = await buildCallers(source, 'shop', { withLinks: true });
-  expect(dependencies?.services).toEqual(['web']);
+  expect(dependencies?.outbound).toMatchObject([{ name: 'web', perSecond: 500 }]);
   expect(reads).toBeLessThan(10 * 500);
 });
 

@@ -12,6 +12,7 @@ import {
   buildPoints,
   listHistoryMarkers,
 } from '../../../../src/protocols/http/ui/service-graphs.js';
+import { InstanceCounts } from '../../../../src/server/clients/instance-counts.js';
 import { ServiceHistories } from '../../../../src/server/events/service-history.js';
 import { SERVICE_HISTORY_ROWS_MAX } from '../../../../src/server/limits.js';
 import { INITIAL_ROLLOUT } from '../../../support/builders/rollouts.js';
@@ -23,10 +24,17 @@ const START = 30_000_000 * MINUTE;
 class Fixture {
   readonly driver = new Driver();
   readonly histories = new ServiceHistories(this.driver);
+  readonly counts = new InstanceCounts(this.driver);
   minute = 0;
 
   apply(body: CommandBody): void {
-    this.histories.onApplied(this.driver.apply(body), START + this.minute * MINUTE + 1_000);
+    const [result, time] = [this.driver.apply(body), START + this.minute * MINUTE + 1_000];
+    this.histories.recordUpChanges(this.counts.onApplied(result.events, time) ?? new Map(), time);
+    this.histories.onApplied(result, time);
+  }
+
+  read() {
+    return { ...this.histories.read('web', () => true), ...this.counts.getUpCount('web') };
   }
 
   join(id: string, version = '1'): void {
@@ -47,19 +55,11 @@ class Fixture {
   }
 
   points(calls: readonly Partial<CallsRow>[] = [], callsCompleteSince = 0) {
-    return buildPoints(
-      START,
-      calls as CallsRow[],
-      callsCompleteSince,
-      this.histories.read('web', () => true),
-    );
+    return buildPoints(START, calls as CallsRow[], callsCompleteSince, this.read());
   }
 
   markers(): string[] {
-    const markers = listHistoryMarkers(
-      this.histories.read('web', () => true),
-      [],
-    );
+    const markers = listHistoryMarkers(this.read(), []);
     return markers.map(({ time, kind }) => `${Math.floor((time - START) / MINUTE)} ${kind}`);
   }
 }
@@ -68,11 +68,14 @@ test('the instance count of each minute follows from the changes, and shows a di
   const fixture = new Fixture();
   fixture.minute = 1;
   for (const id of ['a', 'b', 'c']) fixture.join(id);
+  fixture.counts.getCounts('web');
   fixture.minute = 3;
   for (const id of ['a', 'b']) fixture.leave(id);
   fixture.join('d');
-  const counts = fixture.points().map((point) => `${point.instances}/${point.fewestInstances}`);
-  expect(counts.slice(0, 5)).toEqual(['0/0', '3/0', '3/3', '2/1', '2/2']);
+  const counts = fixture
+    .points()
+    .map((point) => `${point.instances}/${point.up}/${point.fewestUp}`);
+  expect(counts.slice(0, 5)).toEqual(['0/undefined/undefined', '3/3/3', '3/3/3', '2/2/1', '2/2/2']);
 });
 
 test('the instance count is unknown before the checkpoint that the member loaded', () => {
