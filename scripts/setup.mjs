@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { npm } from './npm.mjs';
-import { buildIsCurrent, packagesAreCurrent, root } from './staleness.mjs';
+import { buildIsCurrent, documentsAreCurrent, packagesAreCurrent, root } from './staleness.mjs';
 
 /**
  * Throws unless the running Node.js satisfies `engines.node` in package.json. Supports the forms
@@ -63,6 +63,8 @@ async function setup() {
   // installed.
   const { build, linkCommand } = await import('./build.mjs');
   if (!buildIsCurrent()) await runStep('building', 'built', build);
+  const { bundleWebUi } = await import('./ui.mjs');
+  if (!documentsAreCurrent()) await runStep('building', 'built', bundleWebUi);
   linkCommand();
 }
 

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 
 export const root = fileURLToPath(new URL('..', import.meta.url));
 export const stampFile = join(root, 'dist', '.sources');
+export const documentsStampFile = join(root, 'dist', '.documents');
 
 /** Returns whether node_modules contains exactly the package versions in the lock file. */
 export function packagesAreCurrent() {
@@ -38,7 +39,6 @@ function readLock(file) {
 
 /** Returns a hash of all input files of the build. */
 export function computeSourcesFingerprint() {
-  const hash = createHash('sha256');
   const configFiles = [
     'package.json',
     'tsconfig.json',
@@ -46,8 +46,28 @@ export function computeSourcesFingerprint() {
     'scripts/bundle.mjs',
     'scripts/module-patches.mjs',
     'scripts/ui.mjs',
+    'scripts/ui-documents.mjs',
   ];
-  for (const file of [...configFiles, ...listFiles('src')]) {
+  return hashFiles([...configFiles, ...listFiles('src')]);
+}
+
+/** Lists the documents that the web UI includes. */
+export function listUiDocuments() {
+  const pattern = /^docs\/((guides|operations|compatibility|reference)\/)?[a-z\d-]+\.md$/;
+  return listFiles('docs').filter((file) => pattern.test(file));
+}
+
+/** The documents have their own hash, because a change to one needs no compilation. */
+export const computeDocumentsFingerprint = () => hashFiles(listUiDocuments());
+
+export function documentsAreCurrent() {
+  if (!existsSync(documentsStampFile)) return false;
+  return readFileSync(documentsStampFile, 'utf8') === computeDocumentsFingerprint();
+}
+
+function hashFiles(files) {
+  const hash = createHash('sha256');
+  for (const file of files) {
     hash
       .update(`${file}\0`)
       .update(readFileSync(join(root, file)))

@@ -7,7 +7,8 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rolldown } from 'rolldown';
-import { root } from './staleness.mjs';
+import { computeDocumentsFingerprint, documentsStampFile, root } from './staleness.mjs';
+import { createDocumentsPlugin } from './ui-documents.mjs';
 
 const UI_SOURCE_DIR = join(root, 'src', 'ui');
 const UI_OUT_DIR = join(root, 'dist', 'ui');
@@ -20,6 +21,8 @@ const ASSETS = join(UI_OUT_DIR, 'assets');
 const BUNDLED_PACKAGES = ['preact', '@preact/signals', '@preact/signals-core', 'diff', 'uplot'];
 
 export async function bundleWebUi() {
+  const fingerprint = computeDocumentsFingerprint();
+  rmSync(documentsStampFile, { force: true });
   rmSync(UI_OUT_DIR, { recursive: true, force: true });
   mkdirSync(ASSETS, { recursive: true });
   const names = {
@@ -31,6 +34,7 @@ export async function bundleWebUi() {
   const document = readSource('index.html').replace(/\{(\w+)\}/g, (_, name) => names[name]);
   writeFileSync(join(UI_OUT_DIR, 'index.html'), document);
   writeFileSync(join(UI_OUT_DIR, 'licenses.txt'), collectLicenses());
+  writeFileSync(documentsStampFile, fingerprint);
 }
 
 /**
@@ -53,7 +57,7 @@ async function bundleScript() {
   const bundle = await rolldown({
     input: { page: join(UI_SOURCE_DIR, 'main.tsx') },
     platform: 'browser',
-    plugins: [importCss],
+    plugins: [importCss, createDocumentsPlugin()],
     // Lets chunks import shared code from the entry script, so that the first view needs no other.
     preserveEntrySignatures: false,
     resolve: { extensionAlias: { '.js': ['.tsx', '.ts', '.js'] } },

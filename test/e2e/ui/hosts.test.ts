@@ -169,6 +169,14 @@ test('the tree fits 1,280 pixels with long names and values, and the footer has 
   }
   expect(await page.locator('footer').innerText()).toMatch(/^Rollcall \d+\.\d+\.\d+/);
   await page.getByRole('link', { name: 'Documentation' }).click();
-  await page.getByText('docs/README.md').waitFor();
+  const link = page.locator('a[href="#docs/operations/operating"]');
+  await link.waitFor();
   await checkLayout(page);
+  await link.click();
+  await page.getByRole('heading', { name: 'Web UI', exact: true }).waitFor();
+  await checkLayout(page);
+  await page.getByRole('link', { name: 'allowed host names' }).click();
+  const heading = page.getByRole('heading', { name: 'Host names', exact: true });
+  await heading.waitFor();
+  expect((await heading.boundingBox())!.y).toBeLessThan(page.viewportSize()!.height);
 });
