@@ -82,7 +82,7 @@ test('lists the subscribers of a service with the services they watch, the most 
   const of = (service: string, limit = 10) => listSubscribers(deps, { service, limit }, 0);
   const rows = of('web').callers.map(({ state, services }) => [state, services]);
   expect(rows).toEqual([
-    ['stale', []],
+    ['stale', ['*']],
     ['current', ['web', 'api']],
   ]);
   expect(of('api').counts).toMatchObject({ stale: 1, current: 2 });
