@@ -1,15 +1,15 @@
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { DEFAULT_LIMITS, evaluateStep } from '../../../../src/catalog/canary-analysis.js';
+import { parseRollout } from '../../../../src/catalog/rollout.js';
 import { createProgram } from '../../../../src/cli/program.js';
 import { connect as connectClient } from '../../../../src/client/index.js';
+import { decodeSettings } from '../../../../src/codec/service-settings.js';
 import {
   LOAD_REPORT_BURST,
   LOAD_REPORT_CALLS_MAX,
   RESOURCE_NAMES_MAX,
 } from '../../../../src/protocols/xds/limits.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { baseline } from '../../../support/builders/rollouts.js';
 import { startFirstStep } from '../../../support/cli/rollouts.js';
 import { connect } from '../../../support/client/connect.js';
 import { AdsClient } from '../../../support/protocols/xds/ads-client.js';
@@ -95,11 +95,13 @@ test('load reports show that a new version fails', async () => {
   const { admin, open, startCanary } = await setUp();
   await startCanary();
   open().report({ web: { old: [950, 0], new: [20, 30] } });
+  // The rollback discards the reports, so their counts are read from its reason.
   await expect
-    .poll(async () => (await admin.calls('web')).reports, POLL)
-    .toMatchObject([{ old: { requests: 950, failures: 0 }, new: { requests: 50, failures: 30 } }]);
-  const options = { baseline: baseline(0), limits: DEFAULT_LIMITS, everyMs: 60_000 };
-  expect(evaluateStep((await admin.calls('web')).reports, options, 0).verdict).toBe('failing');
+    .poll(async () => parseRollout(decodeSettings((await admin.get('/services/web'))!.data)!), POLL)
+    .toMatchObject({
+      state: 'rolled_back',
+      reason: expect.stringMatching(/30 of 50 .* 0 of 950 /),
+    });
 });
 
 test('a report for a service that the client may not read ends its stream, whether or not the service exists', async () => {
