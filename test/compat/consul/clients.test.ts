@@ -17,8 +17,8 @@ import {
 } from '../../support/consul/programs.js';
 import { WatcherScenario } from '../../support/consul/watcher-scenario.js';
 import { type ConsulWatcher, WATCHERS } from '../../support/consul/watchers.js';
+import { findShellBlock } from '../../support/docs/blocks.js';
 import { type DocsCluster, isSecured, startDocsMembers } from '../../support/docs/cluster.js';
-import { findShellBlock } from '../../support/docs/shell.js';
 import { recordMeasurement } from '../../support/fault-injection/drill.js';
 import { TrafficGenerator } from '../../support/load/traffic.js';
 import { freePorts } from '../../support/network/ports.js';

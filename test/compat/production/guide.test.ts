@@ -3,38 +3,15 @@
  * systemd, and then checks what the guide promises. `scp` is replaced by a local copy.
  */
 
-import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { checkSeaPrerequisites } from '../../../scripts/release/one-file.mjs';
-import { describeMissingSystemdSupport } from '../../support/clusters/systemd-host.js';
-import { Site } from '../../support/docs/site.js';
-import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
-import { hasCommand, readCodeBlocks } from '../../support/system/languages.js';
-
-const RUNBOOK = new URL('../../../docs/operations/runbook.md', import.meta.url);
-const MEMBERS = ['host1', 'host2', 'host3'];
-const ADDRESSES = { host1: '10.0.0.1', host2: '10.0.0.2', host3: '10.0.0.3', monitor: '10.0.0.9' };
-const INSTALLED_UNITS = ['prometheus.service', 'prometheus-alertmanager.service'];
-const TOOLS = ['python3', 'curl', 'prometheus', 'promtool', 'amtool'];
-/** The machines that run a block, by the block's first line. */
-const MACHINES: Readonly<Record<string, readonly string[]>> = {
-  '# On the workstation, in the clone': ['workstation'],
-  '# On the workstation': ['workstation'],
-  '# On each of the three hosts, as root': MEMBERS,
-  '# On the monitoring host, as root': ['monitor'],
-};
-const CALL_WEB = 'curl -s --fail --proxy 127.0.0.1:8658 http://web.rollcall.internal/';
-
-async function followGuide(site: Site): Promise<void> {
-  for (const { language, text } of readCodeBlocks('docs/guides/production.md')) {
-    const machines = MACHINES[text.split('\n')[0]!];
-    if (language !== 'sh' || machines === undefined)
-      throw new Error(`this block does not say where it runs:\n${text}`);
-    // `doctor` exits with 1 if this machine is busy. The test checks its other results.
-    const script = text.replace(/^rollcall doctor$/m, '$& > doctor.txt || [ $? = 1 ]');
-    for (const machine of machines) await site.runWithJournal(machine, script);
-  }
-}
+import { findInlineCommand } from '../../support/docs/blocks.js';
+import {
+  bootSite,
+  CALL_WEB,
+  followProductionGuide,
+  MEMBERS,
+} from '../../support/docs/production.js';
+import type { Site } from '../../support/docs/site.js';
 
 async function expectSecured(site: Site): Promise<void> {
   const getStatus = (url: string) =>
@@ -48,7 +25,7 @@ async function expectSecured(site: Site): Promise<void> {
     'find /etc/rollcall* ~ -type f -regex ".*[.]\\(key\\|token\\)" -printf "%p %m %u:%g\\n"';
   expect((await site.run('host1', `${secrets} | sort`)).trim().split('\n')).toEqual([
     '/etc/rollcall-agent/agent.token 600 rollcall-agent:root',
-    '/etc/rollcall/r1.key 640 root:rollcall',
+    '/etc/rollcall/member.key 640 root:rollcall',
   ]);
 }
 
@@ -66,13 +43,11 @@ async function expectAgentOperable(site: Site): Promise<void> {
 
 /** Erases all members' data, and restores the guide's backup with the runbook's command. */
 async function expectRestorable(site: Site): Promise<void> {
-  const [, restore] = /systemd \| `(rollcall backup restore .*)`/.exec(
-    readFileSync(RUNBOOK, 'utf8'),
-  )!;
+  const restore = findInlineCommand('docs/operations/runbook.md', 'rollcall backup restore');
   for (const host of MEMBERS)
     await site.run(host, 'systemctl stop rollcall; find /var/lib/rollcall -mindepth 1 -delete');
   await site.run('workstation', 'scp first.backup root@$R1:');
-  await site.run('host1', restore!.replace('FILE', 'first.backup'));
+  await site.run('host1', restore.replace('FILE', 'first.backup'));
   for (const host of MEMBERS) await site.run(host, 'systemctl start rollcall');
   await site.untilOutput('workstation', 'rollcall status', 'survives 1 member failure');
   await site.run('workstation', 'rollcall wait web --id host2-8000 --timeout 2m');
@@ -80,12 +55,13 @@ async function expectRestorable(site: Site): Promise<void> {
 }
 
 test('the production guide yields a secured cluster with a service, alerts and backups', async (context) => {
-  const missingTool = TOOLS.find((command) => !hasCommand(command));
-  skipIfMissing(context, missingTool ?? describeMissingSystemdSupport() ?? checkSeaPrerequisites());
-  const site = new Site();
-  await site.boot(ADDRESSES, INSTALLED_UNITS);
+  const site = await bootSite(context, {
+    hosts: { monitor: '10.0.0.9' },
+    units: ['prometheus.service', 'prometheus-alertmanager.service'],
+    tools: ['prometheus', 'promtool', 'amtool'],
+  });
 
-  await followGuide(site);
+  await followProductionGuide(site);
 
   const passedChecks = await site.run('workstation', 'grep ^ok doctor.txt');
   expect(passedChecks.split(/\W+/)).toEqual(

@@ -11,25 +11,11 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
 import { MAIN, type TestClusterOptions } from '../clusters/processes.js';
 import { temporaryDirectory } from '../runner/temporary-directory.js';
+import { findShellBlock } from './blocks.js';
 import { type DocsMembers, isSecured, startDocsMembers } from './cluster.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const CURL_SETUP = findShellBlock('docs/operations/access-control.md', 'rollcall.curlrc');
-
-/** Returns the first code block of the document that is in one of `languages` and has `marker`. */
-export function findBlock(document: string, marker: string, ...languages: string[]): string {
-  const blocks = readFileSync(join(ROOT, document), 'utf8').matchAll(/^```(\w+)\n(.*?)^```$/gms);
-  for (const [, language, text] of blocks)
-    if (languages.includes(language!) && text!.includes(marker)) return text!;
-  throw new Error(`${document} has no ${languages.join(' or ')} block with "${marker}"`);
-}
-
-/** Returns the commands of a shell block, without prompts, output and `rollcall dev`. */
-export function findShellBlock(document: string, marker: string): string {
-  const text = findBlock(document, marker, 'sh', 'console');
-  const commands = text.startsWith('$ ') ? text.match(/(?<=^\$ ).*\n/gm)!.join('') : text;
-  return commands.replace(/^rollcall dev\b.*\n/m, '');
-}
 
 export class DocsShell {
   readonly cluster: DocsMembers;

@@ -45,17 +45,26 @@ const JAVA_LIBRARIES = [
   .join(' ')
   .split(' ');
 
-interface CodeBlock {
+export interface CodeBlock {
   readonly language: string;
+  /** The content, without the indentation of the fence. */
   readonly text: string;
+  /** The last line before the block that is not blank. */
+  readonly precedingLine: string;
+}
+
+/** Returns the fenced blocks that name a language, including those in lists and quotations. */
+export function parseCodeBlocks(markdown: string): readonly CodeBlock[] {
+  const blocks = markdown.matchAll(/^([ \t>]*)(`{3,}|~{3,})(\w+)[^\n]*\n(.*?)^\1\2$/gms);
+  return [...blocks].map((match) => ({
+    language: match[3]!,
+    text: match[4]!.replace(new RegExp(`^${match[1]}`, 'gm'), ''),
+    precedingLine: markdown.slice(0, match.index).trimEnd().split('\n').at(-1)!.trim(),
+  }));
 }
 
 export function readCodeBlocks(document: string): readonly CodeBlock[] {
-  const text = readFileSync(join(ROOT, document), 'utf8');
-  return [...text.matchAll(/^```(\w+)\n([\s\S]*?)^```$/gm)].map((match) => ({
-    language: match[1]!,
-    text: match[2]!,
-  }));
+  return parseCodeBlocks(readFileSync(join(ROOT, document), 'utf8'));
 }
 
 /** Returns the code block whose first line is a comment that names the file. */

@@ -51,7 +51,7 @@ async function buildJavaClient(dir: string): Promise<CommandOrReason> {
   return ['java', ...FAST_STARTUP_FLAGS, '-cp', jars.classPath, 'Client'];
 }
 
-async function installPythonClient(dir: string): Promise<readonly string[]> {
+export async function installPythonClient(dir: string): Promise<readonly string[]> {
   const home = join(dir, 'python');
   await run('python3', ['-m', 'venv', home]);
   await run(join(home, 'bin/pip'), ['install', '-q', 'grpcio==1.86.1']);
