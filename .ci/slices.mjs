@@ -62,6 +62,7 @@ export const SLICES = {
   },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
   'compat/frameworks': { debian: [...JAVA, 'golang-go', 'nginx-light', 'caddy', 'curl'] },
+  'compat/guides': { debian: ['iproute2', 'systemd', 'curl', 'nginx-light', 'haproxy'] },
   'compat/kubernetes': { debian: ['iproute2'], pypi: ['kubernetes-validate==1.37.0'] },
   'compat/languages': {
     debian: ['zsh', 'fish', 'protobuf-compiler', ...PYTHON_GRPC, ...GO_GRPC, ...JAVA, ...JAVA_GRPC],
@@ -70,9 +71,19 @@ export const SLICES = {
     debian: ['prometheus', 'prometheus-alertmanager', 'prometheus-node-exporter'],
   },
   'compat/node': {},
+  'compat/operations': { debian: ['iproute2', 'systemd', 'curl'] },
   'compat/packages': {},
   'compat/production': {
-    debian: ['iproute2', 'systemd', 'curl', 'prometheus', 'prometheus-alertmanager'],
+    debian: [
+      'iproute2',
+      'systemd',
+      'curl',
+      'jq',
+      'zstd',
+      'bind9-dnsutils',
+      'prometheus',
+      'prometheus-alertmanager',
+    ],
   },
   'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'curl', 'bind9-dnsutils'] },
   'compat/regions': {
