@@ -40,7 +40,7 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
   };
 }
 
-const FULL_RUN_MARKERS = { unit: /fc\.assert\(|sampleRows\(/, protocol: /sampleRows\(/ };
+const FULL_RUN_MARKERS = { unit: /fc\.assert\(|sampleRows[(<]/, protocol: /sampleRows[(<]/ };
 
 function fullRunProjects() {
   return Object.entries(FULL_RUNS).map(([name, directory]) => {

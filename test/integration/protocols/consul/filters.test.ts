@@ -1,8 +1,8 @@
 /** Tests the node endpoints, and that every list endpoint applies `filter` and `node-meta`. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../src/model/limits.js';
-import { ConsulHarness } from '../../support/protocols/consul/harness.js';
-import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
+import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../../src/model/limits.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 let consul: ConsulHarness;
 const register = (service: string, id: string, address: string, port: number) =>

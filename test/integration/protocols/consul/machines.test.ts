@@ -3,11 +3,11 @@
  * as they do behind a load balancer.
  */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { ManagedInstances } from '../../../src/api/managed-instances.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { mentioning } from '../../support/assertions/errors.js';
-import { ConsulHarness } from '../../support/protocols/consul/harness.js';
-import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
+import { ManagedInstances } from '../../../../src/api/managed-instances.js';
+import { RollcallError } from '../../../../src/model/errors.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 const [A, B, C] = ADDRESSES;

@@ -1,9 +1,9 @@
 /** Tests that `/apps/delta` reports removed instances, for clients that do not verify the hash. */
 import { expect, test } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { READ } from '../../../src/model/node.js';
-import { connect } from '../../support/client/connect.js';
-import { EurekaApi, startEurekaMember } from '../../support/protocols/eureka.js';
+import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
+import { READ } from '../../../../src/model/node.js';
+import { connect } from '../../../support/client/connect.js';
+import { EurekaApi, startEurekaMember } from '../../../support/protocols/eureka.js';
 
 async function fetchActions(eureka: EurekaApi, path = '/apps/delta'): Promise<string[]> {
   const { instances } = await eureka.list(path);

@@ -24,7 +24,6 @@ import {
   create,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
-import { sampleRows } from '../../support/runner/property-runs.js';
 
 const { Catalog } = services;
 const MAX_REMOVAL_MS = 5_000;
@@ -230,7 +229,7 @@ async function expectDeregistered(context: Context): Promise<void> {
   expect(await context.instances()).toEqual([]);
 }
 
-test.each(sampleRows(Object.entries(TOKEN_METHODS), 4))(
+test.each(Object.entries(TOKEN_METHODS))(
   'an instance registered through %s is deregistered when its token is revoked',
   async (_, register) => {
     const context = await setUp();
@@ -249,7 +248,7 @@ test('an instance registered through ZooKeeper is deregistered when its user is 
   await expectDeregistered(context);
 });
 
-describe.each(sampleRows(Object.entries(CONNECTIONLESS_METHODS), 8))(
+describe.each(Object.entries(CONNECTIONLESS_METHODS))(
   'an instance registered without a connection (%s)',
   (_, register) => {
     test('an instance is deregistered when its token loses the role', async () => {

@@ -7,7 +7,6 @@ import { expect, test } from 'vitest';
 import { DISK_HUNG_MS } from '../../../src/server/limits.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
-import { sampleRows } from '../../support/runner/property-runs.js';
 
 /** The slow members by position. The leader is the first. */
 const SLOW_SETS = [[0], [1], [0, 1], [1, 2], [0, 1, 2]];
@@ -42,7 +41,7 @@ function recordStaleness({ member }: SimMember): unknown[] {
   return notices;
 }
 
-test.for(sampleRows(CASES, 6))(
+test.for(CASES)(
   'syncs of $syncMs ms on members $slow: writes succeed after a longer one and after a leader crash',
   async ({ syncMs, slow, seed }) => {
     const { cluster, members } = await startCluster(seed);

@@ -4,12 +4,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { send, startMembers } from '../../support/protocols/all-protocols.js';
-import { ConsulHarness } from '../../support/protocols/consul/harness.js';
-import { sampleRows } from '../../support/runner/property-runs.js';
-import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
-import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
+import { send, startMembers } from '../../../support/protocols/all-protocols.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 async function start() {
   const time = new FastForwardClock();
@@ -44,15 +43,10 @@ test('an instance with a TTL check expires unless the check is passed in time', 
   expect(await passing()).toEqual([]);
 });
 
-test.each(
-  sampleRows<[string | undefined, number]>(
-    [
-      ['5m', 300_000],
-      [undefined, 3_600_000],
-    ],
-    2,
-  ),
-)(
+test.each<[string | undefined, number]>([
+  ['5m', 300_000],
+  [undefined, 3_600_000],
+])(
   'an expired instance stays critical until DeregisterCriticalServiceAfter (%s), and can return only within the suspect timeout',
   async (DeregisterCriticalServiceAfter, afterMs) => {
     const { time, consul, register } = await start();

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { services } from '../../../src/rpc/service-definitions.js';
-import { startEurekaMember } from '../../support/protocols/eureka.js';
-import { Harness } from '../../support/protocols/grpc/harness.js';
-import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
+import { startEurekaServer } from '../../../../src/protocols/eureka/server.js';
+import { services } from '../../../../src/rpc/service-definitions.js';
+import { startEurekaMember } from '../../../support/protocols/eureka.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 const headers = { accept: 'application/json', 'content-type': 'application/json' };
 

@@ -24,7 +24,6 @@ import { startWatchService } from '../../support/cli/watch-setup.js';
 import { snapshot } from '../../support/client/service-cache-setup.js';
 import { settle } from '../../support/client/test-time.js';
 import { FeedReader } from '../../support/protocols/grpc/feed-reader.js';
-import { propertyRuns } from '../../support/runner/property-runs.js';
 import { create, Driver, remove } from '../../support/state/driver.js';
 
 const SERVICE = 'web';
@@ -216,7 +215,7 @@ it.each(FILTERS)(
         if (filter !== undefined) return;
         expect(await collectExecEvents(revision, batches)).toEqual({ eventLog: sdk.eventLog, end });
       }),
-      { numRuns: propertyRuns(300) },
+      { numRuns: 300 },
     );
   },
 );
@@ -261,6 +260,6 @@ it('a subscriber that resumes from a revision receives exactly the events after 
       if (resumedSubscriber.hasResynced) return;
       expect(resumedSubscriber.eventLog).toEqual(sdk.eventLog.filter(isAfter(revision)));
     }),
-    { numRuns: propertyRuns(300) },
+    { numRuns: 300 },
   );
 });

@@ -1,7 +1,7 @@
 /** Tests Eureka's status override, and concurrent requests for one instance. */
 import { expect, test } from 'vitest';
-import { startMembers } from '../../support/protocols/all-protocols.js';
-import { EurekaApi, startEurekaMember } from '../../support/protocols/eureka.js';
+import { startMembers } from '../../../support/protocols/all-protocols.js';
+import { EurekaApi, startEurekaMember } from '../../../support/protocols/eureka.js';
 
 const TAKE_OUT = 'PUT /apps/WEB/a/status?value=OUT_OF_SERVICE';
 

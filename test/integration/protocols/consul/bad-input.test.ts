@@ -1,8 +1,8 @@
 /** Tests that Consul's write endpoints refuse invalid and unsupported fields by name. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CHECKS_PER_INSTANCE_MAX } from '../../../src/model/limits.js';
-import { mentioning } from '../../support/assertions/errors.js';
-import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../../../src/model/limits.js';
+import { mentioning } from '../../../support/assertions/errors.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 
 let consul: ConsulHarness;
 beforeAll(async () => {

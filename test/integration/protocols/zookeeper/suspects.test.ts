@@ -4,15 +4,18 @@
  * member and virtual time.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type ProtocolServerFactory, scopeToNamespace } from '../../../src/api/protocol-adapter.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import type { Client } from '../../../src/client/index.js';
-import { NO_NODE, NOT_EMPTY, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
-import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
-import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
-import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { connect } from '../../support/client/connect.js';
-import { Harness } from '../../support/protocols/grpc/harness.js';
+import {
+  type ProtocolServerFactory,
+  scopeToNamespace,
+} from '../../../../src/api/protocol-adapter.js';
+import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
+import type { Client } from '../../../../src/client/index.js';
+import { NO_NODE, NOT_EMPTY, OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
+import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../../../src/protocols/zookeeper/jute/reader.js';
+import { startZooKeeperServer } from '../../../../src/protocols/zookeeper/server.js';
+import { connect } from '../../../support/client/connect.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
 import {
   addWatch,
   type ConnectRequest,
@@ -28,7 +31,7 @@ import {
   transaction,
   writeAcl,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/wire-client.js';
+} from '../../../support/protocols/zookeeper/wire-client.js';
 
 const EPHEMERAL = 1;
 const NAMESPACES = ['default', 'staging'];
