@@ -1,6 +1,6 @@
 /** Tests the barrier and counter recipes described in docs/guides/locks.md. */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('concurrent writes to one node get unique, consecutive version numbers', async () => {
   const cluster = await startTestCluster();

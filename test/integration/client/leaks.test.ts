@@ -86,24 +86,20 @@ function countActiveResources(): number {
   return process.getActiveResourcesInfo().length;
 }
 
-test.each(Object.keys(CYCLE_BY_NAME))(
-  '1,000 %s leak no listeners or resources',
-  async (name) => {
-    const cycle = () => CYCLE_BY_NAME[name]!(client);
-    await repeat(cycle, CONCURRENCY);
-    const listeners = getEventListeners(signal, 'abort').length;
-    const resourcesBefore = countActiveResources();
-    await repeat(cycle, CYCLES);
-    expect(getEventListeners(signal, 'abort').length).toBe(listeners);
-    expect(listeners).toBe(1);
-    await expect.poll(countActiveResources).toBeLessThan(resourcesBefore + RESOURCE_TOLERANCE);
-    const { watches, discoveries, registrations, sessions } = client.describe();
-    expect([watches, discoveries, registrations]).toEqual([[], [], []]);
-    expect(sessions.length).toBeLessThanOrEqual(1);
-    expect(warnings).toEqual([]);
-  },
-  30_000,
-);
+test.each(Object.keys(CYCLE_BY_NAME))('1,000 %s leak no listeners or resources', async (name) => {
+  const cycle = () => CYCLE_BY_NAME[name]!(client);
+  await repeat(cycle, CONCURRENCY);
+  const listeners = getEventListeners(signal, 'abort').length;
+  const resourcesBefore = countActiveResources();
+  await repeat(cycle, CYCLES);
+  expect(getEventListeners(signal, 'abort').length).toBe(listeners);
+  expect(listeners).toBe(1);
+  await expect.poll(countActiveResources).toBeLessThan(resourcesBefore + RESOURCE_TOLERANCE);
+  const { watches, discoveries, registrations, sessions } = client.describe();
+  expect([watches, discoveries, registrations]).toEqual([[], [], []]);
+  expect(sessions.length).toBeLessThanOrEqual(1);
+  expect(warnings).toEqual([]);
+});
 
 test('1,000 clients that are opened, used and closed leak no listeners or resources', async () => {
   const cycle = async (): Promise<void> => {
@@ -115,8 +111,6 @@ test('1,000 clients that are opened, used and closed leak no listeners or resour
   const resourcesBefore = countActiveResources();
   await repeat(cycle, CYCLES);
   expect(getEventListeners(signal, 'abort').length).toBe(1);
-  await expect
-    .poll(countActiveResources, { timeout: 5_000 })
-    .toBeLessThan(resourcesBefore + RESOURCE_TOLERANCE);
+  await expect.poll(countActiveResources).toBeLessThan(resourcesBefore + RESOURCE_TOLERANCE);
   expect(warnings).toEqual([]);
 });

@@ -3,7 +3,7 @@
  * instances.
  */
 import type { ServerResponse } from 'node:http';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import {
   type EndpointSlice,
   EndpointSliceCache,
@@ -226,9 +226,10 @@ async function watchUntilError(respond: (isWatch: boolean, response: ServerRespo
   );
   const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
   const sizes: number[] = [];
+  const controller = new AbortController();
+  onTestFinished(() => controller.abort());
   try {
-    for await (const read of source.watch(AbortSignal.timeout(15_000)))
-      sizes.push(read().instances.length);
+    for await (const read of source.watch(controller.signal)) sizes.push(read().instances.length);
   } catch (error) {
     return { sizes, why: (error as Error).message };
   }
