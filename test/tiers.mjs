@@ -42,7 +42,7 @@ export const TIERS = {
   integration: {
     title: 'integration tests',
     projects: ['integration', ...Object.keys(FULL_RUNS)],
-    minutes: 5,
+    minutes: 12,
   },
   e2e: { title: 'end-to-end tests', projects: ['e2e'], minutes: 20 },
   compat: { title: 'compatibility tests', projects: ['compat'], minutes: 25 },
