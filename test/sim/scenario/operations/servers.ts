@@ -126,7 +126,10 @@ export function addServer(system: System, spec: ServerSpec): void {
   // Only the new server's registration tells the cluster that the address has changed hands.
   const period = getPeriod(server);
   const isRegistering = () =>
-    truth.isClusterSettled && period === getPeriod(server) && period.condition === 'passing';
+    truth.isClusterSettled &&
+    truth.reachesQuorum(host) &&
+    period === getPeriod(server) &&
+    period.condition === 'passing';
   const excuse = (): void => {
     if (!isRegistering()) for (const other of earlier) other.reuse = 'unnoticed';
   };
