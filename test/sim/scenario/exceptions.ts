@@ -104,13 +104,16 @@ export function mayLookHealthy(truth: Truth, server: Server): boolean {
 
 /** Returns whether the server timed out while it was healthy, within the suspect timeout. */
 function isSuspect(truth: Truth, server: Server): boolean {
-  const { condition, sinceMs } = getPeriod(server);
+  const { condition, sinceMs, hasExited } = getPeriod(server);
   const isRecent = truth.nowMs() < sinceMs + server.service.settings.suspectTimeoutMs;
   const hadQuorum = sinceMs > truth.quorumChangedAtMs + SETTLE_MS;
   const isUndrained = truth.drains.isUndrainedSince(server, sinceMs - SETTLE_MS);
   const isRegistered = !server.isLeaving && server.reuse === undefined && !awaitsFirstCheck(server);
+  // A ZooKeeper session outlives its connection, but a closed connection never creates a suspect.
+  const hasDisconnected = server.kind === 'zookeeper' && hasExited;
   return (
     condition === 'silent' &&
+    !hasDisconnected &&
     wasHealthy(server) &&
     isRecent &&
     hadQuorum &&

@@ -37,6 +37,8 @@ export interface Period {
   readonly sinceMs: number;
   /** Set if the server's reporter has lost contact with the cluster during the period. */
   contact?: 'lost' | 'regained';
+  /** Set if the host has been up without the server's process during the period. */
+  hasExited?: boolean;
 }
 
 export interface Server {

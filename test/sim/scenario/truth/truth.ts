@@ -292,6 +292,7 @@ export class Truth {
       if (server.history.at(-1)?.condition !== condition)
         server.history.push({ condition, sinceMs: this.nowMs() });
       const period = getPeriod(server);
+      period.hasExited ||= respondToCall(server) === 'refused';
       if (!this.#isHeard(server)) period.contact ??= 'lost';
       else if (period.contact === 'lost') period.contact = 'regained';
       // An agent that has lost its session registers its service files anew.
