@@ -4,7 +4,7 @@
  * gone.
  */
 import type { JSX, RefObject } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { clock, now } from '../format/time-format.js';
 
 const POINTER_IDLE_MS = 10_000;
@@ -35,15 +35,18 @@ export interface StableList<T> {
 }
 
 /**
- * Returns the rows to render. `subject` identifies the list; when it changes, all rows are replaced
- * immediately.
+ * Returns the rows to render. `listSubject` identifies the list; when it changes, all rows are
+ * replaced immediately.
  */
 export function useStableList<T>(
   container: RefObject<HTMLElement | null>,
   list: readonly T[],
   getKey: (row: T) => string,
-  subject: string,
+  listSubject: string,
 ): StableList<T> {
+  // A click on the button changes the subject too.
+  const [clickCount, setClickCount] = useState(0);
+  const subject = `${clickCount} ${listSubject}`;
   const previousRender = useRef({ subject, rows: [] as readonly StableRow<T>[] });
   const latestByKey = new Map(list.map((row) => [getKey(row), row]));
   const isFrozen =
@@ -64,12 +67,8 @@ export function useStableList<T>(
   if (isFrozen) clock.value;
   const visibleKeys = new Set(rows.map(({ row }) => getKey(row)));
   const newRowCount = isFrozen ? list.filter((row) => !visibleKeys.has(getKey(row))).length : 0;
-  const showLatest = () => {
-    previousRender.current = { subject: '', rows: [] };
-    clock.value = now();
-  };
   const updateNotice = newRowCount > 0 && (
-    <button type="button" class="waiting" onClick={showLatest}>
+    <button type="button" class="waiting" onClick={() => setClickCount(clickCount + 1)}>
       {newRowCount} new
     </button>
   );

@@ -127,6 +127,22 @@ test('live updates keep the scroll position, selection and focus in the instance
   await page.locator('tr.is-DOWN').first().waitFor();
 });
 
+test('the button for new rows works in the frame in which it appears', async () => {
+  const { client, open } = uiFixture();
+  await client.register('prompt', { port: 80 }, { id: 'a' });
+  const { page } = await open('services/prompt');
+  await page.getByRole('button', { name: 'Drain a' }).focus();
+  await page.evaluate(`new MutationObserver((_, observer) => {
+    const button = document.querySelector('button.waiting');
+    if (button === null) return;
+    observer.disconnect();
+    button.click();
+    document.body.dataset.clicked = '';
+  }).observe(document.body, { childList: true, subtree: true })`);
+  await client.register('prompt', { port: 81, state: 'DOWN' }, { id: 'b' });
+  await page.locator('body[data-clicked] tr.is-DOWN').waitFor();
+});
+
 test('the web UI renders untrusted text literally, never as HTML, and without overflow', async () => {
   const { client, open } = uiFixture();
   const text = '<img src=x onerror=alert(1)>"\u202e\'';
