@@ -21,7 +21,7 @@ async function runUrlCommand(listeners: Listeners, service: string): Promise<str
 }
 
 describeMatrix({
-  situations: sampleRows(SITUATIONS, 5),
+  situations: sampleRows(SITUATIONS, 10),
   readers: READERS,
   network: '10.0',
   getPort: () => 80,

@@ -3,15 +3,15 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { LocalClient } from '../../../src/api/local-client.js';
-import { encodeBackupFile } from '../../../src/backup/backup-file.js';
-import { startConsulServer } from '../../../src/protocols/consul/server.js';
-import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
-import { startMember } from '../../../src/server/main.js';
-import { ConsulHarness } from '../../support/protocols/consul/harness.js';
-import { KvClient, toBase64 } from '../../support/protocols/consul/kv.js';
-import { eventually, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
-import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
+import { LocalClient } from '../../../../src/api/local-client.js';
+import { encodeBackupFile } from '../../../../src/backup/backup-file.js';
+import { startConsulServer } from '../../../../src/protocols/consul/server.js';
+import { restoreBackup } from '../../../../src/server/disaster-recovery/restore.js';
+import { startMember } from '../../../../src/server/main.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { KvClient, toBase64 } from '../../../support/protocols/consul/kv.js';
+import { eventually, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 const WAIT_MS = 60_000;
 /** The wait time plus the most jitter that a member adds. */

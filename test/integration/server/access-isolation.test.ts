@@ -21,7 +21,7 @@ import {
   setQuota,
 } from '../../support/state/driver.js';
 import { openLockSession } from '../../support/state/key-locks.js';
-import { SingleMemberCluster, type TestClient } from './support.js';
+import { SingleMemberCluster, type TestClient } from '../../unit/server/support.js';
 
 type Examples<Variant, Key extends keyof Variant> = {
   readonly [Name in Variant[Key] & string]: Extract<Variant, { readonly [K in Key]: Name }>;

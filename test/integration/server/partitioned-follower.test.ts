@@ -4,8 +4,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import { create } from '../../support/state/driver.js';
-import { rev, type TestClient } from './support.js';
-import { ThreeMemberCluster } from './three-member-cluster.js';
+import { rev, type TestClient } from '../../unit/server/support.js';
+import { ThreeMemberCluster } from '../../unit/server/three-member-cluster.js';
 
 function setUp() {
   const trio = new ThreeMemberCluster();

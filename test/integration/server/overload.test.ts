@@ -4,8 +4,8 @@ import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/model/limits.js';
 import { HANDSHAKE_RETRY_AFTER_MS, HANDSHAKES_QUEUED_MAX } from '../../../src/server/limits.js';
 import { create } from '../../support/state/driver.js';
 import { OWNER, registerManaged } from '../../support/state/managed-instances.js';
-import type { TestClient } from './support.js';
-import { ThreeMemberCluster } from './three-member-cluster.js';
+import type { TestClient } from '../../unit/server/support.js';
+import { ThreeMemberCluster } from '../../unit/server/three-member-cluster.js';
 
 /** Starts a timer, and returns a function that reports whether it has expired. */
 type TimerStart = (trio: ThreeMemberCluster, client: TestClient) => () => boolean;

@@ -20,7 +20,7 @@ import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { create, register } from '../../support/state/driver.js';
 import { TCP_PROBE } from '../../support/state/managed.js';
 import { registerManaged, reportCheck } from '../../support/state/managed-instances.js';
-import { SingleMemberCluster, type TestClient } from './support.js';
+import { SingleMemberCluster, type TestClient } from '../../unit/server/support.js';
 
 const TIMEOUT_MS = 2_000;
 const STEP_MS = 50;

@@ -1,6 +1,6 @@
 /** Tests that the fields of a Eureka registration are returned as sent, or rejected by name. */
 import { describe, expect, test } from 'vitest';
-import { startEurekaMember } from '../../support/protocols/eureka.js';
+import { startEurekaMember } from '../../../support/protocols/eureka.js';
 
 const port = (number: number, isEnabled: boolean) => ({ $: number, '@enabled': `${isEnabled}` });
 
