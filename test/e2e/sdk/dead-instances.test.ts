@@ -24,7 +24,12 @@ import {
   templateOf,
   type View,
 } from '../../support/conformance/readers.js';
-import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import {
+  formatSeconds,
+  recordMeasurement,
+  scaled,
+  until,
+} from '../../support/fault-injection/drill.js';
 import {
   FLEET_PROGRAM,
   type FleetInstance,
@@ -35,12 +40,13 @@ import { Program } from '../../support/network/hosts.js';
 import { Processes } from '../../support/system/processes.js';
 
 const GRACE_MS = 1_000;
-const TIMEOUT_MS = 4_000;
+const TIMEOUT_MS = scaled(10_000, 4_000);
 /**
  * Maximum time for a crashed instance to disappear from discovery: the session's grace period, plus
- * the time to commit the expiry and notify readers. It is shorter than the session timeout.
+ * the time to commit the expiry and notify readers. It ends before the session can time out. The
+ * drill, which runs alone, checks the tight bound.
  */
-const AFTER_CRASH_MS = GRACE_MS + 1_500;
+const AFTER_CRASH_MS = GRACE_MS + scaled(5_000, 1_500);
 const AFTER_HANG_MS = 2 * TIMEOUT_MS;
 /**
  * How long a scenario keeps polling after the deadline by which dead instances must have
