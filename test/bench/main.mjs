@@ -53,7 +53,7 @@ async function publish({ samples, about, options, print }) {
   const figures = { cases: summarize(samples), about };
   print(`\n${describeFigures(figures)}`);
   if (options.json !== undefined) writeJson(options.json, figures);
-  if (options.markdown !== undefined) writeMarkdown(options.markdown, figures, options.section);
+  if (options.markdown !== undefined) writeMarkdown(options.markdown, figures);
   if (samples.some(({ values }) => values.length === 0)) process.exitCode = 1;
 }
 

@@ -14,7 +14,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --rounds N          measurements per case, interleaved (default: 3)
   --beside NAME       also measure this system, with the same generators and rounds: ${PEERS.join(', ')}
   --baseline DIR      also measure the build in another checkout, such as an earlier commit
-  --compare           compare with all other systems; a full run updates docs/reference/performance.md
+  --compare           compare with all other systems
   --case TEXT         run only cases whose label contains TEXT
   --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
@@ -82,7 +82,6 @@ const OPTIONS = {
   help: { type: 'boolean', short: 'h', default: false },
 };
 
-const PERFORMANCE_DOC = 'docs/reference/performance.md';
 const COMPARABLE = WORKLOADS.filter(({ systems }) => systems.some((name) => PEERS.includes(name)));
 
 /** Parses the arguments. Throws an error that describes any invalid option. */
@@ -92,9 +91,7 @@ export function parseOptions(args) {
     options: OPTIONS,
     allowPositionals: true,
   });
-  const values = flagValues.compare
-    ? { ...compareDefaults(flagValues, positionals), ...flagValues }
-    : flagValues;
+  const values = flagValues.compare ? { beside: PEERS, ...flagValues } : flagValues;
   const { quick, dir, namespaces } = values;
   return {
     ...values,
@@ -113,21 +110,6 @@ function parseSettings(values) {
     parse(name, values[name]),
   ]);
   return Object.fromEntries(entries);
-}
-
-/**
- * Returns the defaults that `--compare` implies. Only a full comparison writes the performance
- * document, so that a partial run cannot overwrite it.
- */
-function compareDefaults(values, names) {
-  const { case: text, quick, apart } = values;
-  const isFullComparison =
-    names.length === 0 && text === undefined && apart === undefined && !quick;
-  return {
-    beside: PEERS,
-    section: 'comparison',
-    ...(isFullComparison ? { markdown: PERFORMANCE_DOC } : {}),
-  };
 }
 
 /** Returns the command line that reproduces the run, without machine-specific file names. */

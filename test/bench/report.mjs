@@ -13,11 +13,11 @@ export function describeFigures({ cases, about }) {
 }
 
 /**
- * Writes the results as Markdown. If the file has the begin and end markers of `section`, only the
+ * Writes the results as Markdown. If the file has the begin and end markers, only the
  * text between them is replaced.
  */
-export function writeMarkdown(file, { cases, about }, section = 'figures') {
-  const [begin, end] = ['begin', 'end'].map((edge) => `<!-- ${section}: ${edge} -->`);
+export function writeMarkdown(file, { cases, about }) {
+  const [begin, end] = ['begin', 'end'].map((edge) => `<!-- figures: ${edge} -->`);
   const notes = collectNotes(cases).map((note) => `- ${note}`);
   const parts = [describeEnvironment(about), ...buildTables(cases).map(markdownRows)];
   const text = [...parts, ...(notes.length > 0 ? [notes.join('\n')] : [])].join('\n\n');

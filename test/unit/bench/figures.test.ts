@@ -6,7 +6,6 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { parseOptions } from '../../bench/options.mjs';
 import { describeProfile } from '../../bench/profile.mjs';
 import { describeFigures, writeMarkdown } from '../../bench/report.mjs';
 import { median, summarize } from '../../bench/summary.mjs';
@@ -100,14 +99,6 @@ test('writing benchmark results into a Markdown page replaces only the text betw
   expect(text).toMatch(/<!-- figures: end -->\nend\n$/);
   expect(text).not.toContain('old');
   expect(text).toContain('| w | c | /s | 1.00 |');
-});
-
-test('only a complete benchmark comparison overwrites the published performance page by default', () => {
-  const options = (...args: string[]) => parseOptions(['--compare', ...args]);
-  expect(options('--rounds', '5')).toHaveProperty('markdown', 'docs/reference/performance.md');
-  expect(options('zk-set')).not.toHaveProperty('markdown');
-  expect(options('--case', '100x1')).not.toHaveProperty('markdown');
-  expect(options('zk-set', '--markdown', 'other.md')).toHaveProperty('markdown', 'other.md');
 });
 
 test('a CPU profile is summarized within a time span, and idle samples do not count as work', () => {
