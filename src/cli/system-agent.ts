@@ -9,7 +9,8 @@ import { note } from './output.js';
 export const SYSTEM_AGENT_DATA_DIR = '/var/lib/rollcall-agent';
 const ENVIRONMENT_FILE = '/etc/rollcall-agent/agent.env';
 /** Only these commands use the agent's settings, so that nothing is changed in its name. */
-const READ_COMMANDS = /^rollcall (instances|services|hosts|why|events|traffic|wait|url)( list)?$/;
+const READ_COMMANDS =
+  /^rollcall (status|instances|services|hosts|why|events|traffic|wait|url)( list)?$/;
 const CREDENTIAL_VARIABLE = /_(TOKEN|TOKEN_FILE|CERT|KEY)$/;
 
 /** Applies the agent's connection settings to `process.env`, unless the user has named a cluster. */

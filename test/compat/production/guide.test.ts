@@ -33,6 +33,7 @@ async function expectSecured(site: Site): Promise<void> {
 async function expectAgentOperable(site: Site): Promise<void> {
   const run = (script: string) => site.run('host2', script);
   expect(await run('rollcall agent reload && rollcall instances web')).toContain('host1-8000');
+  expect(await run('rollcall status --wait --timeout 2m')).toContain('3 of 3 members');
   const asNobody = 'cd / && setpriv --reuid 65534 rollcall instances web 2>&1 || echo failed';
   expect(await run(`(${asNobody})`)).toMatch(/--token-file.*failed/s);
   const upgrade = 'cp /usr/local/bin/rollcall new && install -m 755 new /usr/local/bin/rollcall';
