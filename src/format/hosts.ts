@@ -49,6 +49,8 @@ export function describeAgentProblems(
 export function describeSharedName({ name, agents }: Pick<Host, 'name' | 'agents'>) {
   const addresses = agents.filter(({ isUp }) => isUp).map(({ address }) => address);
   if (addresses.length < 2) return undefined;
+  if (new Set(addresses).size === 1)
+    return `${name} has ${addresses.length} agent sessions at ${addresses[0]}: after a recovery or a reinstallation, wait for the old one to expire; if it stays, give each agent its own --name`;
   return `${addresses.length} agents run as ${name} (${addresses.join(', ')}), and a drain covers them all: give each machine its own --name`;
 }
 

@@ -70,6 +70,8 @@ async function recoverFromOneDisk(site: Site): Promise<void> {
   for (const host of ['host2', 'host3']) await site.run(host, LOSE_DISK);
   await site.runFailing(WORKSTATION, 'rollcall status');
   await recover(site, findShellBlock(RUNBOOK, 'systemctl stop'));
+  // The agent's session from before the recovery expires, which leaves one agent.
+  await site.untilOutput(WORKSTATION, "rollcall hosts | tr -s ' '", 'host1 UP up ');
 }
 
 async function recoverWithLearnerDisk(site: Site): Promise<void> {
