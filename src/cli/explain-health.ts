@@ -8,6 +8,8 @@ import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of failing instances to list individually. */
 const LISTED_MAX = 10;
+/** Leaves room for the output after a check ID that contains a host name and a container ID. */
+const FAILURE_CHARACTERS_MAX = 200;
 
 /** Returns one sentence for each maintenance mode and each failing check of the instance. */
 export function explainHealth(instance: Instance, now: number): string[] {
@@ -63,7 +65,7 @@ export function explainServiceHealth(instances: readonly Instance[]): string[] {
   const failing = instances.filter((instance) => summarizeHealth(instance) !== '');
   const lines = failing.slice(0, LISTED_MAX).map((row) => {
     const failOpen = row.annotations?.failOpen ? ' (served because of --fail-open)' : '';
-    return `${describeInstanceName(row)} is ${getDisplayState(row)}${failOpen}, ${summarizeHealth(row)}`;
+    return `${describeInstanceName(row)} is ${getDisplayState(row)}${failOpen}, ${summarizeHealth(row, FAILURE_CHARACTERS_MAX)}`;
   });
   if (failing.length <= LISTED_MAX) return lines;
   const others = count(failing.length - LISTED_MAX, 'other');
