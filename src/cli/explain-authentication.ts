@@ -1,4 +1,5 @@
 /** The part of `rollcall why` that finds revoked tokens and rejected logins behind a timeout. */
+
 import type {
   AuditView,
   Client,
@@ -6,6 +7,7 @@ import type {
   LogLineEvent,
   MemberEvents,
 } from '../client/index.js';
+import { describeActor } from '../format/actors.js';
 import { leftOnTokenExpiry } from '../format/deregistration-reasons.js';
 import { extractHost } from '../lib/net/address.js';
 import { callEachMember } from './cluster-status.js';
@@ -56,7 +58,7 @@ export function describeLostTokens(lostTokens: readonly AuditView[]): string {
     const isRemoved = subject.endsWith(REMOVED_SUFFIX);
     const token = isRemoved ? subject.slice(0, -REMOVED_SUFFIX.length) : subject;
     const change = isRemoved ? 'was revoked' : 'was replaced or changed';
-    return `${token} ${change} (by ${actor || 'an unknown actor'}, revision ${revision})`;
+    return `${token} ${change} (by ${describeActor(actor) || 'an unknown actor'}, revision ${revision})`;
   });
   return (
     `Its token may have been rejected: while it was registered, ${descriptions.join(', ')}. ` +

@@ -3,7 +3,9 @@
  * Without validation, a misspelled command with `--help` would show the general help with exit
  * code 0 and appear to exist.
  */
+
 import { type Command, Help, type Option } from 'commander';
+import { count } from '../format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { UsageError } from './errors.js';
 
@@ -178,8 +180,8 @@ export class ShortHelp extends Help {
     const hiddenOptionCount =
       getVisibleOptions(command).length - this.visibleOptions(command).length;
     const hiddenSummary = [
-      ...(hiddenCommandCount > 0 ? [`${hiddenCommandCount} more commands`] : []),
-      ...(hiddenOptionCount > 0 ? [`${hiddenOptionCount} more options`] : []),
+      ...(hiddenCommandCount > 0 ? [count(hiddenCommandCount, 'more command')] : []),
+      ...(hiddenOptionCount > 0 ? [count(hiddenOptionCount, 'more option')] : []),
     ].join(' and ');
     const text = super.formatHelp(command, helper);
     return hiddenSummary === ''

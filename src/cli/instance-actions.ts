@@ -8,6 +8,7 @@
 import { describeRemedy } from '../catalog/capacity-guard.js';
 import type { Client, DrainImpact, OverrideView } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
+import { describeActor } from '../format/actors.js';
 import { count } from '../format/units.js';
 import { groupBy } from '../lib/collections/group-by.js';
 import { LOCAL_ONLY } from '../model/regions.js';
@@ -181,7 +182,7 @@ export const explainCapacityRejection = rethrowWithHint({
 
 /** Formats who set a drain or block and why, for example `ann: "new disk"`. */
 export function describeAuthor({ actor, reason }: Pick<OverrideView, 'actor' | 'reason'>): string {
-  return `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
+  return `${describeActor(actor) || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
 }
 
 /** Returns the names of the instances whose nodes are among the given paths. */

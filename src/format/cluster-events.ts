@@ -19,6 +19,7 @@ import {
 } from '../model/cluster-events.js';
 import type { Instance } from '../model/instance.js';
 import type { AuditView, MemberEvents } from '../rpc/response-views.js';
+import { describeActor } from './actors.js';
 import { describeSession } from './addresses-and-ids.js';
 import { toOneLine } from './instance-health.js';
 import { describePrimaryStatus } from './primary-status.js';
@@ -377,7 +378,7 @@ export function describeSpan(ms: number): string {
 }
 
 function describeAuditEvent({ entry }: AuditEvent): string {
-  const actorText = entry.actor === '' ? 'by the cluster' : `by ${entry.actor}`;
+  const actorText = entry.actor === '' ? 'by the cluster' : `by ${describeActor(entry.actor)}`;
   const reasonText = entry.reason === '' ? '' : `"${entry.reason}"`;
   return withChanges(
     [describeAuditSubject(entry), actorText, reasonText].filter((part) => part !== '').join(' '),

@@ -7,6 +7,7 @@
 import { TOKEN_EXPIRED } from '../model/audit-records.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
 import type { DepartureView } from '../rpc/response-views.js';
+import { describeActor } from './actors.js';
 import { describeSession, formatAddress } from './addresses-and-ids.js';
 import { describeDuration } from './units.js';
 
@@ -49,17 +50,17 @@ const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
     describe: (departure) =>
       departure.actor === ''
         ? `a client deregistered it${noSessionNote(departure)}`
-        : `${departure.actor} deregistered it${reasonNote(departure)}`,
+        : `${describeActor(departure.actor)} deregistered it${reasonNote(departure)}`,
     hint: (departure) =>
       departure.actor === ''
         ? 'look for a program or script that deregisters this id'
-        : `ask ${departure.actor}; see also \`rollcall events audit\``,
+        : `ask ${describeActor(departure.actor)}; see also \`rollcall events audit\``,
   },
   revoked: {
     describe: (departure) =>
-      `${departure.actor || 'an operator'} revoked its session ${describeSession(departure.session)}${reasonNote(departure)}`,
+      `${describeActor(departure.actor) || 'an operator'} revoked its session ${describeSession(departure.session)}${reasonNote(departure)}`,
     hint: (departure) =>
-      `ask ${departure.actor || "the cluster's operator"}; see also \`rollcall events audit\`. To bring it ` +
+      `ask ${describeActor(departure.actor) || "the cluster's operator"}; see also \`rollcall events audit\`. To bring it ` +
       'back, restart its process: it does not register again automatically',
   },
   replaced: {

@@ -19,6 +19,7 @@ import type {
 } from '../../client/index.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
+import { describeActor } from '../../format/actors.js';
 import { describeSession, formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeCommon, describeSpan, mergeBulkChanges } from '../../format/cluster-events.js';
 import {
@@ -310,7 +311,7 @@ function describeOverride(override: OverrideView, now: number): string {
     action === 'drain'
       ? 'An operator has drained it, regardless of the state that it reports'
       : 'An operator has blocked it from registering';
-  const attribution = `${actor || 'unknown actor'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
+  const attribution = `${describeActor(actor) || 'unknown actor'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
   const undoHint = `undo it with \`rollcall undrain ${describeInstanceName(override)}\``;
   return `${effect}, ${describeUntil(until, now)} (${attribution}); ${undoHint}.`;
 }
