@@ -64,7 +64,11 @@ export function toConsulChecks(instance: ListedInstance): ConsulCheck[] {
   if (instance.isPoolMember) return [];
   if (isHostEntry(instance)) return toAgentChecks(instance);
   const maintenanceChecks = toMaintenanceChecks(instance);
-  const namedChecks = getConsulServiceData(instance) === undefined ? [] : toNamedChecks(instance);
+  const serfCheck = findCopiedSerfCheck(instance);
+  const namedChecks =
+    getConsulServiceData(instance) === undefined
+      ? []
+      : toNamedChecks(instance).filter(({ CheckID }) => CheckID !== serfCheck?.id);
   if (namedChecks.length === 0) return [...maintenanceChecks, toSyntheticCheck(instance)];
   const checks = [...maintenanceChecks, ...namedChecks];
   const hasCriticalCheck = checks.some(({ Status }) => Status === 'critical');
@@ -81,12 +85,18 @@ export function toConsulChecks(instance: ListedInstance): ConsulCheck[] {
   });
 }
 
+/** Returns the `serfHealth` that a mirror stores with a copy. It is listed as a check of the node. */
+function findCopiedSerfCheck(instance: Instance): HealthCheck | undefined {
+  if (getConsulServiceData(instance)?.node !== undefined) return undefined;
+  return instance.checks?.find(({ id }) => id === 'serfHealth');
+}
+
 /** Returns `serfHealth`, unless the node comes from /v1/catalog/register and so has no agent. */
 export function toSerfChecks(instance: ListedInstance): ConsulCheck[] {
   if (getConsulServiceData(instance)?.node !== undefined) return [];
-  // A mirror's copy has the check of its source.
-  if (instance.checks?.some(({ id }) => id === 'serfHealth')) return [];
-  const isFailed = instance.isPoolMember && !isHealthy(instance);
+  const isFailed = instance.isPoolMember
+    ? !isHealthy(instance)
+    : findCopiedSerfCheck(instance)?.status === 'critical' && !receivesTraffic(instance);
   return [
     {
       ...createCheck(instance),

@@ -1,6 +1,8 @@
 /** Tests that Consul and Eureka clients see a mirror's copies as they were registered. */
+import { once } from 'node:events';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ClusterSource } from '../../../../src/cli/commands/mirror/cluster-source.js';
+import { fromConsulEntry } from '../../../../src/cli/commands/mirror/consul-source.js';
 import { Mirror } from '../../../../src/cli/commands/mirror/reconciler.js';
 import type { MirrorSource } from '../../../../src/cli/commands/mirror/source-interface.js';
 import type { Client } from '../../../../src/client/index.js';
@@ -79,6 +81,35 @@ test("a copy from another cluster has Consul's ID, tags and checks, and follows 
     },
   ]);
 });
+
+test.each(['passing', 'critical'])(
+  'the %s `serfHealth` of copies from Consul is one check of their node, also during a drain',
+  async (Status) => {
+    const { client, consul } = await startMember();
+    const instances = [80, 81].map((Port) =>
+      fromConsulEntry({
+        Node: { Node: 'n', Address: '127.0.0.1' },
+        Service: { ID: `${Port}`, Service: 'web', Address: '', Port },
+        Checks: [{ CheckID: 'serfHealth', Status }],
+      }),
+    );
+    startMirror(client, {
+      name: 'consul',
+      graceMs: 0,
+      async *watch(signal) {
+        yield () => ({ instances, unusable: [], identity: 'anonymous' });
+        if (!signal.aborted) await once(signal, 'abort');
+      },
+    });
+    for (const { id } of instances) await waitForCopy(client, `old-${id}`);
+    await client.admin.drain('web', 'old-80@n', { force: true });
+    expect((await consul.send('GET', '/v1/health/state/any?filter=Node==n')).body).toMatchObject([
+      { CheckID: 'serfHealth', ServiceID: '', Status },
+      { ServiceID: '80', Status: 'critical' },
+      { ServiceID: '81', Status },
+    ]);
+  },
+);
 
 test("a copy from another cluster follows a change of Eureka's VIP address alone", async () => {
   const [source, target] = [await startMember(), await startMember()];
