@@ -41,21 +41,25 @@ export interface LinkIssue {
   readonly since: number;
 }
 
+/** Returns the hint for imports that have the same error. A remote error begins with its code. */
+function getImportHint({ region, endpoints }: RegionLink, group: readonly ServiceImport[]): string {
+  const { error, unconfirmedSince } = group[0]!;
+  if (unconfirmedSince === 0) return `correct or deregister those instances in region ${region}`;
+  if (/^(DENIED|UNAUTHENTICATED):/.test(error))
+    return `check that every member has ${region}.ca.crt and a valid ${region}.token or client certificate in its --regions-dir, and that its role in ${region} may read ${describeServiceNames(group)}`;
+  return `check that ${region} has a quorum, that every member reaches ${endpoints.join(', ')}, and that each has ${region}.ca.crt and ${region}.token in its --regions-dir`;
+}
+
 /** Lists what is wrong with a link. Services that have the same error share an issue. */
-export function findLinkIssues(
-  { region, endpoints, imports }: RegionLink,
-  now: number,
-): LinkIssue[] {
+export function findLinkIssues(link: RegionLink, now: number): LinkIssue[] {
+  const { region, imports } = link;
   const failing = imports.filter(({ state, error }) => state !== 'current' || error !== '');
   const issues = [...groupBy(failing, ({ state, error }) => `${state} ${error}`).values()].map(
     (group) => {
       const { error, unconfirmedSince: since } = group[0]!;
       return {
         message: `the import of ${describeServiceNames(group)} is ${describeLinkState({ imports: group }, now)}${error && `: ${error}`}`,
-        hint:
-          since === 0
-            ? `correct or deregister those instances in region ${region}`
-            : `check that ${region} has a quorum, that every member reaches ${endpoints.join(', ')}, and that each has ${region}.ca.crt and ${region}.token in its --regions-dir`,
+        hint: getImportHint(link, group),
         since,
       };
     },

@@ -119,7 +119,7 @@ function removeImports(
   if (needed !== undefined)
     return rejected(
       'INVALID_ARGUMENT',
-      `${needed.service} has ${needed.region} among its regions, so it must stay imported: change that setting first`,
+      `${needed.service} has ${needed.region} among its regions, so it must stay imported: change that setting first, or turn failover off with \`rollcall services set ${needed.service} --regions ""\``,
     );
   for (const row of rows) {
     for (const node of state.regions.listNodes(row)) context.delete(node, 'operator');

@@ -144,6 +144,9 @@ test('a link uses only its own token, keeps its copies when that is revoked, and
     copies: 1,
     error: expect.stringContaining('DENIED'),
   });
+  vi.stubEnv('ROLLCALL_TOKEN', undefined);
+  expect(await east.run('regions')).toMatch(/hint: .*west.token.* may read db/);
+  vi.stubEnv('ROLLCALL_TOKEN', token);
   await poll(() => east.getImport(west)).toMatchObject({ state: 'current', unconfirmedSince: 0 });
 
   await access.remove('token', 'first');
@@ -152,6 +155,9 @@ test('a link uses only its own token, keeps its copies when that is revoked, and
     copies: 1,
     error: expect.stringContaining('UNAUTHENTICATED'),
   });
+  vi.stubEnv('ROLLCALL_TOKEN', undefined);
+  expect(await east.run('regions')).toMatch(/hint: .*west.token.* may read .*web/);
+  vi.stubEnv('ROLLCALL_TOKEN', token);
   await issue('second');
   await poll(() => east.getImport(west)).toMatchObject({ state: 'current', error: '' });
 

@@ -22,7 +22,9 @@ test('a link is added, used and removed with the CLI', async () => {
   expect(await east.run('services set web --regions east,west --region-minimum 2')).toContain(
     'Calls to web stay in region east: no region has 2 healthy endpoints',
   );
-  expect(await east.run('regions remove west')).toContain('it must stay imported');
+  expect(await east.run('regions remove west')).toMatch(
+    /must stay imported.*services set web --regions ""/,
+  );
   await east.run('services set web --regions=');
   expect(await east.run('regions remove west')).toContain('west removed with 1 copy');
   expect(await east.list('*')).toEqual(['e1']);
