@@ -39,7 +39,7 @@ async function expectCalls(site: Site, caller: string, servers: Addresses): Prom
   expect(output.split('\n').filter((line) => responses.includes(line))).toHaveLength(CALLS);
 }
 
-test('the regions guide links two secured clusters, and evacuates and restores one', async (context) => {
+test('the regions guide links two secured clusters, evacuates and restores one, and unlinks them', async (context) => {
   const missingTool = ['python3', 'curl'].find((command) => !hasCommand(command));
   skipIfMissing(context, missingTool ?? describeMissingSystemdSupport() ?? checkSeaPrerequisites());
   const site = new Site();
@@ -47,10 +47,15 @@ test('the regions guide links two secured clusters, and evacuates and restores o
   await setUpCluster(site, 'east', EAST);
   await setUpCluster(site, 'west', WEST);
   const [addresses, ...steps] = readCodeBlocks('docs/guides/regions.md').map(({ text }) => text);
+  const linkStep = steps[1]!;
   const runStep = () => site.runWithJournal('workstation', `${addresses}${steps.shift()!}`);
 
   expect(await runStep()).toMatch(/This is region east.*This is region west/s);
   expect((await runStep()).match(/^web: 3 copies$/gm)).toHaveLength(2);
+  const token = await site.run('host1', 'cat /etc/rollcall/west.token');
+  const repeated = await site.run('workstation', `${addresses}{ ${linkStep} } 2>&1 || true`);
+  expect(repeated).toContain('already exists');
+  expect(await site.run('host1', 'cat /etc/rollcall/west.token')).toBe(token);
   const lookups = await runStep();
   expect(lookups).toMatch(/west1-8000.*"Datacenter":"west"/s);
   expect(lookups).not.toContain('host1');
@@ -69,5 +74,8 @@ test('the regions guide links two secured clusters, and evacuates and restores o
   expect(await runStep()).toMatch(/^west +current +3 +web +none$/m);
   await expectCalls(site, 'host1', EAST);
   await expectCalls(site, 'west1', WEST);
+
+  expect((await runStep()).match(/removed with 3 copies|is revoked/g)).toHaveLength(4);
+  await expectCalls(site, 'host1', EAST);
   expect(steps).toEqual([]);
 }, 900_000);
