@@ -8,16 +8,18 @@ import type * as api from '../client/index.js';
 import { annotateSurvivors, mergeEvents } from '../format/cluster-events.js';
 import {
   type ClusterStatus,
+  isAbsent,
   isWithoutQuorum,
   type MemberView,
   type Reachability,
 } from '../format/member-health.js';
+import { sleep } from '../lib/time/timeout.js';
 import { type FailureOutcome, isRollcallError, RollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
 import { LOCAL_ONLY } from '../model/regions.js';
 import { compareRollouts, type ServiceRollout } from '../model/rollout.js';
 import { compareHealth } from '../model/service-health.js';
-import { wallMs } from './command-deps.js';
+import { getCommandDeps, wallMs } from './command-deps.js';
 import { note } from './output.js';
 
 /** The timeout for a direct request to a member. */
@@ -28,9 +30,36 @@ const MEMBER_TIMEOUT_MS = 1_500;
  */
 const FORWARDED_TIMEOUT_MS = 2_000;
 
+/** The longest time for which the other members may still report a failed member as healthy. */
+const FAILURE_DETECTION_MS = 3_000;
+const RETRY_INTERVAL_MS = 250;
+
+/**
+ * Reads the status of every member. If one does not respond although its peers report it as healthy,
+ * it may have failed just now, so this retries until the peers would have detected that.
+ */
 export async function readClusterStatus(
   client: api.Client,
   options: api.MemberCallOptions = {},
+): Promise<ClusterStatus> {
+  const { time } = getCommandDeps();
+  const firstFailureMs = new Map<string, number>();
+  for (;;) {
+    const startMs = time.nowMs();
+    const status = await queryMembers(client, options);
+    const names = status.members.flatMap((row) =>
+      row.view || isAbsent(row) ? [] : row.member.name,
+    );
+    for (const name of names) if (!firstFailureMs.has(name)) firstFailureMs.set(name, startMs);
+    if (names.every((name) => startMs - firstFailureMs.get(name)! >= FAILURE_DETECTION_MS))
+      return status;
+    await sleep(time, RETRY_INTERVAL_MS);
+  }
+}
+
+async function queryMembers(
+  client: api.Client,
+  options: api.MemberCallOptions,
 ): Promise<ClusterStatus> {
   const connectedStatus = await client.status(options);
   const memberList = await client.members(options);
@@ -209,7 +238,7 @@ export async function findQuorumError(client: api.Client): Promise<RollcallError
 type QuorumSurvey = Awaited<ReturnType<typeof surveyQuorum>>;
 
 async function surveyQuorum(client: api.Client) {
-  const clusterStatus = await readClusterStatus(client, {
+  const clusterStatus = await queryMembers(client, {
     timeoutMs: QUORUM_CHECK_TIMEOUT_MS,
   }).catch(() => undefined);
   const views = clusterStatus?.members.flatMap(({ view }) => view ?? []) ?? [];

@@ -390,18 +390,14 @@ export function describeCertificateExpiry(expiresAt: number, now: number): strin
   return expiresAt > now ? `expires on ${expiryDate}` : `expired on ${expiryDate}`;
 }
 
-/** The longest time for which the other members may still report a failed member as healthy. */
-const FAILURE_DETECTION_MS = 3_000;
-
 /**
  * Returns the reason why no member should be taken down now, or undefined if it is safe.
  * `committedRevision` is a recently committed revision, which every member should have applied by
- * now. `getUnresponsiveMs` returns how long the named member has not responded.
+ * now.
  */
 export function findMaintenanceBlocker(
   { reference, members }: ClusterStatus,
   committedRevision: number,
-  getUnresponsiveMs: (name: string) => number,
 ): string | undefined {
   const damage = findQuorumDamage(reference, members);
   if (damage !== undefined) return `${damage.message}: ${damage.hint}`;
@@ -415,9 +411,7 @@ export function findMaintenanceBlocker(
     if (!isDiskHealthy(row)) return `${name}: its disk is ${disk}`;
     const isBehind = appliedIndex < committedRevision;
     // A member that is still joining follows the leader, but does not serve clients yet.
-    const mayBeDown =
-      row.reachability === 'no response' || getUnresponsiveMs(name) < FAILURE_DETECTION_MS;
-    if (row.view === undefined && (isBehind || mayBeDown))
+    if (row.view === undefined && (isBehind || row.reachability === 'no response'))
       return `${name} did not respond just now`;
     if (isBehind) return `${name} is catching up: ${getApplyLag(row, members)} entries behind`;
   }

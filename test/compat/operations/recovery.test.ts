@@ -68,7 +68,6 @@ async function recover(site: Site, block: string): Promise<string> {
 
 async function recoverFromOneDisk(site: Site): Promise<void> {
   for (const host of ['host2', 'host3']) await site.run(host, LOSE_DISK);
-  await site.untilOutput(WORKSTATION, 'rollcall status 2>&1 || true', 'has no quorum');
   await site.runFailing(WORKSTATION, 'rollcall status');
   await recover(site, findShellBlock(RUNBOOK, 'systemctl stop'));
   // The agent's session from before the recovery expires, which leaves one agent.

@@ -210,25 +210,11 @@ it.each<[string, object | undefined, object, boolean]>([
     const blocker = findMaintenanceBlocker(
       makeClusterStatus({}, [...otherMembers, thirdMember]),
       90,
-      () => 3_000,
     );
     expect(blocker === undefined).toBe(mayStop);
     if (!mayStop) expect(blocker).toMatchSnapshot();
   },
 );
-
-it('no member may be stopped while an unresponsive one could have died unnoticed by its peers', () => {
-  const healthyView = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
-  const thirdMember = { ...makeMemberView({ appliedIndex: 100 }, healthyView), view: undefined };
-  const cluster = makeClusterStatus({}, [
-    ...['r1', 'r2'].map((name) => makeMemberView({ name }, healthyView)),
-    thirdMember,
-  ]);
-  expect(findMaintenanceBlocker(cluster, 100, () => 2_900)).toMatchInlineSnapshot(
-    `"r3 did not respond just now"`,
-  );
-  expect(findMaintenanceBlocker(cluster, 100, () => 3_000)).toBeUndefined();
-});
 
 it('no member may be stopped when there is no quorum', () => {
   const memberWithoutQuorum = makeMemberView({ voter: true }, { hasQuorum: false });
@@ -236,7 +222,6 @@ it('no member may be stopped when there is no quorum', () => {
     findMaintenanceBlocker(
       makeClusterStatus({ hasQuorum: false }, [memberWithoutQuorum, memberWithoutQuorum]),
       0,
-      () => 0,
     ),
   ).toMatchInlineSnapshot(`"no quorum"`);
   const otherMembers = [
@@ -244,7 +229,7 @@ it('no member may be stopped when there is no quorum', () => {
     makeViewWithoutSelfReport({ ...UNREACHABLE, voter: true }),
   ];
   expect(
-    findMaintenanceBlocker(makeClusterStatus({ hasQuorum: false }, otherMembers), 0, () => 0),
+    findMaintenanceBlocker(makeClusterStatus({ hasQuorum: false }, otherMembers), 0),
   ).toMatchInlineSnapshot(`"r1 has no quorum"`);
 });
 
@@ -297,7 +282,7 @@ it('the lag of an empty joining member is shown as "all" when cluster revisions 
 
 it('no member may be stopped while another follows the leader but answers no request', () => {
   const joining = makeViewWithoutSelfReport({ appliedIndex: 100 }, { reachability: 'no response' });
-  expect(findMaintenanceBlocker(makeClusterStatus({}, [joining]), 100, () => 60_000)).toBeDefined();
+  expect(findMaintenanceBlocker(makeClusterStatus({}, [joining]), 100)).toBeDefined();
 });
 
 it.each([

@@ -246,22 +246,15 @@ export async function waitUntilSafeToRestart(
   onBlocked: (blocker: string) => void = note,
 ): Promise<ClusterStatus> {
   const deadlineMs = performance.now() + timeoutMs;
-  const unreachableSince = new Map<string, number>();
-  const unreachableMs = (name: string) => performance.now() - unreachableSince.get(name)!;
   let previousStatus = await tryReadStatus(client);
   for (let lastBlocker = ''; ; ) {
     await sleep(POLL_MS);
     const clusterStatus = await tryReadStatus(client);
-    for (const { member, view } of clusterStatus?.members ?? []) {
-      if (view !== undefined) unreachableSince.delete(member.name);
-      else if (!unreachableSince.has(member.name))
-        unreachableSince.set(member.name, performance.now());
-    }
     const committedRevision = previousStatus?.reference.commitIndex ?? 0;
     const blocker =
       clusterStatus === undefined
         ? 'no member responds'
-        : findMaintenanceBlocker(clusterStatus, committedRevision, unreachableMs);
+        : findMaintenanceBlocker(clusterStatus, committedRevision);
     if (blocker === undefined) return clusterStatus!;
     if (performance.now() > deadlineMs)
       throw new Exit(EXIT.timeout, `timed out after ${describeDuration(timeoutMs)}: ${blocker}`);
