@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path';
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { writeFileAtomic } from '../lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
+import { getCommandDeps } from './command-deps.js';
 import { type Command, type Flags, getExplicitEndpoints } from './command-helpers.js';
 import { type Exit, Failure, UsageError } from './errors.js';
 import { type Column, printRows, printText } from './output.js';
@@ -141,6 +142,8 @@ export function addContext(program: Command): void {
 async function saveContext(name: string, endpoints: readonly string[] | undefined): Promise<void> {
   if (endpoints === undefined)
     throw new UsageError('missing endpoints', 'add --endpoints HOST:PORT,…');
+  // Creating a client validates the endpoints and credentials. The cluster need not be running.
+  await (await getCommandDeps().connect(endpoints, {})).close();
   const context = { ...contextFromEnvironment(), ROLLCALL_ENDPOINTS: endpoints.join(',') };
   await writeContexts({ ...readContexts(), [name]: context });
   printText(`saved context ${name} in ${contextFile()}; try: rollcall --context ${name} status`);

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { writeContexts } from '../../../src/cli/cluster-contexts.js';
+import { CONTEXT_VARIABLES, writeContexts } from '../../../src/cli/cluster-contexts.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const CHECKED_ENV_VARS = ['ROLLCALL_ENDPOINTS', 'ROLLCALL_TOKEN', 'ROLLCALL_TOKEN_FILE'] as const;
@@ -64,3 +64,22 @@ test('a context sets the namespace, and --namespace overrides it', async () => {
   await getEnvAfterCommand('--context', 'stage', '--namespace', 'default');
   expect(process.env.ROLLCALL_NAMESPACE).toBe('default');
 });
+
+test.each(['--ca', '--cert', '--key', '--token-file'])(
+  'a context is not saved if the file of %s is missing',
+  async (flag) => {
+    for (const name of CONTEXT_VARIABLES) vi.stubEnv(name, '');
+    const args = [
+      'context',
+      'add',
+      'new',
+      '--endpoints',
+      '127.0.0.1:1',
+      flag,
+      join(configDir, 'missing'),
+    ];
+    const program = await createProgram(args);
+    await expect(program.parseAsync(args, { from: 'user' })).rejects.toThrow('INVALID_ARGUMENT');
+    await expect(getEnvAfterCommand('--context', 'new')).rejects.toThrow('unknown context new');
+  },
+);
