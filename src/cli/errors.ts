@@ -247,7 +247,7 @@ export const CAUSES = {
   noCredentials: {
     code: 'DENIED',
     // Members identify a client by its IP address if it presented no credentials.
-    pattern: /not permitted: (ip:\S+|anonymous) does not have the permission /,
+    pattern: /not permitted: (ip:\S+|anonymous) (does not have the permission|has no role) /,
     hint: 'no token was sent: set ROLLCALL_TOKEN or --token-file, or use a certificate with --cert and --key',
   },
   blockedId: {

@@ -4,9 +4,14 @@
  */
 
 import { getClientIdentities } from '../../admission/fair-share.js';
-import { SERVICES_ROOT } from '../../codec/instance.js';
-import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../../model/access.js';
-import { qualifyPath } from '../../model/namespace.js';
+import {
+  type AccessMode,
+  ANONYMOUS_IDENTITY,
+  type ExpiringToken,
+  type IssuerRule,
+  type TokenRule,
+  type Verb,
+} from '../../model/access.js';
 import { READ } from '../../model/node.js';
 import { parentPath, ROOT } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
@@ -99,7 +104,8 @@ export class ReadAuthorizer implements AccessChecker {
     if (namespaceError !== undefined) return namespaceError;
     const { rbac } = tree;
     if (rbac.mode === 'open' || rbac.hasAnyRole(identities, root)) return undefined;
-    return this.checkAccess(identities, 'read', qualifyPath(root, SERVICES_ROOT));
+    const identity = identities.at(-1) ?? ANONYMOUS_IDENTITY;
+    return this.recordDenial(identities, `${identity} has no role in this namespace`);
   }
 
   token(name: string): TokenRule | undefined {
