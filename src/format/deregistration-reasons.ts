@@ -22,7 +22,8 @@ interface ReasonText {
 const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
   closed: {
     describe: (departure) =>
-      'it deregistered itself or closed its session: its process was stopped, or the command run by ' +
+      'it deregistered itself or closed its session: its process was stopped, ' +
+      'its agent or mirror removed it, or the command run by ' +
       `\`rollcall register\` exited${sessionNote(departure)}`,
     hint: () =>
       'if that was not intended, look for a deploy, a scale-down or a crash: `rollcall register` reports how its command exited',

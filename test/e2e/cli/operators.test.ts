@@ -134,7 +134,7 @@ describe('rollcall why', () => {
     expect(explanationLines[2]).toContain(`127.0.0.1:${ports[0]}`);
     expect(redactExplanation(explanationLines.join('\n'))).toMatchInlineSnapshot(`
       "web/closed is not registered.
-      It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through <member>).
+      It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through <member>).
       It was at 127.0.0.1:<port>, and had joined at revision <revision>.
       Hint: if that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."
     `);

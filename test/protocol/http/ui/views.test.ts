@@ -74,7 +74,7 @@ describe('the service view', () => {
     expect(instances).toMatchObject([{ id: 'a', state: 'UP', version: '7', zone: 'a' }]);
     expect(departed).toMatchObject([{ id: 'b', reason: expect.any(String) }]);
     expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
-      `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
+      `"It deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
     );
     expect(settings).toEqual({ policy: '', minimumHealthy: 0, fields: {}, revision: 0 });
   });
@@ -149,7 +149,7 @@ test('an instance that deregistered and registered again is listed as departed, 
   const { departures: departed, instances } = await fetchView('service', 'name=back');
   expect(departed).toMatchObject([{ id: 'a', hasReturned: true }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
-    `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
+    `"It deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
   expect(instances).toHaveLength(1);
   // The re-registration of back/a must be the newest event, even though other instances registered
@@ -203,7 +203,7 @@ test('the search view finds registered instances, departed instances with the re
   expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
   expect(departed).toMatchObject([{ service: 'shop', id: 'till-2' }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
-    `"It deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
+    `"It deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
   expect(values).toEqual(['/tills']);
   expect((await fetchView('find', 'text=team')).instances).toHaveLength(1);

@@ -19,7 +19,7 @@ test('`rollcall why SERVICE` lists each instance that left and has not returned 
   expect(lines).toMatchInlineSnapshot(`
     [
       "1 instance of web is registered; 2 others left:",
-      "web/a left 1m ago (14:04:31): it deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session 0x14c, last attached through r2).",
+      "web/a left 1m ago (14:04:31): it deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session 0x14c, last attached through r2).",
       "web/b left 1m20s ago (14:04:11): its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
       "For details and hints, run \`rollcall why web/a\`.",
     ]
