@@ -179,7 +179,8 @@ export const CATALOG_OPERATIONS: OperationsOf<
   GetService: readOperation(
     'service',
     ({ service }) => validateServiceName(service) ?? { type: 'service', service },
-    ({ service }, { service: name }, { readers }, principal) => {
+    ({ service }, { service: name }, member, principal) => {
+      const root = resolveNamespaceRoot(principal);
       const {
         settings,
         version,
@@ -191,7 +192,8 @@ export const CATALOG_OPERATIONS: OperationsOf<
       return {
         ...view,
         settings: toSettingsMessage(settings, { version, revision }),
-        drainWaitMs: readers.waitMs(resolveNamespaceRoot(principal), name),
+        subscribers: member.countSubscribers(root, name),
+        drainWaitMs: member.readers.waitMs(root, name),
       };
     },
   ),

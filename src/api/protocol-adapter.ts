@@ -178,6 +178,7 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     leaderContact: () => service.leaderContact(),
     members: () => service.members(),
     callers: (request) => service.callers(request),
+    countSubscribers: (_, name) => service.countSubscribers(root, name),
     trackCaller: ({ identities }, getStatus) =>
       service.trackCaller({ identities, namespace }, getStatus),
     calls: (request, { identities }) => service.calls(request, { identities, namespace }),

@@ -57,6 +57,8 @@ export interface MemberApi {
    * stale and lagging ones first.
    */
   callers(request: { readonly service: string; readonly limit: number }): CallersPage;
+  /** Counts the clients on this member that watch a service of the namespace at `root`. */
+  countSubscribers(root: string, service: string): number;
   /**
    * Includes a client that is served from shared views in `callers`, until the returned function is
    * called. `getStatus` is called only when callers are listed or counted, and must not throw.

@@ -21,6 +21,7 @@ import type { LogStore } from '../storage/wal.js';
 import type { CheckpointRequest, Transport, TransportHandler } from '../transport/transport.js';
 import {
   countSubscribers,
+  findNamespaceSubscribers,
   listSubscribers,
   type TrackedCaller,
 } from './clients/subscriber-status.js';
@@ -248,6 +249,11 @@ export class Member implements MemberApi, TransportHandler {
     ...listSubscribers(this.#subscriberDeps, request, this.#deps.clock.nowMs()),
     calls: this.core.parts.clients.calls.callerRates.list(request, this.#deps.clock.nowMs()),
   });
+
+  countSubscribers(root: string, service: string): number {
+    const nowMs = this.#deps.clock.nowMs();
+    return findNamespaceSubscribers(this.#subscriberDeps, { root, service }, nowMs).length;
+  }
 
   countCallers(): CallerCounts {
     return countSubscribers(this.#subscriberDeps, this.#deps.clock.nowMs());

@@ -309,6 +309,4 @@ export interface ServiceQueryResult {
   readonly instances: number;
   readonly counts: StateCounts;
   readonly health: ServiceHealth;
-  /** Number of subscribers and watches of the service on this member. */
-  readonly subscribers: number;
 }

@@ -49,9 +49,7 @@ export type ServiceSettingsView = wire.ServiceSettings;
 /** A service with its settings and its instance and subscriber counts. */
 export interface ServiceDetails extends wire.GetServiceResponse {
   readonly settings: ServiceSettingsView;
-  /**
-   * Number of subscriptions and watches for the service, summed over all members that responded.
-   */
+  /** Number of clients that watch the service, summed over all members that responded. */
   readonly subscribers: number;
 }
 

@@ -36,7 +36,6 @@ import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
 import { INSTANCES_COUNTED_PER_PAGE_MAX } from '../limits.js';
 import type { PointRead, Query, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
-import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { listHosts, previewDrain } from './host-queries.js';
 import type { InstanceCounts } from './instance-counts.js';
 import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
@@ -49,7 +48,6 @@ import type { HealthReader } from './service-health.js';
 
 interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
-  readonly watches: Pick<WatchHub, 'subscribersOf'>;
   readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
   readonly routing: Pick<RoutingIndex, 'weights'>;
   readonly healthOf: HealthReader;
@@ -556,7 +554,7 @@ function listSuspects(
 function viewService(
   tree: Tree,
   { service }: QueryOfType<'service'>,
-  { watches, counts, healthOf }: QueryContext,
+  { counts, healthOf }: QueryContext,
 ): QueryResult {
   const node = tree.get(servicePath(service));
   const storedSettings = tree.settings(service);
@@ -570,7 +568,6 @@ function viewService(
     instances: tree.regions.countLocal(servicePath(service)),
     counts: counts.getCounts(service, health.reason),
     health,
-    subscribers: watches.subscribersOf(service),
   };
   return { type: 'service', service: view };
 }

@@ -297,7 +297,6 @@ export class ReadScheduler {
           root,
           session,
           hidesSuspects,
-          watches,
           authorizer,
           counts,
           routing,

@@ -5,7 +5,7 @@
 
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { NO_SESSION } from '../../model/id-types.js';
-import { resolveNamespaceRoot } from '../../model/namespace.js';
+import { qualifyName, resolveNamespaceRoot } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
 import {
   CALLER_SERVICES_MAX,
@@ -56,12 +56,23 @@ export function countSubscribers(deps: SubscriberDeps, nowMs: number): CallerCou
   return countByState(findSubscribers(deps, '', nowMs));
 }
 
+/** Returns the subscribers in the namespace at `root`. An empty `service` matches every service. */
+export function findNamespaceSubscribers(
+  deps: SubscriberDeps,
+  { root, service }: { readonly root: string; readonly service: string },
+  nowMs: number,
+): Subscriber[] {
+  return findSubscribers(deps, service, nowMs, root).filter(
+    (subscriber) => subscriber.root === root,
+  );
+}
+
 export function listSubscribers(
   deps: SubscriberDeps,
   { service, limit }: Parameters<MemberApi['callers']>[0],
   nowMs: number,
 ): Omit<CallersPage, 'calls'> {
-  const subscribers = findSubscribers(deps, service, nowMs).filter(({ root }) => root === ROOT);
+  const subscribers = findNamespaceSubscribers(deps, { root: ROOT, service }, nowMs);
   const callers = subscribers
     .sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs)
     .slice(0, limit)
@@ -85,8 +96,13 @@ function countByState(subscribers: readonly Subscriber[]): CallerCounts {
 }
 
 /** Returns the subscribers of a service, or of any service if the name is empty. */
-function findSubscribers(deps: SubscriberDeps, service: string, nowMs: number): Subscriber[] {
-  const watchers = service === '' ? undefined : deps.watches.watchersOf(service);
+function findSubscribers(
+  deps: SubscriberDeps,
+  service: string,
+  nowMs: number,
+  root = ROOT,
+): Subscriber[] {
+  const watchers = service === '' ? undefined : deps.watches.watchersOf(qualifyName(root, service));
   const subscribers: Subscriber[] = [];
   for (const connection of deps.connections) {
     const { protocol, isStale, behindSinceMs, binding } = connection;

@@ -35,10 +35,6 @@ import {
 export class WatchHub {
   readonly managedInstances: ManagedInstanceFeed;
   readonly #channels = new ChannelRouter<Channel>();
-  /** Number of watches on each service's instances or subtree. */
-  readonly #countByService = new UsageCounter();
-  /** Number of subtree watches that cover all services of a namespace, by watched path. */
-  readonly #catalogWatchCounts = new UsageCounter();
   readonly #fanOutMax: number;
   readonly #wallMs: () => number;
   #aclFilter: WatchAclFilter;
@@ -70,15 +66,6 @@ export class WatchHub {
     const hadPublished = this.#hasPublished;
     this.#hasPublished = false;
     return hadPublished;
-  }
-
-  /** Returns the number of watches on this member that see the service's instances. */
-  subscribersOf(service: string): number {
-    const catalogWideCount = catalogAncestorPaths(service).reduce(
-      (sum, path) => sum + this.#catalogWatchCounts.get(path),
-      0,
-    );
-    return catalogWideCount + this.#countByService.get(service);
   }
 
   /** Returns the distinct subscribers on this member that watch the service. */
@@ -186,11 +173,8 @@ export class WatchHub {
     this.#count += delta;
     this.#countByQuotaKey.add(quotaKey, delta);
     if (subscriber.isInternal) return;
-    const service = getWatchedService(channel);
-    if (watchesAllServices(channel)) this.#catalogWatchCounts.add(channel.path, delta);
-    if (service !== undefined || watchesAllServices(channel))
+    if (getWatchedService(channel) !== undefined || watchesAllServices(channel))
       subscriber.instanceWatchCount += delta;
-    if (service !== undefined) this.#countByService.add(service, delta);
   }
 
   /**

@@ -20,3 +20,19 @@ test('admin.service counts the subscribers of a service across all members', asy
     subscribers: 0,
   });
 });
+
+test('a client counts once, however many watches it has, and only in its namespace', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const client = cluster.connect();
+  await client.admin.createNamespace('staging');
+  const staging = [1, 2].map(() => cluster.connect({ namespace: 'staging' }));
+  for (const subscriber of [client, ...staging]) {
+    await subscriber.register('web', { port: 1 });
+    await subscriber.discover('web').ready();
+  }
+  await using watch = client.watch('/services', { scope: 'subtree' });
+  await watch[Symbol.asyncIterator]().next();
+  expect((await client.admin.diagnosis.callers({ service: 'web' })).callers).toHaveLength(1);
+  expect((await client.admin.service('web')).subscribers).toBe(1);
+  expect((await staging[0]!.admin.service('web')).subscribers).toBe(2);
+});

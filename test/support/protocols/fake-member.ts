@@ -62,6 +62,7 @@ export function createFakeMemberContext(
     callers: () => {
       throw new Error('the fake member cannot list subscribers');
     },
+    countSubscribers: () => 0,
     trackCaller: () => () => {},
     calls: () => ({
       services: [],

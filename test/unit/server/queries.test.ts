@@ -39,7 +39,6 @@ const anonymousContext = {
   identities: [],
   session: sid(0),
   root: '/',
-  watches: { subscribersOf: () => 0 },
   counts: {
     getCounts: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
     advanceCount: () => 0,
@@ -222,23 +221,21 @@ describe('the service query', () => {
       reason: '',
     } as const;
     const { revision } = driver.apply({ ...set, data }).applied!;
-    const context = { ...anonymousContext, watches: { subscribersOf: () => 7 } };
     const query = { type: 'service', service: 'web' } as const;
-    expect(executeQuery(driver.tree, query, context)).toMatchObject({
+    expect(executeQuery(driver.tree, query, anonymousContext)).toMatchObject({
       service: {
         exists: true,
         settings: { policy: 'p2c', minimumHealthy: 50 },
         version: 1,
         settingsRevision: revision,
         instances: 1,
-        subscribers: 7,
       },
     });
   });
 
   it('the service query for an unknown service returns no settings, instances or subscribers', () => {
     expect(setUp().runQuery({ type: 'service', service: 'none' })).toMatchObject({
-      service: { exists: false, version: 0, settingsRevision: 0, instances: 0, subscribers: 0 },
+      service: { exists: false, version: 0, settingsRevision: 0, instances: 0 },
     });
   });
 
@@ -258,10 +255,10 @@ describe('the service query', () => {
       fixture.addWatcher('/services', 'children'),
       fixture.addWatcher('/elsewhere', 'subtree'),
     ];
-    expect(hub.subscribersOf('web')).toBe(4);
-    expect(hub.subscribersOf('other')).toBe(3);
+    expect(hub.watchersOf('web').size).toBe(4);
+    expect(hub.watchersOf('other').size).toBe(3);
     for (const reader of readers) hub.stopAll(reader.connection);
-    expect(hub.subscribersOf('web')).toBe(0);
+    expect(hub.watchersOf('web').size).toBe(0);
   });
 });
 

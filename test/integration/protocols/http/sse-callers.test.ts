@@ -14,6 +14,7 @@ test('each SSE client is listed as a caller until it disconnects', async () => {
   const list = async () => (await client.admin.diagnosis.callers({ service: 'web' })).callers;
   const caller = { name: '127.0.0.1', protocol: 'sse', userAgent: 'shop/2', state: 'current' };
   expect(await list()).toMatchObject([caller, caller]);
+  expect((await client.admin.service('web')).subscribers).toBe(2);
   for (const { body } of responses) await body!.cancel();
   await expect.poll(list, { timeout: 20_000 }).toEqual([]);
 });
