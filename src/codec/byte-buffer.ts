@@ -19,8 +19,8 @@ const UTF8_ENCODER = new TextEncoder();
 /** `ignoreBOM` keeps a leading U+FEFF, so that text survives a round trip byte for byte. */
 const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Up to this string length, encoding in a loop is faster than calling `TextEncoder`. */
-const SHORT_WRITE_TEXT_LENGTH = 32;
+/** Strings up to this length have a one-byte prefix, and a loop is faster than `TextEncoder`. */
+const SHORT_WRITE_TEXT_LENGTH = 127;
 /**
  * Maximum string length for which decoding in a loop is faster than calling `TextDecoder`. For
  * longer strings, the loop's concatenations produce a rope string that V8 must flatten later.

@@ -29,6 +29,9 @@ import { validateInstanceUrl } from './instance-address.js';
 import { asString, type JsonObject, parseObject, parseRecord } from './untrusted-json.js';
 
 export const SERVICES_ROOT = '/services';
+/** The path of every event is classified several times, and these patterns allocate nothing. */
+const SERVICE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]*$`);
+const INSTANCE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]*/[^/]*$`);
 
 /**
  * Maximum weight: the range of the API's `uint32`. A larger weight written directly to a node could
@@ -83,8 +86,12 @@ export function isCopyPath(path: string): boolean {
 
 /** Returns whether the path has the form `/services/<service>/<id>`. */
 export function isInstanceOrCopyPath(path: string): boolean {
-  const service = parentPath(path);
-  return service !== undefined && isServicesRoot(parentPath(service));
+  return INSTANCE_PATH.test(toClientPath(path));
+}
+
+/** Returns whether the path has the form `/services/<service>`. */
+export function isServicePath(path: string): boolean {
+  return SERVICE_PATH.test(toClientPath(path));
 }
 
 /** Returns whether the path is a namespace root, `/services` or a service node. */

@@ -53,6 +53,7 @@ export function toOriginalId(id: string): string {
 
 /** Returns whether the last segment of a path is the ID of a copy. */
 export function endsWithCopyId(path: string): boolean {
+  if (!path.includes('@')) return false;
   const start = path.lastIndexOf('/') + 1;
   return path[start] === '@' && COPY_ID.test(path.slice(start));
 }

@@ -528,8 +528,8 @@ export class ApplyContext {
   ): void {
     const { revision, state } = this;
     const previous = state.extensions.get(node.path) ?? EMPTY_EXTENSION;
+    if (previous.health.annotations?.[name] === value) return;
     const { annotations: previousAnnotations, ...health } = previous.health;
-    if (previousAnnotations?.[name] === value) return;
     const annotations = withAnnotation(previousAnnotations, name, value);
     const extension = {
       ...previous,

@@ -4,7 +4,7 @@
  * unchanged service costs nothing, and earlier counts follow from the current one.
  */
 import { parseRollout } from '../../catalog/rollout.js';
-import { decodeSpec, isInstancePath, isServicesRoot, servicePath } from '../../codec/instance.js';
+import { decodeSpec, isInstancePath, isServicePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { type BulkChangeKind, CHANGE_KIND_BY_REASON } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
@@ -85,7 +85,7 @@ export class ServiceHistories {
   onApplied({ events, departures }: ApplyResult, time: number): void {
     for (const event of events) {
       if (event.type !== 'changed' && isInstancePath(event.path)) this.#recordCount(event, time);
-      else if (isServicesRoot(parentPath(event.path))) this.#recordRollout(event, time);
+      else if (isServicePath(event.path)) this.#recordRollout(event, time);
       else if (event.path.includes('/config/')) this.#recordConfig(event, time);
     }
     if (departures === undefined) return;

@@ -1,7 +1,7 @@
 /** Follows the applied events for the services that have a version policy. Others cost a lookup. */
 import { parseRollout, summarizeRollout } from '../../catalog/rollout.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
-import { isInstancePath, isServicesRoot } from '../../codec/instance.js';
+import { isInstancePath, isServicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Clock } from '../../lib/environment.js';
@@ -41,7 +41,7 @@ export class VersionTracker {
     for (const event of events) {
       const { path } = event;
       if (!isInstancePath(path)) {
-        if (isServicesRoot(parentPath(path))) this.#readSettings(path);
+        if (isServicePath(path)) this.#readSettings(path);
       } else if (this.services.size > 0) {
         const service = this.services.get(parentPath(path)!);
         if (event.type === 'deleted')

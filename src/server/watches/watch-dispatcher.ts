@@ -7,7 +7,7 @@
  */
 
 import { UsageCounter } from '../../admission/fair-share.js';
-import { isServicesRoot, servicePath } from '../../codec/instance.js';
+import { isServicePath, isServicesRoot, servicePath } from '../../codec/instance.js';
 import { assert } from '../../lib/assert.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../model/event.js';
 import { asRevision, type Revision } from '../../model/id-types.js';
@@ -224,7 +224,7 @@ export function watchesAllServices({ path, scope }: EventTarget): boolean {
 export function getWatchedService({ path, scope }: EventTarget): string | undefined {
   // Exclude single-node watches: a registration that watches its own node is not a subscriber of
   // the service.
-  const isServiceWatch = scope !== 'node' && isServicesRoot(parentPath(path));
+  const isServiceWatch = scope !== 'node' && isServicePath(path);
   return isServiceWatch
     ? qualifyName(extractNamespaceRoot(path), lastPathSegment(path))
     : undefined;

@@ -5,7 +5,7 @@
 
 import { isRoutable } from '../../catalog/routing.js';
 import { FAIL_OPEN_FIELD, ON } from '../../codec/balancing-fields.js';
-import { decodeInstance, isInstancePath, isServicesRoot } from '../../codec/instance.js';
+import { decodeInstance, isInstancePath, isServicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { toAnnotations } from '../../model/annotations.js';
@@ -58,12 +58,13 @@ const cache = new WeakMap<NodeRecord, ServiceConditions | null>();
 
 export function annotateFailOpen(context: ApplyContext): void {
   const { state } = context;
+  if (context.events.every(({ path }) => isUnaffected(path, state))) return;
   const pathsByService = groupBy(
     context.events.map(({ path }) => path),
     (path) => (isInstancePath(path) ? parentPath(path)! : path),
   );
   for (const [servicePath, paths] of pathsByService) {
-    const service = isServicesRoot(parentPath(servicePath)) && state.nodes.get(servicePath);
+    const service = isServicePath(servicePath) && state.nodes.get(servicePath);
     if (!service) continue;
     const haveSettingsChanged = paths.includes(servicePath);
     const cached = haveSettingsChanged ? undefined : cache.get(service);
@@ -79,6 +80,13 @@ export function annotateFailOpen(context: ApplyContext): void {
       if (node !== undefined)
         context.annotate(node, 'failOpen', conditions?.isServed(node.path) ? 'true' : undefined);
   }
+}
+
+/** The common case: the setting is known to be off, and there is no annotation to remove. */
+function isUnaffected(path: string, { nodes, extensions }: TreeState): boolean {
+  const service = nodes.get(path)?.parent;
+  if (service === undefined || cache.get(service) !== null) return false;
+  return extensions.get(path)?.health.annotations?.failOpen === undefined;
 }
 
 function readConditions(service: NodeRecord, state: TreeState): ServiceConditions | null {

@@ -6,7 +6,7 @@
  * annotation, and at most one of them is `current`.
  */
 import { isSinglePrimary } from '../../codec/balancing-fields.js';
-import { decodeSpec, deriveState, isInstancePath, isServicesRoot } from '../../codec/instance.js';
+import { decodeSpec, deriveState, isInstancePath, isServicePath } from '../../codec/instance.js';
 import { mayHavePrimaryTag } from '../../codec/primary-record.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import type { TreeEvent } from '../../model/event.js';
@@ -51,11 +51,12 @@ export function updatePrimaries(context: ApplyContext): void {
   for (let i = 0, count = events.length; i < count; i++) {
     const event = events[i]!;
     if (event.type === 'overridden') continue;
-    const parent = parentPath(event.path);
-    if (isServicesRoot(parent)) applySettingsChange(event, context);
-    else if (parent !== undefined && isInstancePath(event.path)) {
+    if (isServicePath(event.path)) applySettingsChange(event, context);
+    else if (isInstancePath(event.path)) {
       const node = event.type === 'healthChanged' ? undefined : state.nodes.get(event.path);
       if (node !== undefined) applyInstanceWrite(node, context);
+      if (state.primaries.size === 0) continue;
+      const parent = parentPath(event.path)!;
       reviewDuplicates(parent, event.path, context);
       if (!state.primaries.get(parent)?.isUnconfirmed) continue;
       unconfirmedServices ??= new Set();

@@ -4,6 +4,7 @@
  * instances too. A registration replaces the annotations, so each rule restores its own.
  */
 
+import { isInServicesTree } from '../../codec/instance.js';
 import type { ApplyContext } from '../apply-context.js';
 import { annotateAddressConflicts } from '../regions/address-conflicts.js';
 import { annotateFailover } from '../regions/failover.js';
@@ -24,7 +25,8 @@ const RULES: readonly ((context: ApplyContext) => void)[] = [
 export function updateAnnotations(context: ApplyContext): void {
   // This rule runs first and also without events, because a change of a host emits none itself.
   updateHostAnnotations(context);
-  if (context.events.length > 0) for (const rule of RULES) rule(context);
+  if (context.events.some(({ path }) => isInServicesTree(path)))
+    for (const rule of RULES) rule(context);
   // Nor does the end of an unlisted suspect, which can end a conflict.
   annotateAddressConflicts(context);
   if (context.events.length === 0) return;

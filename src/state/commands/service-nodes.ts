@@ -32,7 +32,9 @@ export function checkCreatePath(
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { nodes } = context.state;
-  const missingPaths = paths.filter((path) => nodes.get(path) === undefined);
+  const missingPaths = paths.slice(
+    paths.findLastIndex((path) => nodes.get(path) !== undefined) + 1,
+  );
   const nearestAncestor = nodes.get(
     paths[paths.length - missingPaths.length - 1] ?? extractNamespaceRoot(paths[0]!),
   )!;

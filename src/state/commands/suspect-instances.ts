@@ -11,7 +11,7 @@ import {
   decodeSpec,
   deriveState,
   isInstancePath,
-  isServicesRoot,
+  isServicePath,
   markAsSuspect,
   servicePath,
 } from '../../codec/instance.js';
@@ -280,7 +280,7 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
 }
 
 function isServiceDeleted({ type, cause, path }: TreeEvent): boolean {
-  return type === 'deleted' && cause !== 'reap' && isServicesRoot(parentPath(path));
+  return type === 'deleted' && cause !== 'reap' && isServicePath(path);
 }
 
 /**

@@ -177,6 +177,22 @@ test.each([
   expect(db.claims).toBe('a superseded, b current');
 });
 
+test('the byte search finds every spelling of the tag at every offset', () => {
+  const spell = (letter: string) =>
+    [letter, letter.toUpperCase()].flatMap((text) => [
+      text,
+      `\\u00${text.charCodeAt(0).toString(16)}`,
+    ]);
+  const words = [...'primary'].reduce(
+    (prefixes, letter) => prefixes.flatMap((prefix) => spell(letter).map((text) => prefix + text)),
+    [''],
+  );
+  for (let offset = 0; offset <= 7; offset++)
+    expect(
+      words.find((word) => !mayHavePrimaryTag(Buffer.from(' '.repeat(offset) + word))),
+    ).toBeUndefined();
+});
+
 test('the byte search rules out an instance without the tag', () => {
   expect(mayHavePrimaryTag(encodeServer('a', REPLICA))).toBe(false);
   expect(mayHavePrimaryTag(bytes('rimary'))).toBe(false);
