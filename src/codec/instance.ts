@@ -101,7 +101,8 @@ export function isAncestorOfInstances(path: string): boolean {
 }
 
 export function instancePath(service: string, id: string): string {
-  return childPath(servicePath(service), id);
+  // Unlike concatenation, `join` returns a flat string, which V8 hashes and compares faster.
+  return [servicePath(service), id].join('/');
 }
 
 /**

@@ -186,7 +186,7 @@ function emptyColumn<T>(emptyValue: T, length: number): T[] {
 
 function growColumn<T>(column: readonly T[], head: number, emptyValue: T): T[] {
   const emptySlots = emptyColumn(emptyValue, column.length);
-  return [...column.slice(head), ...column.slice(0, head), ...emptySlots];
+  return column.slice(head).concat(column.slice(0, head), emptySlots);
 }
 
 /** Copies a ring column into a larger one, starting with the head element. */

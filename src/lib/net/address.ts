@@ -152,14 +152,14 @@ function isMapped(address: IpAddress): boolean {
   return MAPPED_PREFIX.every((byte, i) => address[i] === byte);
 }
 
+const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])';
+const IPV4 = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
+
 function parseIpv4(text: string): number[] | undefined {
-  const bytes: number[] = [];
-  for (const part of text.split('.')) {
-    const byte = parseDecimal(part, 255);
-    if (byte === undefined) return undefined;
-    bytes.push(byte);
-  }
-  return bytes.length === IPV4_BYTES ? bytes : undefined;
+  const match = IPV4.exec(text);
+  return match
+    ? [Number(match[1]), Number(match[2]), Number(match[3]), Number(match[4])]
+    : undefined;
 }
 
 function parseIpv6(text: string): number[] | undefined {
