@@ -121,8 +121,40 @@ export type MemberTask = (context: MemberTaskContext) => Cancel;
  */
 export function scopeToNamespace(service: MemberApi, namespace: string): MemberApi {
   const root = toNamespaceRoot(namespace);
-  const { access } = service;
-  const scopedAccess: AccessChecker = {
+  return {
+    connections: service.connections,
+    memberForwarder: service.memberForwarder,
+    access: scopeAccess(service.access, root),
+    readers: service.readers,
+    attach: (options, sink) => service.attach({ ...options, namespace }, sink),
+    get regions() {
+      return service.regions;
+    },
+    get clusterVersion() {
+      return service.clusterVersion;
+    },
+    get revision() {
+      return service.revision;
+    },
+    status: () => ({ ...service.status(), ...HIDDEN_COUNTS }),
+    leaderContact: () => service.leaderContact(),
+    members: () => service.members(),
+    callers: (request) => service.callers(request),
+    countSubscribers: (_, name) => service.countSubscribers(root, name),
+    trackCaller: ({ identities }, getStatus) =>
+      service.trackCaller({ identities, namespace }, getStatus),
+    calls: (request, { identities }) => service.calls(request, { identities, namespace }),
+    serviceHistory: (name, { identities }) =>
+      service.serviceHistory(name, { identities, namespace }),
+    timeline: (...args) => service.timeline(...args),
+    changeMembers: (request, timeoutMs, respond) =>
+      service.changeMembers(request, timeoutMs, respond),
+    backup: () => service.backup(),
+  };
+}
+
+function scopeAccess(access: AccessChecker, root: string): AccessChecker {
+  return {
     hasNoRole: (identities) => access.hasNoRole(identities),
     whenRulesCurrent: (recheck) => access.whenRulesCurrent(recheck),
     isOperator: (identities) => access.isOperator(identities),
@@ -158,36 +190,6 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     get issuers() {
       return access.issuers;
     },
-  };
-  return {
-    connections: service.connections,
-    memberForwarder: service.memberForwarder,
-    access: scopedAccess,
-    readers: service.readers,
-    attach: (options, sink) => service.attach({ ...options, namespace }, sink),
-    get regions() {
-      return service.regions;
-    },
-    get clusterVersion() {
-      return service.clusterVersion;
-    },
-    get revision() {
-      return service.revision;
-    },
-    status: () => ({ ...service.status(), ...HIDDEN_COUNTS }),
-    leaderContact: () => service.leaderContact(),
-    members: () => service.members(),
-    callers: (request) => service.callers(request),
-    countSubscribers: (_, name) => service.countSubscribers(root, name),
-    trackCaller: ({ identities }, getStatus) =>
-      service.trackCaller({ identities, namespace }, getStatus),
-    calls: (request, { identities }) => service.calls(request, { identities, namespace }),
-    serviceHistory: (name, { identities }) =>
-      service.serviceHistory(name, { identities, namespace }),
-    timeline: (...args) => service.timeline(...args),
-    changeMembers: (request, timeoutMs, respond) =>
-      service.changeMembers(request, timeoutMs, respond),
-    backup: () => service.backup(),
   };
 }
 

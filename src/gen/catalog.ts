@@ -279,7 +279,7 @@ export interface GetServiceResponse {
   readonly exists: boolean;
   readonly settings: ServiceSettings | undefined;
   readonly instances: number;
-  /** Number of subscriptions and watches for this service on the responding member. */
+  /** Number of clients that watch this service on the responding member. */
   readonly subscribers: number;
   readonly revision: number;
   /** Milliseconds until all callers, including those that poll, know that an instance is draining. */
