@@ -84,13 +84,20 @@ export class ByteWriter {
 
   /** Writes an integer in [0, 2^53) as a varint. */
   varint(value: number): void {
+    // Most values fit in one byte, and V8 inlines a method of this size.
+    if ((value & 0x7f) === value && this.#length < this.#bytes.length)
+      this.#bytes[this.#length++] = value;
+    else this.#longVarint(value);
+  }
+
+  #longVarint(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, 'varint outside [0, 2^53)');
     this.#reserve(8);
     const bytes = this.#bytes;
     let position = this.#length;
     let remainingValue = value;
     while (remainingValue >= TWO_32) {
-      bytes[position++] = (remainingValue % 128) | 0x80;
+      bytes[position++] = (remainingValue & 0x7f) | 0x80;
       remainingValue = Math.floor(remainingValue / 128);
     }
     while (remainingValue >= 0x80) {

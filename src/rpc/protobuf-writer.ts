@@ -121,7 +121,7 @@ export class MessageWriter {
   #writeVarint(value: number): void {
     let remaining = value;
     while (remaining >= TWO_31) {
-      this.#bytes[this.#length++] = (remaining % 128) | 0x80;
+      this.#bytes[this.#length++] = (remaining & 0x7f) | 0x80;
       remaining = Math.floor(remaining / 128);
     }
     while (remaining >= 0x80) {

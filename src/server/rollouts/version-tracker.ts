@@ -40,9 +40,8 @@ export class VersionTracker {
   onApplied(events: readonly TreeEvent[]): void {
     for (const event of events) {
       const { path } = event;
-      if (!isInstancePath(path)) {
-        if (isServicePath(path)) this.#readSettings(path);
-      } else if (this.services.size > 0) {
+      if (isServicePath(path)) this.#readSettings(path);
+      else if (this.services.size > 0 && isInstancePath(path)) {
         const service = this.services.get(parentPath(path)!);
         if (event.type === 'deleted')
           service?.removeInstance(path, event.cause, this.#clock.nowMs());
