@@ -189,7 +189,7 @@ groups:
           description: >-
             For two minutes, the callers of {{ $labels.service }} have been sent to another region.
           hurts_users: "Yes: calls are slower, and the other region carries the load of both."
-          act_now: "Yes, unless the region was evacuated on purpose: restore the local instances."
+          act_now: "Yes: restore the local instances, unless the region was evacuated on purpose."
           first_step: "Run `rollcall why {{ $labels.service }}` to see the rule that selected the region."
           runbook: docs/operations/runbook.md#rollcallservicefailedover
 
