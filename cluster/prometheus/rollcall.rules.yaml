@@ -206,8 +206,8 @@ groups:
           description: >-
             For five minutes, a leader of {{ $labels.remote_region }} has not confirmed every imported
             service. Stale copies are only a last resort, and are removed after an hour.
-          hurts_users: "Not yet, unless a service runs only in that region."
-          act_now: "No, but services cannot rely on that region until the link is restored."
+          hurts_users: "Soon: services that run only in that region lose their instances when the copies expire."
+          act_now: "No: local instances are unaffected, but do not rely on a failover until the link is restored."
           first_step: "Run `rollcall regions` to see the error."
           runbook: docs/operations/runbook.md#rollcallregionlinkdown
 
