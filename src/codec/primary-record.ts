@@ -29,7 +29,7 @@ const BACKSLASH = 0x5c;
 const ESCAPE_BYTES = '\\u0079'.length;
 const LETTER_Y = 0x79;
 const DIGIT_9 = 0x39;
-/** By byte, whether it occurs in a spelling of the word. */
+/** Lookup table: whether a byte can occur in a JSON encoding of "primary". */
 const IS_WORD_BYTE = Array.from({ length: 256 }, (_, byte) =>
   /[primay\\u0-9d]/i.test(String.fromCharCode(byte)),
 );
@@ -42,14 +42,14 @@ const IS_WORD_BYTE = Array.from({ length: 256 }, (_, byte) =>
 export function mayHavePrimaryTag(data: Uint8Array): boolean {
   const { length } = TAG_BYTES;
   for (let i = length - 1; i < data.length; i += IS_WORD_BYTE[data[i]!] ? 1 : length) {
-    // The last letter is y, Y, or the escape of 0x79 or 0x59.
+    // "primary" ends in y or Y, and the JSON escapes of both end in the digit 9.
     const mayEnd = (data[i]! | LOWER_CASE_BIT) === LETTER_Y || data[i] === DIGIT_9;
     if (mayEnd && (endsWithTag(data, i) || followsEscape(data, i))) return true;
   }
   return false;
 }
 
-/** Returns whether a word that ends at `last` may contain an escape. */
+/** Returns whether a backslash is close enough to be part of a "primary" that ends at `last`. */
 function followsEscape(data: Uint8Array, last: number): boolean {
   const start = Math.max(0, last - (TAG_BYTES.length - 1) - (ESCAPE_BYTES - 1));
   for (let i = start; i < last; i++) if (data[i] === BACKSLASH) return true;

@@ -44,7 +44,7 @@ export function useStableList<T>(
   getKey: (row: T) => string,
   listSubject: string,
 ): StableList<T> {
-  // The count is part of the subject, so that a click on "N new" resets the frozen rows.
+  // The rows are refreshed whenever `subject` changes, so a click on "N new" must change it.
   const [clickCount, setClickCount] = useState(0);
   const subject = `${clickCount} ${listSubject}`;
   const previousRender = useRef({ subject, rows: [] as readonly StableRow<T>[] });
