@@ -38,15 +38,12 @@ const RETRY_INTERVAL_MS = 250;
  * Reads the status of every member. If one does not respond although its peers report it as healthy,
  * it may have failed just now, so this retries until the peers would have detected that.
  */
-export async function readClusterStatus(
-  client: api.Client,
-  options: api.MemberCallOptions = {},
-): Promise<ClusterStatus> {
+export async function readClusterStatus(client: api.Client): Promise<ClusterStatus> {
   const { time } = getCommandDeps();
   const firstFailureMs = new Map<string, number>();
   for (;;) {
     const startMs = time.nowMs();
-    const status = await queryMembers(client, options);
+    const status = await queryMembers(client);
     const names = status.members.flatMap((row) =>
       row.view || isAbsent(row) ? [] : row.member.name,
     );
@@ -57,9 +54,10 @@ export async function readClusterStatus(
   }
 }
 
-async function queryMembers(
+/** Reads the status of every member once. The peers of one that has just failed report it as healthy. */
+export async function queryMembers(
   client: api.Client,
-  options: api.MemberCallOptions,
+  options: api.MemberCallOptions = {},
 ): Promise<ClusterStatus> {
   const connectedStatus = await client.status(options);
   const memberList = await client.members(options);

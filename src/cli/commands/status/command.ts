@@ -33,6 +33,7 @@ import { describeDuration } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import { DEFAULT_REGION, type Regions } from '../../../model/regions.js';
 import {
+  queryMembers,
   readClusterStatus,
   readServicesStatus,
   type ServicesStatus,
@@ -267,7 +268,7 @@ export async function waitUntilSafeToRestart(
 /** Reads the cluster status, or returns undefined if no member responds. */
 async function tryReadStatus(client: Client): Promise<ClusterStatus | undefined> {
   try {
-    return await readClusterStatus(client, { timeoutMs: STATUS_TIMEOUT_MS });
+    return await queryMembers(client, { timeoutMs: STATUS_TIMEOUT_MS });
   } catch (error) {
     if (isRollcallError(error)) return undefined;
     throw error;
