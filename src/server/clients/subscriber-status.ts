@@ -1,6 +1,6 @@
 /**
  * Reports which clients watch services on this member, and whether they are up to date. Only those
- * of the default namespace are listed. Scans every connection.
+ * of the default namespace are listed.
  */
 
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
@@ -22,7 +22,7 @@ import {
   type WatchHub,
   watchesAllServices,
 } from '../watches/watch-dispatcher.js';
-import type { ClientConnection } from './connection.js';
+import { ClientConnection } from './connection.js';
 
 /**
  * Maximum number of watches to scan per connection. Some clients watch 100,000 nodes and no
@@ -102,12 +102,15 @@ function findSubscribers(
   nowMs: number,
   root = ROOT,
 ): Subscriber[] {
-  const watchers = service === '' ? undefined : deps.watches.watchersOf(qualifyName(root, service));
+  const watchers =
+    service === ''
+      ? [...deps.connections].filter(({ instanceWatchCount }) => instanceWatchCount > 0)
+      : deps.watches.watchersOf(qualifyName(root, service));
   const subscribers: Subscriber[] = [];
-  for (const connection of deps.connections) {
+  for (const connection of watchers) {
+    if (!(connection instanceof ClientConnection)) continue;
     const { protocol, isStale, behindSinceMs, binding } = connection;
-    const isWatching = watchers?.has(connection) ?? connection.instanceWatchCount > 0;
-    if (protocol === undefined || !isWatching) continue;
+    if (protocol === undefined) continue;
     subscribers.push({
       ...getFreshness(isStale, behindSinceMs, nowMs),
       root: binding.root,
