@@ -21,11 +21,8 @@ const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Strings up to this length have a one-byte prefix, and a loop is faster than `TextEncoder`. */
 const SHORT_WRITE_TEXT_LENGTH = 127;
-/**
- * Maximum string length for which decoding in a loop is faster than calling `TextDecoder`. For
- * longer strings, the loop's concatenations produce a rope string that V8 must flatten later.
- */
-const SHORT_READ_TEXT_LENGTH = 8;
+/** Maximum string length for which decoding in a loop is faster than calling `TextDecoder`. */
+const SHORT_READ_TEXT_LENGTH = 32;
 /** Up to this length, copying bytes in a loop is faster than `Uint8Array.set`. */
 const SHORT_COPY_LENGTH = 24;
 const TWO_32 = 0x1_0000_0000;
@@ -306,9 +303,13 @@ export class ByteReader {
 
   /** Returns a view of a length-prefixed block of at most `bytesMax` bytes. */
   block(bytesMax = Number.MAX_SAFE_INTEGER): Uint8Array {
+    return this.raw(this.#blockLength(bytesMax));
+  }
+
+  #blockLength(bytesMax: number): number {
     const length = this.varint();
     if (length > bytesMax) this.fail('block too long');
-    return this.raw(length);
+    return length;
   }
 
   /**
@@ -316,7 +317,7 @@ export class ByteReader {
    * rejected.
    */
   text(bytesMax = Number.MAX_SAFE_INTEGER): string {
-    return this.#decodeText(this.block(bytesMax));
+    return this.rawText(this.#blockLength(bytesMax));
   }
 
   texts(bytesMax?: number): string[] {
@@ -325,16 +326,13 @@ export class ByteReader {
 
   /** The next `length` bytes as strict UTF-8. */
   rawText(length: number): string {
-    return this.#decodeText(this.raw(length));
-  }
-
-  #decodeText(bytes: Uint8Array): string {
-    if (bytes.length <= SHORT_READ_TEXT_LENGTH) {
-      const asciiText = tryDecodeAscii(bytes);
+    const start = this.#advance(length);
+    if (length <= SHORT_READ_TEXT_LENGTH) {
+      const asciiText = tryDecodeAscii(this.#bytes, start, length);
       if (asciiText !== undefined) return asciiText;
     }
     try {
-      return UTF8_DECODER.decode(bytes);
+      return UTF8_DECODER.decode(this.#bytes.subarray(start, start + length));
     } catch {
       return this.fail('text is not UTF-8');
     }
@@ -356,14 +354,19 @@ function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function tryDecodeAscii(bytes: Uint8Array): string | undefined {
-  let text = '';
-  for (let i = 0; i < bytes.length; i++) {
-    const code = bytes[i]!;
+/** A reusable array of character codes for each length, so that decoding allocates only the string. */
+const codesByLength = Array.from({ length: SHORT_READ_TEXT_LENGTH + 1 }, (_, length) =>
+  Array.from({ length }, () => 0),
+);
+
+function tryDecodeAscii(bytes: Uint8Array, start: number, length: number): string | undefined {
+  const codes = codesByLength[length]!;
+  for (let i = 0; i < length; i++) {
+    const code = bytes[start + i]!;
     if (code >= 0x80) return undefined;
-    text += String.fromCharCode(code);
+    codes[i] = code;
   }
-  return text;
+  return String.fromCharCode(...codes);
 }
 
 /**

@@ -152,14 +152,18 @@ function isMapped(address: IpAddress): boolean {
   return MAPPED_PREFIX.every((byte, i) => address[i] === byte);
 }
 
-const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])';
+const DIGIT_0 = 0x30;
+const OCTET = '(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])';
 const IPV4 = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
 
 function parseIpv4(text: string): number[] | undefined {
-  const match = IPV4.exec(text);
-  return match
-    ? [Number(match[1]), Number(match[2]), Number(match[3]), Number(match[4])]
-    : undefined;
+  if (!IPV4.test(text)) return undefined;
+  // Every catalog reader parses each instance's address, and capture groups would allocate strings.
+  const bytes = [0, 0, 0, 0];
+  for (let i = 0, octet = 0; i < text.length; i++)
+    if (text[i] === '.') octet++;
+    else bytes[octet] = 10 * bytes[octet]! + text.charCodeAt(i) - DIGIT_0;
+  return bytes;
 }
 
 function parseIpv6(text: string): number[] | undefined {

@@ -35,13 +35,14 @@ import {
   isReregistration,
 } from './managed-instances.js';
 import { deregisterRemoved } from './removed-instances.js';
-import { checkCreatePath, ensureService } from './service-nodes.js';
+import { checkCreatePath, checkCreateUnder, ensureService } from './service-nodes.js';
 import { changeHealth, getOwnData } from './suspect-instances.js';
 
 export function applyRegister(body: Register, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
   if (!body.isStatic && context.session === undefined) return rejected('NO_SESSION', path);
-  const rejection = checkRegistration(body, context, path);
+  const service = context.state.nodes.get(servicePath(body.service));
+  const rejection = checkRegistration(body, context, path, service);
   if (rejection !== undefined) return rejection;
   const { data, address, port } = body;
   const owner = body.isStatic ? NO_SESSION : context.session!.id;
@@ -52,7 +53,7 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
     (context.state.extensions.get(path)?.owner !== undefined && !isReregistration(body, context));
   const stat =
     existing === undefined
-      ? context.create(ensureService(body.service, context), {
+      ? context.create(service ?? ensureService(body.service, context), {
           path,
           data,
           owner,
@@ -86,6 +87,7 @@ export function checkRegistration(
   body: Register,
   context: ApplyContext,
   path = instancePath(body.service, body.id),
+  service = context.state.nodes.get(servicePath(body.service)),
 ): RejectedOutcome | undefined {
   const override = context.state.overrides.get(path);
   if (isBlocked(override, context.time)) {
@@ -98,8 +100,9 @@ export function checkRegistration(
   if (rejection !== undefined) return rejection;
   const existing = context.state.nodes.get(path);
   if (existing !== undefined) return checkTakeover(body, existing, context);
-  const service = servicePath(body.service);
-  return checkCreatePath([parentPath(service)!, service, path], body.data.length, context);
+  if (service !== undefined) return checkCreateUnder(service, [path], body.data.length, context);
+  const parent = servicePath(body.service);
+  return checkCreatePath([parentPath(parent)!, parent, path], body.data.length, context);
 }
 
 export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcome {

@@ -38,6 +38,16 @@ export function checkCreatePath(
   const nearestAncestor = nodes.get(
     paths[paths.length - missingPaths.length - 1] ?? extractNamespaceRoot(paths[0]!),
   )!;
+  return checkCreateUnder(nearestAncestor, missingPaths, bytes, context);
+}
+
+/** Like `checkCreatePath`, for a caller that knows which nodes are missing. */
+export function checkCreateUnder(
+  nearestAncestor: NodeRecord,
+  missingPaths: readonly string[],
+  bytes: number,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
   if (nearestAncestor.kind === 'ephemeral')
     return rejected('NO_CHILDREN_FOR_EPHEMERALS', nearestAncestor.path);
   if (!context.hasPermission(CREATE, nearestAncestor))
