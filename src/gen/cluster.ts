@@ -532,6 +532,11 @@ export interface CallerRate {
   readonly service: string;
   readonly perSecond: number;
   readonly failuresPerSecond: number;
+  /**
+   * The period that the rates cover, which ends now. It is shorter on a member that has only just
+   * begun to receive reports, so weight the rates of several members by it.
+   */
+  readonly windowMs: number;
 }
 
 export type DiagnoseRequest = Readonly<Record<never, never>>;

@@ -73,6 +73,8 @@ export interface CallerRate {
   readonly service: string;
   readonly perSecond: number;
   readonly failuresPerSecond: number;
+  /** The period that the rates cover. It ends now, and its length differs between members. */
+  readonly windowMs: number;
 }
 
 export interface CallersPage {

@@ -247,7 +247,7 @@ export class Member implements MemberApi, TransportHandler {
 
   callers: MemberApi['callers'] = (request) => ({
     ...listSubscribers(this.#subscriberDeps, request, this.#deps.clock.nowMs()),
-    calls: this.core.parts.clients.calls.callerRates.list(request, this.#deps.clock.nowMs()),
+    calls: this.core.parts.clients.calls.listCallerRates(request),
   });
 
   countSubscribers(root: string, service: string): number {

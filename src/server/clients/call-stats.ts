@@ -44,6 +44,7 @@ import {
   toClientName,
 } from '../../model/namespace.js';
 import { ROOT, validateName } from '../../model/path.js';
+import type { CallerRate } from '../../model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
 import {
   CALLS_BYTES_MAX,
@@ -119,8 +120,8 @@ export class CallStatsStore {
   #completeSince: number;
   /** Number of reports received, and number of those that were rejected in whole or in part. */
   readonly reportCounts = { received: 0, refused: 0 };
-  /** Covers only the default namespace, like the list of subscribers. */
-  readonly callerRates = new CallerRates();
+  /** Its times include `#offsetMs`, so that its minutes are the same on all members. */
+  readonly #callerRates = new CallerRates();
 
   constructor(deps: CallStatsDeps) {
     this.#deps = deps;
@@ -150,12 +151,18 @@ export class CallStatsStore {
         this.#authorize(client, qualifiedName, report) &&
         this.#add(minute, client, qualifiedName, report.instances);
       if (!isAdded || !this.#splitStats.add(qualifiedName, client, report)) isFullyAccepted = false;
-      if (isAdded && client.root === ROOT) this.callerRates.add(callerName, report, nowMs);
+      if (isAdded && client.root === ROOT)
+        this.#callerRates.add(callerName, report, nowMs + this.#offsetMs);
       if (isAdded && reporter.isFirstReportInMinute(minute.number, qualifiedName))
         minute.services.get(qualifiedName)!.callers++;
     }
     if (!isFullyAccepted) this.reportCounts.refused++;
     this.#evictOldest();
+  }
+
+  /** Covers only the default namespace, like the list of subscribers. */
+  listCallerRates(request: { service: string; limit: number }): CallerRate[] {
+    return this.#callerRates.list(request, this.#deps.clock.nowMs() + this.#offsetMs);
   }
 
   read(

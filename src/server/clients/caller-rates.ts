@@ -59,9 +59,11 @@ export class CallerRates {
     const minutes = [this.#previous, this.#current].flatMap((minute) => minute.get(service) ?? []);
     if (minutes.length === 0) return [];
     // A report covers the interval before it. Once reports stop, the rates decay.
-    const reportedMs =
-      Math.max(nowMs, minutes.at(-1)!.lastMs + CALL_REPORT_MS) - minutes[0]!.firstMs;
-    const seconds = Math.min(reportedMs, MINUTE_MS + (nowMs % MINUTE_MS)) / 1_000;
+    const { lastMs } = minutes.at(-1)!;
+    const endMs = nowMs - lastMs < CALL_REPORT_MS ? lastMs : nowMs;
+    const reportedMs = endMs - minutes[0]!.firstMs + CALL_REPORT_MS;
+    const windowMs = Math.min(reportedMs, MINUTE_MS + (nowMs % MINUTE_MS));
+    const seconds = windowMs / 1_000;
     const rates = new Map<string, CallerRate>();
     for (const [caller, { calls, failures }] of minutes.flatMap(({ byCaller }) => [...byCaller])) {
       const { perSecond = 0, failuresPerSecond = 0 } = rates.get(caller) ?? {};
@@ -70,6 +72,7 @@ export class CallerRates {
         service,
         perSecond: perSecond + calls / seconds,
         failuresPerSecond: failuresPerSecond + failures / seconds,
+        windowMs,
       });
     }
     return [...rates.values()];

@@ -129,16 +129,25 @@ function linkCaller(caller: string, services: readonly string[]): Link {
   };
 }
 
-/** Sums the rates that have the same link, busiest first. */
+/**
+ * Sums the rates that have the same link, busiest first. It averages them over their longest window,
+ * so that a caller that has moved to another member does not count twice.
+ */
 function sumRates(
   rates: readonly CallerRate[],
   toLink: (rate: CallerRate) => Link,
 ): DependencyRow[] {
   return [...groupBy(rates, (rate) => JSON.stringify(toLink(rate))).values()]
     .map((group) => {
-      const perSecond = group.reduce((sum, rate) => sum + rate.perSecond, 0);
-      const failures = group.reduce((sum, rate) => sum + rate.failuresPerSecond, 0);
-      return { ...toLink(group[0]!), perSecond, failedShare: failures / perSecond };
+      const windowMs = group.reduce((longest, rate) => Math.max(longest, rate.windowMs), 0);
+      const average = (field: 'perSecond' | 'failuresPerSecond') =>
+        group.reduce((sum, rate) => sum + rate[field] * rate.windowMs, 0) / windowMs;
+      const perSecond = average('perSecond');
+      return {
+        ...toLink(group[0]!),
+        perSecond,
+        failedShare: average('failuresPerSecond') / perSecond,
+      };
     })
     .sort((a, b) => b.perSecond - a.perSecond);
 }

@@ -1,10 +1,13 @@
 /** Tests the web UI's callers and graphs with many callers, and with a member that is down. */
+
 import { expect, test } from 'vitest';
+import { NO_CALLS } from '../../../../src/lib/latency-histogram.js';
 import type { ServiceRow } from '../../../../src/model/ui-views.js';
 import { UI_ROWS_MAX } from '../../../../src/protocols/http/limits.js';
 import { buildCallers } from '../../../../src/protocols/http/ui/callers-view.js';
 import type { ViewDataSource } from '../../../../src/protocols/http/ui/data-source.js';
 import { buildServiceGraphs } from '../../../../src/protocols/http/ui/service-graphs.js';
+import { CallerRates } from '../../../../src/server/clients/caller-rates.js';
 
 const NO_OTHER_MEMBERS = async () => ({ responses: [], unreachableMembers: [] });
 
@@ -25,7 +28,13 @@ function createCallerSource(count: number, onInstanceRead = () => {}): ViewDataS
     },
     readIfAllowed: async () => ({ sessions: [{ id: 1, label: 'v2' }], more: false }),
     queryLocalMember: async (_: string, { limit }: { limit: number }) => {
-      const rate = { caller: 'v2', service: 'web', perSecond: 1, failuresPerSecond: 0 };
+      const rate = {
+        caller: 'v2',
+        service: 'web',
+        perSecond: 1,
+        failuresPerSecond: 0,
+        windowMs: 10_000,
+      };
       const length = Math.min(count, limit);
       return { callers: Array(length).fill(caller), calls: Array(length).fill(rate) };
     },
@@ -39,6 +48,25 @@ test('linking callers that share a label reads each instance a constant number o
   const { dependencies } = await buildCallers(source, 'shop', { withLinks: true });
   expect(dependencies?.outbound).toMatchObject([{ name: 'web', perSecond: 500 }]);
   expect(reads).toBeLessThan(10 * 500);
+});
+
+test('a caller keeps its rate when it moves to another member', async () => {
+  const members = [new CallerRates(), new CallerRates()];
+  const instances = [{ id: 'a', times: { ...NO_CALLS, untimedCalls: 50 } }];
+  for (let nowMs = 9_999; nowMs < 400_000; nowMs += 10_000) {
+    members[Math.floor(nowMs / 140_000) % 2]!.add('v2', { service: 'web', instances }, nowMs);
+    const [local, other] = members.map((rates) => ({
+      callers: [],
+      calls: rates.list({ service: 'web', limit: 10 }, nowMs),
+    }));
+    const source = {
+      ...createCallerSource(1),
+      queryLocalMember: async () => local,
+      queryOtherMembers: async () => ({ responses: [other], unreachableMembers: [] }),
+    } as unknown as ViewDataSource;
+    const { dependencies } = await buildCallers(source, 'web', { withLinks: true });
+    expect(dependencies?.inbound).toMatchObject([{ perSecond: expect.closeTo(5) }]);
+  }
 });
 
 test.each([
