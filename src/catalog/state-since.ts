@@ -6,7 +6,7 @@ import type { Instance } from '../model/instance.js';
  * Returns the time in Unix milliseconds, given the time of the last write to the instance's node.
  * A DOWN instance counts from its first critical check, whatever has changed since. The result is 0
  * if it is DOWN for a cause that has no timestamp, such as maintenance mode. Otherwise the last
- * write or change of a check is the best estimate.
+ * write or change of a check is the best estimate. The state may have begun earlier.
  */
 export function getStateSince(instance: Instance, modifyTime: number): number {
   const { state, checks = [], maintenance = [], annotations = {} } = instance;

@@ -270,7 +270,9 @@ function describePresence(
   const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
   const since = getStateSince(instance, changedTime);
   const sinceText =
-    since === 0 ? '' : `, for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
+    since === 0
+      ? ''
+      : `, for at least ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const host = getHostName(instance);
   const location = formatAddress(instance) + (host === instance.address ? '' : ` on host ${host}`);
   const isDrainedByOperator = override?.action === 'drain' || drainedHost !== undefined;

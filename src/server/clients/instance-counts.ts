@@ -122,6 +122,7 @@ export class InstanceCounts {
     const serviceNode = tree.get(path);
     counts.setSettings(serviceNode?.data ?? EMPTY_BYTES, serviceNode?.stat.modifyTime ?? 0);
     counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
+    counts.upChangeTime = counts.since;
     // Cache the counts only if the service exists, because entries are evicted only by the event
     // that deletes the service.
     if (serviceNode !== undefined) this.#countsByPath.set(path, counts);
@@ -139,9 +140,9 @@ export class InstanceCounts {
       const entry = toInstanceEntry(node);
       counts.set(lastPathSegment(node.path), entry);
       counts.since = Math.max(counts.since, node.stat.modifyTime, entry?.since ?? 0);
+      counts.upChangeTime = Math.max(counts.upChangeTime, entry?.since || node.stat.modifyTime);
     }
     counts.countedSince = this.#appliedTime;
-    counts.upChangeTime = counts.since;
     counts.cursor = more ? lastPathSegment(nodes.at(-1)!.path) : undefined;
     return nodes.length;
   }

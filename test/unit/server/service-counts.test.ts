@@ -106,3 +106,12 @@ it('cached instance counts are discarded when the state is replaced', () => {
   counts.clear();
   expect(counts.getCounts('web').up).toBe(0);
 });
+
+it('a member that counts a service late dates its outage from the failed check, not from a later write', () => {
+  const driver = new Driver();
+  const checks = [{ id: 'c', kind: 'custom', status: 'critical', output: '' }] as const;
+  driver.apply(register('web', 'a', { isStatic: true, extension: { checks } }));
+  const failureTime = driver.time;
+  driver.apply({ ...set('/services/web/a'), data: encodeInstance(spec({ id: 'a', weight: 7 })) });
+  expect(new InstanceCounts(driver).getCounts('web', 'none_up').since).toBe(failureTime);
+});
