@@ -30,7 +30,7 @@ export interface ServiceMinute {
   readonly upChange: number;
   /** The lowest value that `upChange` had within the minute. It is 0 or negative. */
   readonly lowestUpChange: number;
-  /** The last changes to the service's configuration, one for each revision. */
+  /** The last changes to the service's configuration. */
   readonly configChanges: readonly ConfigChange[];
   readonly changes: { readonly [Kind in BulkChangeKind]?: InstanceChanges };
   /** A sample of the version tags of the instances that registered. */

@@ -216,6 +216,8 @@ export interface ServiceGraphs {
    * deploy, rollout, config and failing.
    */
   readonly markers: readonly EventRow[];
+  /** Set if markers before this time, in Unix milliseconds, may be missing. */
+  readonly markersSince?: number;
   readonly gap?: StatsGap;
 }
 

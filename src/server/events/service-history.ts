@@ -157,10 +157,15 @@ export class ServiceHistories {
     if (name === undefined) return;
     const service = servicePath(qualifyName(extractNamespaceRoot(path), name));
     if (this.#state.tree.stat(service) === undefined) return;
+    // Only the nodes that a write named are listed, not the descendants that it deleted with them
+    // or the parents that it created for them.
+    const parent = parentPath(path)!;
+    if (CONFIG_PATH.test(toClientPath(parent)) && this.#state.tree.stat(parent) === undefined)
+      return;
     const { configChanges } = this.#getRow(service, time);
-    // The last event of a revision is the node that was named, not a parent or child that the
-    // write also created or deleted.
-    if (configChanges.at(-1)?.revision === revision) configChanges.pop();
+    const last = configChanges.at(-1);
+    if (last?.revision === revision && last.type === 'created' && last.path === parent)
+      configChanges.pop();
     configChanges.push({ type, path, revision, time });
     if (configChanges.length > SERVICE_HISTORY_SAMPLES_MAX) configChanges.shift();
     this.#grow(Math.floor((2 * path.length) / SERVICE_HISTORY_ROW_BYTES));

@@ -28,7 +28,7 @@ test('the graphs say that there were no calls, then show calls, a deploy, a drai
   await page
     .getByRole('img', { name: /^Instances .* UP: from 2 to 2.* Registered: from [12] to 2/ })
     .waitFor();
-  await page.getByText(/are incomplete: r1, r2, r3 have none/).waitFor();
+  await page.getByText(/are incomplete: r1, r2, r3 each lack/).waitFor();
   expect(await page.locator('canvas').count()).toBe(1);
   // The minutes before the first registration are not shown.
   expect(await page.locator('.graph-table tbody td:last-child').allTextContents()).not.toContain(

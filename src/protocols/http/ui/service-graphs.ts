@@ -56,6 +56,7 @@ export async function buildServiceGraphs(
       .filter(({ time }) => time >= start)
       .sort((a, b) => b.time - a.time)
       .slice(0, UI_ROWS_MAX),
+    ...(history.since > start && { markersSince: history.since }),
     ...(gap && { gap }),
   };
 }
@@ -112,10 +113,17 @@ function listConfigMarkers(
   );
   return minutes
     .flatMap(({ configChanges }) => configChanges)
-    .map(({ type, path, revision, time }) => {
+    .map(({ type, path, revision, time }, i, changes) => {
+      const position = i - changes.findIndex((change) => change.revision === revision);
       const { actor = '', reason = '' } = entries.get(revision) ?? {};
       const marker = toMarker('config', time, `${path} ${type}`);
-      return { ...marker, id: `config ${revision}`, actor, reason, route: toNodeRoute(path) };
+      return {
+        ...marker,
+        id: `config ${revision} ${position}`,
+        actor,
+        reason,
+        route: toNodeRoute(path),
+      };
     });
 }
 

@@ -85,7 +85,7 @@ const zoomTo = (from: number, to: number) =>
 export function GraphsTab({ name, graphs: lastHour }: GraphsTabProps) {
   const { range = '' } = currentRoute.value.query;
   const graphs = selectRange(lastHour, range);
-  const { points, markers, gap } = graphs;
+  const { points, markers, markersSince = 0, gap } = graphs;
   const period = `${formatMinute(points[0]!.time)} to ${formatMinute(points.at(-1)!.time + MINUTE_MS)}`;
   const isPreset = RANGES.some(([value]) => value === range);
   const hasCalls = lastHour.points.some(({ failedShare }) => failedShare !== undefined);
@@ -119,6 +119,12 @@ export function GraphsTab({ name, graphs: lastHour }: GraphsTabProps) {
       </div>
       <section class="graph-events">
         <h2>Changes from {period}</h2>
+        {markersSince > points[0]!.time && (
+          <p class="faint">
+            Changes until {formatMinute(markersSince)} may be missing. A member loses them when it
+            restarts or reaches its memory limit.
+          </p>
+        )}
         {markers.length === 0 ? (
           <p class="faint">No change was recorded.</p>
         ) : (

@@ -6,8 +6,9 @@ export function StatsGapNotice({ gap: { members, until } }: { readonly gap: Stat
   return (
     <p class="faint">
       Call statistics before {formatMomentToMinute(until, memberClock.peek())} are incomplete:{' '}
-      {members.join(', ')} {members.length === 1 ? 'has' : 'have'} none from before then. Members
-      lose them when they restart or reach their memory limit.
+      {members.join(', ')}{' '}
+      {members.length === 1 ? 'has none from before then' : 'each lack a part of that time'}.
+      Members lose them when they restart or reach their memory limit.
     </p>
   );
 }

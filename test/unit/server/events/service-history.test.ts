@@ -16,7 +16,7 @@ import { InstanceCounts } from '../../../../src/server/clients/instance-counts.j
 import { ServiceHistories } from '../../../../src/server/events/service-history.js';
 import { SERVICE_HISTORY_ROWS_MAX } from '../../../../src/server/limits.js';
 import { INITIAL_ROLLOUT } from '../../../support/builders/rollouts.js';
-import { Driver, register, remove } from '../../../support/state/driver.js';
+import { create, Driver, register, remove } from '../../../support/state/driver.js';
 
 const MINUTE = 60_000;
 const START = 30_000_000 * MINUTE;
@@ -151,4 +151,24 @@ test('a rollout step with a long reason counts as several rows', () => {
   expect(steps.length).toBeGreaterThan(0);
   expect(steps.length * 2 * 60_000).toBeLessThanOrEqual(SERVICE_HISTORY_ROWS_MAX * 600);
   expect(since).toBeGreaterThan(START);
+});
+
+test('the timeline has each node that a write named, but not its parents or descendants', () => {
+  const fixture = new Fixture();
+  fixture.join('a');
+  const paths = ['/config', '/config/web', '/config/web/a', '/config/web/b'];
+  fixture.apply({ kind: 'transact', guards: [], operations: paths.map((path) => create(path)) });
+  fixture.apply({
+    kind: 'transact',
+    guards: [],
+    operations: paths
+      .toReversed()
+      .slice(0, 3)
+      .map((path) => remove(path)),
+  });
+  expect(fixture.read().minutes[0]!.configChanges).toMatchObject([
+    { type: 'created', path: '/config/web/a' },
+    { type: 'created', path: '/config/web/b' },
+    { type: 'deleted', path: '/config/web' },
+  ]);
 });
