@@ -16,7 +16,7 @@ import { identifyTlsClient } from '../security/tls/client-identity.js';
 import {
   classifyClientCertificateError,
   describeInboundTlsError,
-  isUntrustedByPeer,
+  isExpectedOfBrowser,
 } from '../security/tls/error-messages.js';
 import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/protocol-sniffer.js';
 
@@ -61,9 +61,7 @@ export class TlsMux {
         queueTimeoutMs: HANDSHAKE_WAIT_MS_MAX,
         onSecureConnection: (socket) => this.#acceptSecured(socket),
         onHandshakeError: (error, socket) => {
-          // A browser without the CA aborts handshakes even after its user has accepted the
-          // certificate, which is no problem of the cluster.
-          const mayBeBrowser = protocols?.includes('http/1.1') && isUntrustedByPeer(error);
+          const mayBeBrowser = protocols?.includes('http/1.1') && isExpectedOfBrowser(error);
           const reason = describeInboundTlsError(error, 'the client');
           this.#logRejection(socket, reason, mayBeBrowser ? 'info' : 'warn');
         },

@@ -60,7 +60,8 @@ export function formatRemoteAddress(socket: {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
 }): string {
-  return `${socket.remoteAddress}:${socket.remotePort}`;
+  // A socket that has been reset no longer has an address.
+  return socket.remoteAddress ? `${socket.remoteAddress}:${socket.remotePort}` : 'unknown';
 }
 
 /** Returns whether the value is a port that clients can connect to (1 to 65535). */

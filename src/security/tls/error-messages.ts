@@ -36,6 +36,7 @@ const CERTIFICATE_REQUIRED = /certificate.required|alert handshake failure|Endpo
 /** The alerts with which a peer rejects the local certificate. */
 const NOT_TRUSTED =
   /alert (unknown ca|bad certificate|unsupported certificate|certificate unknown)/i;
+const HANDSHAKE_TIMEOUT = /TLS handshake timeout/;
 
 /** Lists every required key usage, because OpenSSL does not report which one is missing. */
 const KEY_USAGE_HINT = 'must allow serverAuth and clientAuth, with the key usage digitalSignature';
@@ -102,6 +103,7 @@ const OUTBOUND_RULES: readonly ErrorRule[] = [
 ];
 
 const INBOUND_RULES: readonly ErrorRule[] = [
+  [HANDSHAKE_TIMEOUT, (peer) => `${peer} did not complete the TLS handshake in time`],
   [
     NOT_TRUSTED,
     (peer) =>
@@ -238,9 +240,12 @@ export function classifyMemberCertificateError(text: string): ErrorReason | unde
   return HOSTNAME_MISMATCH.test(text) ? 'HOSTNAME_MISMATCH' : undefined;
 }
 
-/** Returns whether a handshake failed because the peer does not trust the local certificate. */
-export function isUntrustedByPeer({ message }: Error): boolean {
-  return NOT_TRUSTED.test(message);
+/**
+ * Returns whether a browser fails a handshake like this in a normal visit. Without the CA, it aborts
+ * handshakes even after its user has accepted the certificate, and it leaves others unfinished.
+ */
+export function isExpectedOfBrowser({ message }: Error): boolean {
+  return NOT_TRUSTED.test(message) || HANDSHAKE_TIMEOUT.test(message);
 }
 
 /** Captures the reason in an OpenSSL error, between its codes and its source location. */

@@ -2,11 +2,16 @@
  * Tests that TLS handshakes stay cheap for the member, whichever client starts them: one per
  * event-loop iteration, each with a timeout, and none for clients that have already given up.
  */
+
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { TlsAcceptor, type TlsAcceptorOptions } from '../../../src/security/tls/acceptor.js';
+import {
+  describeInboundTlsError,
+  isExpectedOfBrowser,
+} from '../../../src/security/tls/error-messages.js';
 import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 import { TestCredentialSource } from '../../support/transport/support.js';
 
@@ -49,6 +54,19 @@ test('a client that stalls during the TLS handshake is disconnected, and the tim
   stalledSocket.write(Buffer.of(0x16, 3, 1));
   await once(stalledSocket, 'close');
   expect(failures).toEqual(['ERR_TLS_HANDSHAKE_TIMEOUT']);
+});
+
+test('a stalled handshake, as a browser leaves behind, is described and is no cause for a warning', async () => {
+  const errors: Error[] = [];
+  const port = await startAcceptor({
+    timeoutMs: 50,
+    onHandshakeError: (error) => errors.push(error),
+  });
+  await once(connect(port, '127.0.0.1').resume(), 'close');
+  expect(describeInboundTlsError(errors[0], 'x')).toBe(
+    'x did not complete the TLS handshake in time',
+  );
+  expect(isExpectedOfBrowser(errors[0]!)).toBe(true);
 });
 
 test('a TLS handshake that has waited too long in the queue is dropped without being started', async () => {
