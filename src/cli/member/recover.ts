@@ -19,7 +19,8 @@ import {
 import { type RestoreResult, restoreBackup } from '../../server/disaster-recovery/restore.js';
 import { toBackupFailure } from '../commands/backup/show.js';
 import { Failure, UsageError } from '../errors.js';
-import { type Column, printTable, printText } from '../output.js';
+import { isDataFormat, type Output } from '../option-parsers.js';
+import { type Column, printObject, printTable, printText } from '../output.js';
 import { validateMemberName } from './config/initial-members.js';
 import { type PeerAuthFlags, readPeerAuthFromFlags } from './config/peer-auth.js';
 import { toStartFailure } from './start-failure.js';
@@ -27,6 +28,7 @@ import { toStartFailure } from './start-failure.js';
 export interface RecoverFlags extends PeerAuthFlags {
   readonly to: string;
   readonly acceptDataLoss?: true;
+  readonly output: Output;
   /** The actor to record in the audit log. */
   readonly actor: string;
 }
@@ -49,8 +51,21 @@ export async function runRecover(dataDirs: readonly string[], flags: RecoverFlag
     throw toRecoverFailure(error, targetDir);
   });
   const now = Date.now();
-  printTable(getColumns(now), toRows(recovery));
-  for (const line of describeRecovery(recovery, { targetDir, isDryRun, now })) printText(line);
+  const rows = toRows(recovery);
+  const notes = describeRecovery(recovery, { targetDir, isDryRun, now });
+  if (isDataFormat(flags.output)) {
+    const directories = rows.map(({ directory, holding, comment }) => ({
+      directory,
+      member: holding?.name,
+      term: holding?.last.term,
+      lastEntry: holding?.last.index,
+      comment,
+    }));
+    const selected = recovery.selected.directory;
+    return printObject({ dryRun: isDryRun, selected, directories, notes }, flags.output);
+  }
+  printTable(getColumns(now), rows);
+  for (const line of notes) printText(line);
 }
 
 /**

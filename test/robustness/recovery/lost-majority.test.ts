@@ -37,6 +37,11 @@ test('H16: a cluster recovers from one disk, regains three voters, and rejects a
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   const command = ['recover', survivorDir, '--to', dataDir];
+  expect(JSON.parse((await processes.run(...command, '-o', 'json')).out)).toMatchObject({
+    dryRun: true,
+    selected: survivorDir,
+    directories: [{ member: 'r1' }],
+  });
   const dryRun = await processes.run(...command);
   expect(dryRun).toMatchObject({ code: 0, out: mentioning('--accept-data-loss') });
   expect(

@@ -54,7 +54,7 @@ const WITHOUT_DATA = {
     'xds bootstrap',
   ],
   'only reports what it has done': [
-    'drain|undrain|deregister|promote|upgrade|recover',
+    'drain|undrain|deregister|promote|upgrade',
     'access grant|revoke',
     'access issuer set|remove',
     'access role set|remove',

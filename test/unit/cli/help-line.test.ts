@@ -52,8 +52,8 @@ describe('help requests', () => {
     expect(shortHelp).toMatch(/\d+ .*\d+ .*rollcall help --all/);
     const register = program.commands.find((command) => command.name() === 'register')!;
     expect(register.helpInformation()).toMatch(/\d+ .*rollcall register --help --all/);
-    const recover = program.commands.find((command) => command.name() === 'recover')!;
-    expect(recover.helpInformation()).toContain('1 more option: ');
+    const split = program.commands.find((command) => command.name() === 'split')!;
+    expect(split.helpInformation()).toContain('1 more option: ');
     const fullHelpProgram = await createProgram(['--help', '--all']);
     expect(fullHelpProgram.helpInformation()).toContain('deregister [options]');
   });

@@ -90,6 +90,7 @@ export function addRecover(program: Command): void {
     )
     .option('--tls-key <file>', 'private key for --tls-cert')
     .option('--tls-ca <file>', 'CA certificates of the members')
+    .output()
     .action(async (dirs: readonly string[], flags: Omit<RecoverFlags, 'actor'>) =>
       (await import('../../member/recover.js')).runRecover(dirs, { ...flags, ...auditInfo({}) }),
     )
