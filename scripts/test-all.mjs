@@ -82,6 +82,8 @@ async function main() {
     print(USAGE);
     return 0;
   }
+  if (values.report && values.restart)
+    throw new Error('--restart discards the results that --report prints: pass one of them');
   const selected = positionals.length === 0 ? PARTS : positionals.flatMap(selectParts);
   const commit = values.report ? git('rev-parse', 'HEAD') : requireCleanCommit();
   if (values.restart) rmSync(RESULTS_DIR, { recursive: true, force: true });
