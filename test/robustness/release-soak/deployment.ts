@@ -15,6 +15,8 @@ export const SERVICES_DIR = '/etc/rollcall-agent/services';
 /** The settling time of the invariants: twice an agent's session timeout, and an election. */
 const SETTLE_MS = 65_000;
 const FIRST_PORT = 9_000;
+/** With hourly backups, a run could not tell the peak memory use of a backup from a leak. */
+const BACKUP_INTERVAL = 'ROLLCALL_BACKUP_EVERY=3m';
 
 export interface ServerSpec {
   readonly service: string;
@@ -59,8 +61,9 @@ export class Deployment {
     await this.site.boot(ADDRESSES, []);
     this.#home = (await this.site.run('workstation', 'echo ~')).trim();
     for (const { text } of readCodeBlocks('docs/guides/production.md')) {
+      const script = text.replace(/^ROLLCALL_BACKUP_DIR=/m, `${BACKUP_INTERVAL}\n$&`);
       const machines = text.startsWith('# On the workstation') ? ['workstation'] : HOSTS;
-      for (const machine of machines) await this.site.runWithJournal(machine, text);
+      for (const machine of machines) await this.site.runWithJournal(machine, script);
       if (text.includes('enable --now rollcall-agent')) return;
     }
   }
