@@ -54,7 +54,7 @@ export async function readClusterStatus(client: api.Client): Promise<ClusterStat
   }
 }
 
-/** Reads the status of every member once. The peers of one that has just failed report it as healthy. */
+/** Reads the status of every member, without retries. A member that has just failed may appear healthy. */
 export async function queryMembers(
   client: api.Client,
   options: api.MemberCallOptions = {},

@@ -241,8 +241,8 @@ export function classifyMemberCertificateError(text: string): ErrorReason | unde
 }
 
 /**
- * Returns whether a browser fails a handshake like this in a normal visit. Without the CA, it aborts
- * handshakes even after its user has accepted the certificate, and it leaves others unfinished.
+ * Returns whether a handshake error is expected from a browser. A browser without the CA aborts some
+ * handshakes even after its user has accepted the certificate, and lets others time out.
  */
 export function isExpectedOfBrowser({ message }: Error): boolean {
   return NOT_TRUSTED.test(message) || HANDSHAKE_TIMEOUT.test(message);

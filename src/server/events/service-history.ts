@@ -157,8 +157,8 @@ export class ServiceHistories {
     if (name === undefined) return;
     const service = servicePath(qualifyName(extractNamespaceRoot(path), name));
     if (this.#state.tree.stat(service) === undefined) return;
-    // Only the nodes that a write named are listed, not the descendants that it deleted with them
-    // or the parents that it created for them.
+    // Record only the target of a write: skip the descendants of a recursive delete, and the parents
+    // that were created implicitly.
     const parent = parentPath(path)!;
     if (CONFIG_PATH.test(toClientPath(parent)) && this.#state.tree.stat(parent) === undefined)
       return;
