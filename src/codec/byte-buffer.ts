@@ -22,7 +22,7 @@ const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Strings up to this length have a one-byte prefix, and a loop is faster than `TextEncoder`. */
 const SHORT_WRITE_TEXT_LENGTH = 127;
 /** Maximum string length for which decoding in a loop is faster than calling `TextDecoder`. */
-const SHORT_READ_TEXT_LENGTH = 32;
+const SHORT_READ_TEXT_LENGTH = 24;
 /** Up to this length, copying bytes in a loop is faster than `Uint8Array.set`. */
 const SHORT_COPY_LENGTH = 24;
 const TWO_32 = 0x1_0000_0000;
