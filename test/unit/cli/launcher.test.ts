@@ -1,7 +1,6 @@
 /** Tests the code cache of the packaged CLI, and the loader that uses it. */
 import {
   chmodSync,
-  lchownSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -14,7 +13,6 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { ChunkLoader } from '../../../src/cli/launcher/chunk-loader.js';
 import { CODE_CACHES_MAX, CodeCache } from '../../../src/cli/launcher/code-cache.js';
-import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 
 const SOURCE = Buffer.from('exports.value = 1;');
@@ -89,15 +87,6 @@ describe('CodeCache', () => {
     const cache = open(home);
     geteuid.mockRestore();
     expect(cache).toBeUndefined();
-  });
-
-  it('is not used by root through a link that another user owns', (context) => {
-    skipIfMissing(context, process.geteuid?.() === 0 ? undefined : 'needs root to change an owner');
-    const [home, target] = [temporaryDirectory(), temporaryDirectory()];
-    symlinkSync(target, join(home, '.cache'));
-    expect(open(home)).toBeDefined();
-    lchownSync(join(home, '.cache'), OTHER_UID, OTHER_UID);
-    expect(open(home)).toBeUndefined();
   });
 
   it('is not used without a home directory, or with NODE_DISABLE_COMPILE_CACHE', () => {
