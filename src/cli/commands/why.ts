@@ -3,7 +3,7 @@
  * cluster's record of recent deregistrations.
  */
 
-import { getStateSince } from '../../catalog/state-since.js';
+import { getFailingSince } from '../../catalog/state-since.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type {
   AuditView,
@@ -268,11 +268,12 @@ function describePresence(
   if (current === undefined) return `${name} is not registered.`;
   const { instance, changedTime, session } = current;
   const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
-  const since = getStateSince(instance, changedTime);
+  const since = getFailingSince(instance);
+  // A write does not date the state: the end of maintenance mode or of a drain leaves no timestamp.
   const sinceText =
-    since === 0
-      ? ''
-      : `, for at least ${describeAge(since, now)} (since ${describeTime(since, now)})`;
+    since === undefined
+      ? `, last written ${describeAge(changedTime, now)} ago (${describeTime(changedTime, now)})`
+      : `, failing for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const host = getHostName(instance);
   const location = formatAddress(instance) + (host === instance.address ? '' : ` on host ${host}`);
   const isDrainedByOperator = override?.action === 'drain' || drainedHost !== undefined;

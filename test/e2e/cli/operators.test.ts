@@ -222,7 +222,7 @@ describe('rollcall why', () => {
       return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
     }, 'the takeover');
     expect(redactExplanation(explanationLines.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
-      "web/replaced is registered: UP at 127.0.0.1:<port>, for at least <duration> (since <time>), revision <revision>; session <session>.
+      "web/replaced is registered: UP at 127.0.0.1:<port>, last written <duration> ago (<time>), revision <revision>; session <session>.
       It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took over its id.
       It kept its position in the join order."
     `);
@@ -290,7 +290,7 @@ describe('drain', () => {
       outputLines.find((line) => line.includes('DRAINING')),
     );
     expect(redactExplanation((await runForLines('why', 'web/here'))[0])).toMatchInlineSnapshot(
-      `"web/here is registered: DRAINING (set by an operator) at 127.0.0.1:<port>; its self-reported state is UP, for at least <duration> (since <time>), revision <revision>; session <session>."`,
+      `"web/here is registered: DRAINING (set by an operator) at 127.0.0.1:<port>; its self-reported state is UP, last written <duration> ago (<time>), revision <revision>; session <session>."`,
     );
     expect(redactExplanation((await runForLines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
       `"web/here undrained; it was drained by <operator>: "new disk", revision <revision>"`,

@@ -101,7 +101,7 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   ],
   [/^(\d) (?:of 3 )?members diagnosed(?:, without ([r\d, ]+))?: \d+ findings?$/, always],
   // Output of `rollcall why`.
-  [/^web\/here is registered: UP at 10\.0\.0\.7:80, for .*; no session\.$/, isOperational],
+  [/^web\/here is registered: UP at 10\.0\.0\.7:80, last written .*; no session\.$/, isOperational],
   [/^web\/gone is not registered\.$/, isOperational],
   [/^It left .*: .*(?:operator|hand|deregister|removed)/, isOperational],
   [

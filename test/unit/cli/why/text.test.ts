@@ -54,6 +54,16 @@ it('explains that an instance is DOWN because callers cannot reach its address',
   );
 });
 
+it.each([
+  ['UP', 'passing', ', last written 10s ago ('],
+  ['DOWN', 'critical', ', failing for 5s (since '],
+] as const)('dates the state %s only if a critical check proves it', (state, status, text) => {
+  const { instance: registered, ...rest } = registeredSince(NOW - 10_000, 5000)!;
+  const check = { id: 'c', name: 'c', kind: 'ttl', status, output: '', since: NOW - 5000 } as const;
+  const current = { ...rest, instance: { ...registered, state, checks: [check] } };
+  expect(describeWhy(makeWhyInput({ current }), NOW)[0]).toContain(text);
+});
+
 it('explains why a restored instance without a session is a suspect', () => {
   const { instance: registered, ...rest } = registeredSince(NOW, 5000)!;
   const restored = { ...registered, suspect: true, restored: true } as const;
@@ -145,7 +155,7 @@ describe('an instance that left', () => {
     const current = registeredSince(NOW - 191_000, 5320);
     const lines = describeWhy(makeWhyInput({ departures: [departure()], current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
-      `"web/a is registered: UP at 127.0.0.1:41873, for at least 3m11s (since 14:02:20), revision 5320; session 0x190."`,
+      `"web/a is registered: UP at 127.0.0.1:41873, last written 3m11s ago (14:02:20), revision 5320; session 0x190."`,
     );
     expect(lines.slice(1)).toMatchInlineSnapshot(`
       [
@@ -183,7 +193,7 @@ describe('an instance that left', () => {
     const lines = describeWhy(makeWhyInput({ departures: [lastDeparture], current }), NOW);
     expect(lines).toMatchInlineSnapshot(`
       [
-        "web/a is registered: UP at 127.0.0.1:41873, for at least 8m20s (since 13:57:11), revision 4000; session 0x190.",
+        "web/a is registered: UP at 127.0.0.1:41873, last written 8m20s ago (13:57:11), revision 4000; session 0x190.",
         "It was replaced 3m20s ago (14:02:11), revision 5312: another registration (at 10.0.0.6:8080) took over its id.",
         "It kept its position in the join order.",
         "Hint: two processes use the id a: if both should run, give each its own with --id.",
@@ -295,7 +305,7 @@ describe('operator overrides', () => {
     const current = registeredSince(NOW - 191_000, 5320);
     const lines = describeWhy(makeWhyInput({ override: override({ until: 0 }), current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
-      `"web/a is registered: DRAINING (set by an operator) at 127.0.0.1:41873; its self-reported state is UP, for at least 3m11s (since 14:02:20), revision 5320; session 0x190."`,
+      `"web/a is registered: DRAINING (set by an operator) at 127.0.0.1:41873; its self-reported state is UP, last written 3m11s ago (14:02:20), revision 5320; session 0x190."`,
     );
     expect(lines[1]).toContain('`rollcall undrain`');
   });
