@@ -72,6 +72,15 @@ export function disableBytecodeFlushing(): void {
 }
 
 /**
+ * Disables V8's allocation-site pretenuring. In a burst, requests wait for their commit long enough
+ * to look long-lived, and V8 would then allocate later ones in the old generation, where only a full
+ * collection frees them.
+ */
+export function disablePretenuring(): void {
+  setFlagsFromString('--no-allocation-site-pretenuring');
+}
+
+/**
  * Excludes all memory from core dumps of this process and its children, because the memory holds
  * keys and client data. On systems without `coredump_filter`, the service manager must disable core
  * dumps.

@@ -22,6 +22,7 @@ import { createLogger, type MemberLogger } from './logger.js';
 import {
   capConnectionsToFileLimit,
   disableBytecodeFlushing,
+  disablePretenuring,
   excludeMemoryFromCoreDumps,
   setHeapGrowth,
 } from './process-tuning.js';
@@ -147,6 +148,7 @@ async function serveUntilStopped(
 ): Promise<never> {
   printLine(formatReadyLine(options));
   setHeapGrowth();
+  disablePretenuring();
   if (options.backups !== undefined)
     void createBackupSchedule(member, options.backups, options.name, logger).run(stopSignal);
   const failure = await Promise.race([member.failed, waitForAbort(stopSignal)]);
