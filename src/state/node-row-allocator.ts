@@ -107,7 +107,8 @@ export function readStatField({ bytes, offset }: StoredRow, name: StatFieldName)
 
 /** Returns the encoded author of the row's data (`codec/author.ts`). */
 export function readAuthorBytes({ bytes, offset }: StoredRow): Uint8Array {
-  return readNodeAuthorAt(bytes, offset + LENGTHS_BYTES);
+  const start = offset + LENGTHS_BYTES;
+  return hasAuthorAt(bytes, start) ? readNodeAuthorAt(bytes, start) : NO_DATA;
 }
 
 /** Returns whether the row has an author, which means that the node has a value history. */

@@ -358,9 +358,10 @@ const NAMES_MAX = 3;
 const TOP_VALUES_MAX = 3;
 /**
  * In a group of more than BULK_CHANGE_SAMPLE_MAX instances that join or leave together, only one
- * further instance in this many is sampled for common attributes such as the zone.
+ * further instance in this many is sampled for common attributes such as the zone. It is prime, so
+ * that instances that alternate between zones are sampled from each.
  */
-const SAMPLING_INTERVAL = 16;
+const SAMPLING_INTERVAL = 61;
 
 type InstanceAttributes = { readonly [Name in AttributeName]?: string | undefined };
 

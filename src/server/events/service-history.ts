@@ -143,13 +143,16 @@ export class ServiceHistories {
     return root === ROOT ? 0 : (this.#state.tree.stat(root)?.createRevision ?? 0);
   }
 
-  #recordCount({ type, path, data }: TreeEvent, time: number): void {
+  #recordCount(event: TreeEvent, time: number): void {
+    const { type, path } = event;
     if (type !== 'created' && type !== 'deleted') return;
     const row = this.#getRow(parentPath(path)!, time);
     row.netChange += type === 'created' ? 1 : -1;
     if (type === 'deleted') return;
     addChange(row, 'joined', time);
-    sampleVersion(row, 'versions', path, data);
+    // Reading the data allocates, and most registrations of a burst are not sampled.
+    if (row.sampleCounts.versions < SERVICE_HISTORY_SAMPLES_MAX)
+      sampleVersion(row, 'versions', path, event.data);
   }
 
   #recordConfig({ type, path, revision }: TreeEvent, time: number): void {
