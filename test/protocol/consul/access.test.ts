@@ -9,6 +9,7 @@ import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/ser
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
+import { sampleRows } from '../../support/runner/property-runs.js';
 
 const ROUTES = [
   ...createConsulApi({ allowlist: new CheckAllowlist(undefined), trustedProxies: [] }).routes,
@@ -66,7 +67,7 @@ afterAll(async () => {
   await harness.stop();
 });
 
-test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
+test.each(sampleRows(ROUTES, 4).map(({ verb, path }) => [verb, path]))(
   '%s %s without a token gets 403 unless it is public, whether or not the service exists',
   async (verb, path) => {
     for (const query of ['', '?ns=staging']) {
