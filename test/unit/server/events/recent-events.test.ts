@@ -136,7 +136,8 @@ test('the attributes of a very large bulk change are computed from a sample', ()
   for (let i = 0; i < 3_000; i++) fixture.join('web', `${i}`, { zone: i < 2_000 ? 'a' : 'b' });
   const [joined] = fixture.bulkChanges();
   expect(joined!.count).toBe(3_000);
-  expect(joined!.sample).toBe(1_125);
+  // The first 1,000, then one in 61.
+  expect(joined!.sample).toBe(1_033);
 });
 
 test('a bulk change event ignores overlong attribute values and does not decode oversized instances', () => {
