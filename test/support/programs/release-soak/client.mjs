@@ -6,7 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, isRollcallError } from 'rollcall-client';
 
 const KEYS = 200;
-const VALUE_BYTES = 2_048;
+/** Fills the watch history (64 MiB) in 15 minutes, before the periods whose memory use is compared. */
+const VALUE_BYTES = 6_144;
 const PAUSE_MS = 50;
 
 const [mode, service, role] = process.argv.slice(2);
