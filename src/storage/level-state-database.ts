@@ -10,6 +10,7 @@ import type { BatchOperation, Level } from 'level';
 import { assert } from '../lib/assert.js';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
+import { type Compactable, Compactor } from './level/compactor.js';
 import { verifyLevelFiles } from './level/verify-checksums.js';
 import {
   type CheckpointMeta,
@@ -25,7 +26,7 @@ import {
   type WriteOptions,
 } from './state-database.js';
 
-type Database = Level<Uint8Array, Uint8Array>;
+type Database = Level<Uint8Array, Uint8Array> & Compactable;
 type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 const META_KEY = new Uint8Array(0);
@@ -77,7 +78,8 @@ async function openLevel(path: string, mode: 'create' | 'existing'): Promise<Dat
   const { Level } = await import('level');
   try {
     if (mode === 'existing') await verifyLevelFiles(path);
-    const database: Database = new Level(path, { keyEncoding: 'view', valueEncoding: 'view' });
+    const encodings = { keyEncoding: 'view', valueEncoding: 'view' };
+    const database = new Level<Uint8Array, Uint8Array>(path, encodings) as Database;
     // Disable compression, so that the verification at startup can parse the table blocks.
     await database.open({ createIfMissing: mode === 'create', compression: false });
     return database;
@@ -116,6 +118,7 @@ function rethrowAsStateDamage(error: unknown): never {
 
 class LevelStateDatabase implements StateDatabase {
   readonly #path: string;
+  readonly #compactor = new Compactor();
   #database: Database;
 
   constructor(path: string, database: Database) {
@@ -141,11 +144,15 @@ class LevelStateDatabase implements StateDatabase {
       fillCache: false,
     });
     try {
+      let bytes = 0;
       for (;;) {
         const rows = await iterator.nextv(SLICE_ROWS);
-        if (rows.length === 0) return;
+        if (rows.length === 0) break;
+        for (const row of rows) bytes += row[0].length + row[1].length;
         yield rows;
       }
+      // The size of the files would include deleted rows, and raise the limit at every restart.
+      this.#compactor.liveBytes = bytes;
     } catch (error) {
       rethrowAsStateDamage(error);
     } finally {
@@ -155,17 +162,20 @@ class LevelStateDatabase implements StateDatabase {
 
   async write(slices: RowSlices, { durable, meta }: WriteOptions): Promise<void> {
     const batch = this.#database.batch();
+    let hasDeletes = false;
     for await (const { puts, deletes } of slices) {
       for (const [key, value] of puts) {
         assert(key.length > 0, 'row key must not be empty');
         batch.put(key, value);
       }
       for (const key of deletes) batch.del(key);
+      hasDeletes ||= deletes.length > 0;
     }
     const isLarge = batch.length > SLICE_ROWS;
     if (meta !== undefined) batch.put(META_KEY, encodeStoredMeta(meta));
     await batch.write({ sync: durable });
     if (meta !== undefined && isLarge) await this.#triggerMemtableFlush(meta);
+    if (hasDeletes) void this.#compactor.maybeCompact(this.#database);
   }
 
   async settle(): Promise<void> {
