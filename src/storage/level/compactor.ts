@@ -3,7 +3,7 @@
  *
  * LevelDB's own compaction is not enough for tables that are queues, such as the value history. It
  * picks the files of a level in key order, so it can follow the newest keys indefinitely, and never
- * apply the deletions of the oldest to the levels below.
+ * compact the tombstones of the oldest keys into the levels that hold their values.
  */
 
 /** The methods that `level` has in Node.js, but omits from its types because browsers lack them. */
@@ -14,9 +14,9 @@ export interface Compactable {
 
 /** The range of all keys. Each begins with a table number, which is below 255. */
 const ALL_KEYS = [new Uint8Array(0), Uint8Array.of(0xff)] as const;
-/** Proportional growth keeps the cost of compaction per written byte constant. */
+/** The threshold is proportional to the live size, which bounds write amplification. */
 const GROWTH_FACTOR = 1.5;
-/** The size of level 0, which LevelDB compacts by itself. */
+/** The size at which LevelDB compacts level 0 by itself: four memtables of 4 MiB. */
 const LEVEL_0_BYTES = 16 * 1024 * 1024;
 
 export class Compactor {
