@@ -10,6 +10,14 @@ import { CpuQuota } from '../fault-injection/cpu-quota.js';
 import type { ProcessResult } from '../system/processes.js';
 
 const UNUSED_MAC = '02:00:00:00:00:01';
+/**
+ * Reads the names of namespaces until its input ends, then kills their processes and deletes them.
+ * The input also ends when the test process is killed, which runs no hooks.
+ */
+const CLEANUP_SCRIPT = `for name in $(cat); do
+  kill -KILL $(ip netns pids "$name")
+  ip netns del "$name" || status=1
+done; exit $status`;
 
 /**
  * Returns the reason why network namespaces cannot be used on this machine, or undefined if they
@@ -28,7 +36,12 @@ export function describeMissingNamespaceSupport(): string | undefined {
 
 export class Hosts {
   readonly #prefix: string;
-  readonly #names: string[] = [];
+  /** Detached, so that a signal to the process group of the test does not end it. */
+  readonly #cleanup = spawn('sh', ['-c', CLEANUP_SCRIPT], {
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
+  readonly #cleanupExit = once(this.#cleanup, 'exit');
   readonly #children: ChildProcess[] = [];
   readonly #cpuShareByHost = new Map<string, number>();
   readonly #cpuLimits: CpuQuota[] = [];
@@ -146,13 +159,15 @@ export class Hosts {
     );
     for (const child of this.#children) child.kill('SIGKILL');
     await Promise.all(exits);
+    this.#cleanup.stdin.end();
+    const [code] = await this.#cleanupExit;
     for (const share of this.#cpuLimits) share.close();
-    for (const name of this.#names) ip('netns', 'del', this.getNamespaceName(name));
+    if (code !== 0) throw new Error(`cannot delete ${this.#prefix}-*: see \`ip netns list\``);
   }
 
   #addNamespace(name: string): void {
     ip('netns', 'add', this.getNamespaceName(name));
-    this.#names.push(name);
+    this.#cleanup.stdin.write(`${this.getNamespaceName(name)}\n`);
   }
 
   /** Returns the name of a simulated machine's network namespace. */
