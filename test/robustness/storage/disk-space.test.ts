@@ -25,6 +25,7 @@ test.each([
   { name: 'in one run', perRun: CHECKPOINTS, hasBackups: false },
   { name: 'across frequent restarts', perRun: 16, hasBackups: false },
   { name: 'while a backup is always open', perRun: CHECKPOINTS, hasBackups: true },
+  { name: 'with both restarts and backups', perRun: 16, hasBackups: true },
 ])('the space of deleted rows is reclaimed $name', async ({ perRun, hasBackups }) => {
   const directory = temporaryDirectory();
   const databases = createLevelDatabases(directory);
