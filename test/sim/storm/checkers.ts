@@ -1,5 +1,6 @@
 /** The invariants of the `storm` scenario. Each checker is polled every `POLL_MS`. */
 import { encodeBody } from '../../../src/codec/command.js';
+import type { TreeEvent } from '../../../src/model/event.js';
 import { listEras } from '../checkers/steps.js';
 import { Machine } from '../clients/sdk/machine.js';
 import type { SimCluster } from '../interfaces.js';
@@ -61,13 +62,13 @@ export class RemovalChecker {
 
   /** Searches the committed log for nodes that were deleted, or became suspects, while alive. */
   final(clients: readonly StormClient[]): void {
-    const rollbacks = new Map(
-      clients.map((client) => [client.path, client.failedRegistrations ?? 0]),
-    );
-    const takeRollback = (path: string): boolean => {
-      const count = rollbacks.get(path) ?? 0;
-      rollbacks.set(path, count - 1);
-      return count > 0;
+    const clientsByPath = new Map(clients.map((client) => [client.path, { ...client }]));
+    // A client rolls back a failed registration by deregistering it, or by closing its session.
+    const takeRollback = ({ path, cause }: TreeEvent, revision: number): boolean => {
+      const client = clientsByPath.get(path);
+      if (!client?.failedRegistrations || (cause !== 'client' && cause !== 'close')) return false;
+      client.failedRegistrations--;
+      return revision < (client.confirmedIncarnation ?? Infinity);
     };
     const { batches, entries } = listEras(this.#cluster)[0]!.truth;
     const appliedAtMs = new Map(entries!.map(({ revision, appliedMs }) => [revision, appliedMs]));
@@ -76,7 +77,7 @@ export class RemovalChecker {
       return events
         .filter(({ type, cause }) => (type === 'deleted' && cause !== 'reap') || cause === 'loss')
         .filter(({ path }) => atMs < (this.#diedAtMs.get(path) ?? Infinity))
-        .filter(({ path, cause }) => cause !== 'client' || !takeRollback(path))
+        .filter((event) => !takeRollback(event, revision))
         .map(({ path, cause }) => `${path} at ${atMs.toFixed(0)} ms (${cause})`);
     });
     if (removals.length === 0) return;

@@ -27,6 +27,8 @@ export interface StormClient {
   readonly path: string;
   /** Number of `register` calls that failed. The client rolls back each one that was applied. */
   failedRegistrations?: number;
+  /** The incarnation that `register` returned, which is the revision of its write. */
+  confirmedIncarnation?: number;
   /** Returns whether the client itself considers its registration and its views up to date. */
   isHealthy(): boolean;
   /** Stops the client. With `vanish`, its connections are not closed. */
@@ -45,7 +47,10 @@ export function startSdkClient(cluster: SimCluster, index: number): StormClient 
     registration = await machine.client
       .register(service, target, { id: name })
       .catch(ignoreOperationalError);
-    if (registration !== undefined) return;
+    if (registration !== undefined) {
+      client.confirmedIncarnation = registration.instance.incarnation;
+      return;
+    }
     client.failedRegistrations!++;
     machine.process.after(RETRY_MS, register);
   };
