@@ -348,15 +348,16 @@ export class FaultCluster {
     return {
       target: `127.0.0.1:${port}`,
       to,
-      identifyPort: (sourcePort) => this.#findMemberByPort(sourcePort, to),
+      identifyPort: (sourcePort, proxyPort) => this.#findMemberByPort(sourcePort, proxyPort, to),
     };
   }
 
-  #findMemberByPort(port: number, to: string): string | undefined {
+  #findMemberByPort(port: number, proxyPort: number, to: string): string | undefined {
     const others = this.members.filter(({ name, pid }) => name !== to && pid !== undefined);
     const owner = findPortOwner(
       others.map(({ pid }) => pid!),
       port,
+      proxyPort,
     );
     return others.find(({ pid }) => pid === owner)?.name;
   }

@@ -19,7 +19,7 @@ export interface ListenOptions {
    * Returns the name of the peer that connects from a source port. If it returns undefined, the
    * connection is reset.
    */
-  readonly identifyPort: (port: number) => string | undefined;
+  readonly identifyPort: (port: number, proxyPort: number) => string | undefined;
 }
 
 interface Connection {
@@ -113,7 +113,10 @@ export class RigLinks {
 
   #accept(client: Socket, { target, to, identifyPort }: ListenOptions): void {
     client.on('error', () => {});
-    const from = client.remotePort === undefined ? undefined : identifyPort(client.remotePort);
+    const from =
+      client.remotePort === undefined
+        ? undefined
+        : identifyPort(client.remotePort, client.localPort!);
     if (from === undefined || this.#direction([from, to]).rule.isRefused === true) {
       client.resetAndDestroy();
       return;
