@@ -3,10 +3,12 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
 import { Script } from 'node:vm';
+import { crc32 } from 'node:zlib';
 import type { CodeCache } from './code-cache.js';
 
 interface Chunk {
-  readonly source: Buffer;
+  /** The CRC-32 of the source. Keeping the source itself would cost a member 2 MB. */
+  readonly sourceCrc: number;
   readonly script: Script;
   readonly module: { exports: unknown };
 }
@@ -37,19 +39,20 @@ export class ChunkLoader {
    */
   updateCache(): void {
     if (!this.#hasCacheMiss) return;
-    for (const [name, { source, script }] of this.#chunks)
-      this.#cache?.write(name, source, () => script.createCachedData());
+    for (const [name, { sourceCrc, script }] of this.#chunks)
+      this.#cache?.write(name, sourceCrc, () => script.createCachedData());
   }
 
   #load(name: string): Chunk {
     const filename = join(this.#dir, name);
     const source = readFileSync(filename);
-    const cachedData = this.#cache?.read(name, source);
+    const sourceCrc = crc32(source);
+    const cachedData = this.#cache?.read(name, sourceCrc);
     const wrapper = `(function (exports, require, module, __filename, __dirname) {${source}\n})`;
     const script = new Script(wrapper, { filename, cachedData });
     this.#hasCacheMiss ||= script.cachedDataRejected !== false;
     const module = { exports: {} };
-    const chunk = { source, script, module };
+    const chunk = { sourceCrc, script, module };
     // Register the chunk before it runs, because chunks may require each other.
     this.#chunks.set(name, chunk);
     try {

@@ -52,26 +52,26 @@ export class CodeCache {
     return dir === undefined ? undefined : new CodeCache(dir);
   }
 
-  /** Returns the code that was stored for exactly this source, unless its file is damaged. */
-  read(name: string, source: Buffer): Buffer | undefined {
+  /** Returns the code that was stored for the source with this CRC-32, unless its file is damaged. */
+  read(name: string, sourceCrc: number): Buffer | undefined {
     return attempt(() => {
       const file = readFileSync(this.#toPath(name));
       const code = file.subarray(CHECKSUM_BYTES);
-      return computeChecksum(source, code).equals(file.subarray(0, CHECKSUM_BYTES))
+      return computeChecksum(sourceCrc, code).equals(file.subarray(0, CHECKSUM_BYTES))
         ? code
         : undefined;
     });
   }
 
   /** Stores the code of a chunk. Concurrent readers see the old file or the new one. */
-  write(name: string, source: Buffer, serialize: () => Buffer): void {
+  write(name: string, sourceCrc: number, serialize: () => Buffer): void {
     // A member changes V8's flags as it runs, and other commands could not use its code.
     if (cachedDataVersionTag() !== this.#versionTag) return;
     const temporaryPath = `${this.#toPath(name)}.${process.pid}`;
     attempt(() => {
       if (mkdirSync(this.#dir, { recursive: true, mode: 0o700 })) evictOldest(dirname(this.#dir));
       const code = serialize();
-      const file = Buffer.concat([computeChecksum(source, code), code]);
+      const file = Buffer.concat([computeChecksum(sourceCrc, code), code]);
       writeFileSync(temporaryPath, file, { flag: 'wx', mode: 0o600 });
       renameSync(temporaryPath, this.#toPath(name));
     });
@@ -91,9 +91,9 @@ function attempt<Result>(action: () => Result): Result | undefined {
   }
 }
 
-function computeChecksum(source: Buffer, code: Buffer): Buffer {
+function computeChecksum(sourceCrc: number, code: Buffer): Buffer {
   const checksum = Buffer.alloc(CHECKSUM_BYTES);
-  checksum.writeUInt32BE(crc32(code, crc32(source)));
+  checksum.writeUInt32BE(crc32(code, sourceCrc));
   return checksum;
 }
 

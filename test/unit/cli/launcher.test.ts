@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { describe, expect, it, vi } from 'vitest';
 import { ChunkLoader } from '../../../src/cli/launcher/chunk-loader.js';
 import { CODE_CACHES_MAX, CodeCache } from '../../../src/cli/launcher/code-cache.js';
@@ -25,7 +26,7 @@ const open = (home: string, installDir = '/opt/rollcall') =>
 /** Returns a home directory whose cache has one entry, and the entry's directory. */
 function createPopulatedHome() {
   const home = temporaryDirectory();
-  open(home)!.write('a.js', SOURCE, () => CODE);
+  open(home)!.write('a.js', crc32(SOURCE), () => CODE);
   const parent = join(home, '.cache', 'rollcall', 'code');
   return { home, parent, dir: join(parent, readdirSync(parent)[0]!) };
 }
@@ -33,7 +34,7 @@ function createPopulatedHome() {
 describe('CodeCache', () => {
   it('returns the stored code, from files that only their owner can access', () => {
     const { home, dir } = createPopulatedHome();
-    expect(open(home)!.read('a.js', SOURCE)).toEqual(CODE);
+    expect(open(home)!.read('a.js', crc32(SOURCE))).toEqual(CODE);
     expect(readdirSync(dir)).toEqual(['a.js.cache']);
     expect(statSync(dir).mode & 0o777).toBe(0o700);
     expect(statSync(join(dir, 'a.js.cache')).mode & 0o777).toBe(0o600);
@@ -41,7 +42,7 @@ describe('CodeCache', () => {
 
   it('returns nothing for another source of the same length, which V8 would accept', () => {
     const { home } = createPopulatedHome();
-    expect(open(home)!.read('a.js', Buffer.from('exports.value = 2;'))).toBeUndefined();
+    expect(open(home)!.read('a.js', crc32('exports.value = 2;'))).toBeUndefined();
   });
 
   it('returns nothing for another version of Node.js', () => {
@@ -49,14 +50,14 @@ describe('CodeCache', () => {
     const version = vi.spyOn(process, 'version', 'get').mockReturnValue('v99.0.0');
     const cache = open(home)!;
     version.mockRestore();
-    expect(cache.read('a.js', SOURCE)).toBeUndefined();
+    expect(cache.read('a.js', crc32(SOURCE))).toBeUndefined();
   });
 
   it.each([0, 2, 10])('returns nothing from a file that was truncated to %i bytes', (length) => {
     const { home, dir } = createPopulatedHome();
     const path = join(dir, 'a.js.cache');
     writeFileSync(path, readFileSync(path).subarray(0, length));
-    expect(open(home)!.read('a.js', SOURCE)).toBeUndefined();
+    expect(open(home)!.read('a.js', crc32(SOURCE))).toBeUndefined();
   });
 
   it.each([
@@ -99,14 +100,14 @@ describe('CodeCache', () => {
     const home = temporaryDirectory();
     const cache = open(home)!;
     writeFileSync(join(home, '.cache'), 'not a directory');
-    cache.write('a.js', SOURCE, () => CODE);
-    expect(cache.read('a.js', SOURCE)).toBeUndefined();
+    cache.write('a.js', crc32(SOURCE), () => CODE);
+    expect(cache.read('a.js', crc32(SOURCE))).toBeUndefined();
   });
 
   it('keeps a limited number of installations', () => {
     const { home, parent } = createPopulatedHome();
     for (let i = 0; i < 2 * CODE_CACHES_MAX; i++)
-      open(home, `/opt/${i}`)!.write('a.js', SOURCE, () => CODE);
+      open(home, `/opt/${i}`)!.write('a.js', crc32(SOURCE), () => CODE);
     expect(readdirSync(parent)).toHaveLength(CODE_CACHES_MAX);
   });
 
@@ -120,7 +121,7 @@ describe('CodeCache', () => {
       utimesSync(join(target, name), 0, 0);
     }
     for (let i = 0; i < 2 * CODE_CACHES_MAX; i++)
-      open(home, `/opt/${i}`)!.write('a.js', SOURCE, () => CODE);
+      open(home, `/opt/${i}`)!.write('a.js', crc32(SOURCE), () => CODE);
     expect(readdirSync(target)).toEqual(expect.arrayContaining(names));
     expect(readdirSync(target)).toHaveLength(names.length + CODE_CACHES_MAX);
   });
