@@ -28,6 +28,7 @@ test('a backlog of abandoned connections does not cost a read of the socket tabl
   await Promise.all(backlog.map(({ socket }) => once(socket.destroy(), 'close')));
   for (const { localPort } of backlog)
     expect(findPortOwner([process.pid], localPort, port)).toBeUndefined();
+  expect(read).toHaveBeenCalled();
   // The kernel may omit a row if the table changes during the read, which costs another read.
   expect(read.mock.calls.length).toBeLessThan(5);
   expect(findPortOwner([process.pid], (await dial()).localPort, port)).toBe(process.pid);
