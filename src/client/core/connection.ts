@@ -90,6 +90,11 @@ export class Connection {
    */
   #pausedUntilMs = 0;
   #lastUsedAtMs: number;
+  /**
+   * When the timer last began to check the session and the watches. Every later deadline needs the
+   * timer, even if it has passed since: a timer may fire just before its deadline.
+   */
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
   #isAwaitingClusterCheck = false;
   /** If true, `close` leaves the session open. */
   isDetached = false;
@@ -543,6 +548,7 @@ export class Connection {
   #onTimer(wasProcessPaused: boolean, lateMs: number): void {
     if (this.endError !== undefined) return;
     const nowMs = this.#time.nowMs();
+    this.#checkedAtMs = nowMs;
     // Do not time out calls right after a process pause, because their responses may be buffered
     // but unread. The timer fires again immediately, after they are read.
     if (!wasProcessPaused) this.#outbox.expire(nowMs, this.#createTimeoutError);
@@ -594,11 +600,11 @@ export class Connection {
     if (this.#stream.canSend) deadlines.push(sessionManager.touchDueMs);
     // The session's next state change must be timed exactly: once the session timeout passes, the
     // leader may expire the session and release its locks.
-    deadlines.push(sessionManager.nextStateChangeMs(nowMs));
+    deadlines.push(sessionManager.nextStateChangeMs(this.#checkedAtMs));
     if (nowMs < this.#pausedUntilMs) deadlines.push(this.#pausedUntilMs);
     if (this.#stream.isOpen && !isInUse) deadlines.push(this.#lastUsedAtMs + IDLE_TIMEOUT_MS);
     const { staleAtMs } = this.#stream.activity;
-    if (this.#expectsBookmarks && nowMs < staleAtMs) deadlines.push(staleAtMs);
+    if (this.#expectsBookmarks && this.#checkedAtMs < staleAtMs) deadlines.push(staleAtMs);
     this.#timer.fireBy(Math.min(...deadlines));
   }
 }

@@ -184,10 +184,11 @@ export class SessionStateTracker {
     return this.state;
   }
 
-  nextDueMs(nowMs: number): number {
-    if (this.timing.isForRegistrations === true && this.mayHaveExpired(nowMs))
+  /** Returns the first deadline after `checkedAtMs`, the time of the last `tick`. */
+  nextDueMs(checkedAtMs: number): number {
+    if (this.timing.isForRegistrations === true && this.mayHaveExpired(checkedAtMs))
       return Number.POSITIVE_INFINITY;
-    return nowMs < this.#suspendAtMs ? this.#suspendAtMs : this.#lostAtMs;
+    return checkedAtMs < this.#suspendAtMs ? this.#suspendAtMs : this.#lostAtMs;
   }
 
   get #shortestTimeoutMs(): number {
@@ -469,9 +470,9 @@ export class SessionManager {
     return this.isAttached && this.#tracker?.hasPendingTouch === true;
   }
 
-  /** Returns the next time at which the session's state can change through the clock alone. */
-  nextStateChangeMs(nowMs: number): number {
-    return this.#tracker?.nextDueMs(nowMs) ?? Number.POSITIVE_INFINITY;
+  /** Returns the first time after `checkedAtMs` at which the clock alone can change the state. */
+  nextStateChangeMs(checkedAtMs: number): number {
+    return this.#tracker?.nextDueMs(checkedAtMs) ?? Number.POSITIVE_INFINITY;
   }
 
   /**

@@ -23,6 +23,7 @@ interface SetupOptions
   readonly log?: ClientLogger;
   readonly learnMembers?: boolean;
   readonly random?: Random;
+  readonly time?: TestTime;
 }
 
 export function setUp({
@@ -31,10 +32,10 @@ export function setUp({
   log = NOOP_LOGGER,
   learnMembers = false,
   random = firstChoice,
+  time = new TestTime(),
   ...options
 }: SetupOptions = {}) {
   const cluster = new FakeCluster(endpoints);
-  const time = new TestTime();
   const clientState = new MemberConnections({
     endpoints: new Endpoints(endpoints, random),
     open: cluster.open,
