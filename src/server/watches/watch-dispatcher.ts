@@ -23,11 +23,13 @@ import type { WatchScope, WatchStart } from '../member-api.js';
 import { canWatchAsRegistrant, redactNode, WatchAclFilter } from './acl-filter.js';
 import { ManagedInstanceFeed } from './managed-instance-feed.js';
 import {
+  addToChannel,
   BEFORE_ALL_HISTORY,
   type Channel,
   type EventTarget,
   markCaughtUp,
   markLagging,
+  removeFromChannel,
   type Subscriber,
   type Watch,
 } from './watch-types.js';
@@ -100,7 +102,7 @@ export class WatchHub {
       position: undefined,
       scan: undefined,
     };
-    channel.watches.add(watch);
+    addToChannel(watch);
     subscriber.watches.set(watch.id, watch);
     this.#adjustCounts(watch, 1);
     const { start } = request;
@@ -113,10 +115,8 @@ export class WatchHub {
     if (watch === undefined) return;
     subscriber.watches.delete(id);
     markCaughtUp(watch);
-    const { channel } = watch;
     this.#adjustCounts(watch, -1);
-    channel.watches.delete(watch);
-    if (channel.watches.size === 0) this.#channels.delete(channel);
+    if (removeFromChannel(watch) === 0) this.#channels.delete(watch.channel);
   }
 
   stopAll(subscriber: Subscriber): void {
@@ -164,7 +164,7 @@ export class WatchHub {
   #getOrCreateChannel({ path, scope }: WatchStart): Channel {
     const existingChannel = this.#channels.get(scope, path);
     if (existingChannel !== undefined) return existingChannel;
-    const channel: Channel = { path, scope, watches: new Set(), pending: undefined };
+    const channel: Channel = { path, scope, watches: [], pending: undefined };
     this.#channels.add(channel);
     return channel;
   }

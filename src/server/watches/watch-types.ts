@@ -66,7 +66,11 @@ export interface EventTarget {
 
 /** The group of all watches with the same path and scope. */
 export interface Channel extends EventTarget {
-  readonly watches: Set<Watch>;
+  /**
+   * An array until a second watch is added. Every registration watches its own node, and a set of
+   * one watch takes three times the memory.
+   */
+  watches: readonly [] | readonly [Watch] | Set<Watch>;
 }
 
 export interface Watch {
@@ -118,4 +122,22 @@ export function isResumedWatch(
   request: ReadRequest | WatchStart,
 ): request is WatchStart & { readonly start: Revision } {
   return request.type === 'watch' && typeof request.start === 'number';
+}
+
+export function addToChannel(watch: Watch): void {
+  const { channel } = watch;
+  const { watches } = channel;
+  if (watches instanceof Set) watches.add(watch);
+  else channel.watches = watches.length === 0 ? [watch] : new Set([...watches, watch]);
+}
+
+/** Returns the number of watches that remain in the channel. */
+export function removeFromChannel(watch: Watch): number {
+  const { channel } = watch;
+  if (!(channel.watches instanceof Set)) {
+    channel.watches = [];
+    return 0;
+  }
+  channel.watches.delete(watch);
+  return channel.watches.size;
 }
