@@ -110,13 +110,14 @@ export const MEMBER_OPERATIONS: MemberOperations<
   Members: {
     requires: 'anyRole',
     handle: (_, { service }) => {
-      const { uptimeMs } = service.status();
       const members = service.members().map((member) => {
         const { status, reachable, silentMs, configuredAddress, isVoter: voter } = member;
         const role = reachable || status.role === 'fenced' ? status.role : 'unreachable';
-        const unreachableMs = reachable ? 0 : Math.round(Math.min(silentMs, uptimeMs));
+        const unreachableMs = reachable
+          ? 0
+          : Math.round(Math.min(silentMs, service.status().uptimeMs));
         const address = status.clientAddress;
-        return { ...status, address, role, configuredAddress, voter, unreachableMs };
+        return { address, configuredAddress, voter, unreachableMs, ...status, role };
       });
       return { members };
     },

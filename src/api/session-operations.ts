@@ -77,7 +77,7 @@ const openSessionOperation: Operation<wire.OpenSessionRequest, wire.OpenSessionR
   toResponse: (delivery, parsed: ParsedRegistration) => {
     const registered = delivery.type === 'outcome' ? delivery.registered : undefined;
     const register = registered && toRegisterResponse(parsed, registered, delivery.revision);
-    return { ...toAttachedResponse(delivery), register };
+    return { register, ...toAttachedResponse(delivery) };
   },
 };
 

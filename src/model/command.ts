@@ -471,12 +471,12 @@ export interface Envelope {
   /** The sender's identities, each as "scheme:id". Empty for an anonymous client. */
   readonly identities: readonly string[];
   /** The namespace of the paths and services in the body. Absent for the default namespace. */
-  readonly namespace?: string;
+  readonly namespace?: string | undefined;
   /**
    * If set, the command behaves as if instances whose session timed out (suspects) did not exist,
    * although their nodes are still in the tree.
    */
-  readonly hidesSuspects?: true;
+  readonly hidesSuspects?: true | undefined;
 }
 
 export interface Command {

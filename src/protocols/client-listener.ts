@@ -80,7 +80,7 @@ export async function listenForClients(
         connections.markAuthorized(connection, identities, () =>
           service.access.isOperator(identities),
         );
-      onConnection({ ...acceptedConnection, keep });
+      onConnection({ keep, ...acceptedConnection });
     },
   });
   const accept = (socket: Socket): void => {

@@ -136,12 +136,10 @@ export class Core {
     const { self, tuning, describeSelf } = this.#options;
     const { term, commitIndex } = this.raft;
     return {
-      ...describeSelf(),
       type: 'status',
       time: this.parts.clocks.now(),
       wallMs: Math.max(0, Math.floor(this.#options.clock.wallMs())),
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
-      ...this.parts.disks.own,
       hasClients: this.parts.clients.connections.size > 0,
       sessionStreams: this.parts.clients.ticker.sessionStreams,
       isOverloaded: this.parts.overload.isOverloaded,
@@ -152,6 +150,8 @@ export class Core {
       maxSupportedVersion: tuning.maxSupportedVersion,
       slowReaders: this.parts.readers.toStatusEntries(),
       callCounts: this.parts.clients.callCounts.shared,
+      ...describeSelf(),
+      ...this.parts.disks.own,
     };
   }
 

@@ -276,7 +276,7 @@ export class SessionTable {
 }
 
 function secretKey(secretHash: Uint8Array): string {
-  return String.fromCharCode(...secretHash);
+  return Reflect.apply(String.fromCharCode, undefined, secretHash);
 }
 
 /**

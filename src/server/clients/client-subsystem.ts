@@ -114,7 +114,7 @@ export function createClientSubsystem(
     host,
     attach(options: AttachOptions, sink: Sink): ClientConnection {
       const openedAtMs = clock.nowMs();
-      const connection = new ClientConnection({ ...options, openedAtMs }, sink, host);
+      const connection = new ClientConnection({ openedAtMs, ...options }, sink, host);
       connections.add(connection);
       ticker.onConnect(connection, openedAtMs);
       return connection;

@@ -282,7 +282,7 @@ export class RequestAdmission {
     if (slot === undefined) return;
     slot.watchesInstance = request.watchesInstance === true;
     const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
-    const sender = { ...noSession, kind: body.kind, ...toSenderIdentity(connection.binding) };
+    const sender = { kind: body.kind, ...noSession, ...toSenderIdentity(connection.binding) };
     handshakes.add(kind, slot, () => writeAdmission.add(sender, encodeBody(body), slot));
   }
 
