@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { RESTORED_SESSION_MS } from '../../../src/model/limits.js';
+import { RESTORED_SESSION_MS, SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import { REGION_EXPIRY_MS } from '../../../src/model/regions.js';
 import { SERVICE_COPIES_MAX } from '../../../src/regions/limits.js';
 import { poll, startPair, TestRegion } from '../../support/regions/region.js';
@@ -239,4 +239,13 @@ test('a server that drains in west waits for the polling clients of a failed-ove
   expect(getDrainWaitMs()).toBeLessThan(5_000);
   await east.remove('web', 'e1');
   await poll(getDrainWaitMs).toBeGreaterThan(5_000);
+});
+
+test("a test region accepts a write however far its clock has skipped ahead of its client's", async () => {
+  const east = await TestRegion.start('east');
+  for (let i = 0; i < 12; i++) {
+    await east.time.advance(SESSION_TIMEOUT_MS_DEFAULT + 25 * (i - 4));
+    await east.add('web', `e${i}`);
+  }
+  expect(await east.list('')).toHaveLength(12);
 });

@@ -20,6 +20,7 @@ import { connectToRegion } from '../../../src/regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../../src/regions/importer.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
+import { extendImplicitSessions } from '../client/implicit-sessions.js';
 import { freePorts } from '../network/ports.js';
 import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
@@ -58,6 +59,7 @@ export class TestRegion {
 
   static async start(name: string): Promise<TestRegion> {
     const region = new TestRegion(name, await mkdtemp(join(tmpdir(), 'rollcall-test-')));
+    onTestFinished(extendImplicitSessions());
     await region.boot();
     onTestFinished(async () => {
       for (const wan of region.#wans.values()) wan.close();
