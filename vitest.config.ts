@@ -21,6 +21,12 @@ const SOURCES = isBuilt && {
   server: { deps: { external: [/\/dist\//] } },
 };
 
+/**
+ * Makes V8 optimize only very hot functions, which saves a tenth of the CPU time of short tests.
+ * Later versions of Node.js do not have this flag.
+ */
+const SHORT_TEST_FLAGS = process.version.startsWith('v20.') ? ['--interrupt-budget=1000000'] : [];
+
 function project(folder: keyof typeof FOLDERS, seed: number) {
   const rules = FOLDERS[folder];
   const isSlow = rules.processes && rules.realTime;
@@ -31,6 +37,7 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
     setupFiles: rules.processes ? [] : ['test/support/runner/tier-setup.ts'],
     provide: { folder, seed },
     isolate: rules.processes,
+    execArgv: seed === FIXED_SEED ? SHORT_TEST_FLAGS : [],
     // Retry only under scripts/test.mjs, whose report checks and prints every retry.
     retry: isBuilt && rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
     // In-process tests often wait for a disk or a timer, so they can use more workers. Slow tests

@@ -26,16 +26,20 @@ export function commentLinesOf(source: string): boolean[] {
 function maskText(source: string, filler: string): string {
   let code = '';
   let i = 0;
-  while (i < source.length) {
+  for (const { index } of source.matchAll(/['"`/]/g)) {
+    if (index < i) continue;
+    code += source.slice(i, index);
+    i = index;
     const end = findNonCodeEnd(source, i, code);
     if (end === undefined) code += source[i++];
     else {
       const text = source.slice(i, end);
-      code += text.replace(/[^\n]/g, /^\/[/*]/.test(text) ? ' ' : filler);
+      const mask = /^\/[/*]/.test(text) ? ' ' : filler;
+      code += text.replace(/[^\n]+/g, ({ length }) => mask.repeat(length));
       i = end;
     }
   }
-  return code;
+  return code + source.slice(i);
 }
 
 /**
@@ -139,11 +143,12 @@ const NOT_A_FUNCTION = /^\s*(?:\}\s*)?(?:if|else|for|while|switch|catch|do|with|
 /** Finds multi-line functions, each spanning from its first line to its closing brace. */
 export function findFunctions(source: string): FunctionSpan[] {
   const lines = stripCommentsAndStrings(source).split('\n');
+  const sourceLines = source.split('\n');
   return lines.flatMap((line, i) => {
     const text = line.trimEnd();
     if (NOT_A_FUNCTION.test(text) || !(FUNCTION_KEYWORD.test(text) || METHOD.test(text))) return [];
     const end = findClosingLine(lines, i);
-    return [{ line: i + 1, length: end - i + 1, text: source.split('\n')[i]!.trim() }];
+    return [{ line: i + 1, length: end - i + 1, text: sourceLines[i]!.trim() }];
   });
 }
 

@@ -12,7 +12,7 @@ import { sampleRows } from '../../support/runner/property-runs.js';
 /** A seed with few servers, whose first operations come early. */
 const SMALL_SEED = 10;
 
-test.for(sampleRows(readRegressions(), 18))('%s', async ([, scenario]) => {
+test.for(sampleRows(readRegressions(), 64))('%s', async ([, scenario]) => {
   const { violations, cluster } = await runScenario(scenario);
   expect(violations.map(describeViolation), describeScenario(scenario).join('\n')).toEqual([]);
   expect(cluster.world.counts.get('inspections')).toBeGreaterThan(0);
