@@ -2,8 +2,8 @@
  * Bundles the compiled CLI into dist/command and the library entry points into dist/library,
  * reducing hundreds of modules to a few files. Resolving and loading separate modules took a
  * quarter of a member's startup time, and their import and export names made up a tenth of the
- * package. Dependencies stay external, so that they can be updated independently, except those that
- * the CLI loads for every command.
+ * package. Dependencies stay external, so that they can be updated independently, except for
+ * `BUNDLED_PACKAGES`.
  */
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
@@ -27,10 +27,11 @@ const CLI_ENTRY_POINTS = {
 
 /**
  * Packages that are bundled into the CLI, with their dependencies: commander and the gRPC stack.
- * Loading their 120 files took a quarter of the time of a command.
+ * Loading their 120 files took a quarter of the time of a command. valibot is one large file, of
+ * which tree shaking leaves a member a small part.
  */
 const BUNDLED_PACKAGES =
-  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase)(\/|$)/;
+  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase|valibot)(\/|$)/;
 
 /** Matches the pure modules, which import no package and which a member needs nearly all of. */
 const CORE_MODULE_PATTERN =
@@ -94,7 +95,8 @@ function isExternalToCli(name, importer = '') {
 
 /**
  * Returns a plugin and the chunk groups that it fills from the import graph. Help loads `startup` and
- * `model`, a client command also `sdk`, and a member also `core`. Other modules get small chunks.
+ * `model`, a client command also `rpc` and `sdk`, and a member `rpc` and `core`. Other modules get
+ * small chunks.
  */
 function createCliChunks() {
   let startup, commands, sdk;
@@ -112,6 +114,7 @@ function createCliChunks() {
   }
   const groups = [
     { name: 'startup', test: (id) => startup.has(id) || (commands.has(id) && sdk.has(id)) },
+    { name: 'rpc', test: (id) => sdk.has(id) && !id.startsWith(join(root, 'dist', 'client')) },
     { name: 'sdk', test: (id) => sdk.has(id) },
     { name: 'model', test: (id) => CORE_MODULE_PATTERN.test(id) && commands.has(id) },
     { name: 'core', test: CORE_MODULE_PATTERN },

@@ -3,6 +3,7 @@
  * use" in docs/reference/performance.md.
  */
 import { writeFileSync } from 'node:fs';
+import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { readSystemLimit } from '../../server/diagnostics/process-limits.js';
 import { DESCRIPTORS_RESERVED } from '../limits.js';
@@ -61,6 +62,25 @@ export function setHeapGrowth(): void {
   const liveBytes = oldSpaces.reduce((sum, space) => sum + space.space_used_size, 0);
   setFlagsFromString(`--heap-growing-percent=${computeHeapGrowthPercent(liveBytes)}`);
   fullCollections.register({}, undefined);
+}
+
+/** The young generation consists of two semi-spaces. V8's limit is up to 64 MiB on Node.js 24. */
+export const SEMI_SPACE_BYTES_MAX = 8 * 1024 * 1024;
+
+/**
+ * Limits V8's young generation. V8 doubles it whenever many objects have survived, but those of a
+ * member are mostly nodes and connections, which survive at any size. `--max-semi-space-size` has no
+ * effect in a running process, so this sets the growth factor after each collection.
+ */
+export function limitYoungGeneration(): void {
+  let currentFactor: number | undefined;
+  new PerformanceObserver(() => {
+    const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')!;
+    const capacity = space.space_used_size + space.space_available_size;
+    const factor = 2 * capacity <= SEMI_SPACE_BYTES_MAX ? 2 : 1;
+    if (factor !== currentFactor) setFlagsFromString(`--semi-space-growth-factor=${factor}`);
+    currentFactor = factor;
+  }).observe({ type: 'gc' });
 }
 
 /**

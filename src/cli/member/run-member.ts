@@ -8,7 +8,6 @@ import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
-import { connectToRegion } from '../../regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../regions/importer.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
 import { startProbes } from '../../server/probes/start-probes.js';
@@ -24,6 +23,7 @@ import {
   disableBytecodeFlushing,
   disablePretenuring,
   excludeMemoryFromCoreDumps,
+  limitYoungGeneration,
   setHeapGrowth,
 } from './process-tuning.js';
 import { openDataDir, toStartFailure } from './start-failure.js';
@@ -43,6 +43,7 @@ const CONNECTION_CAP_LOG_RATIO = 0.9;
 export async function runMember(flags: ServeFlags): Promise<void> {
   excludeMemoryFromCoreDumps();
   disableBytecodeFlushing();
+  limitYoungGeneration();
   const { options, isListenExplicit } = await loadMemberOptions(flags);
   const logger = createLogger(options);
   // Install the signal handlers before writing any file, because another process may signal the
@@ -90,8 +91,8 @@ async function buildMemberConfig(
   logger: MemberLogger,
   signal: AbortSignal,
 ): Promise<MemberConfig> {
-  const { protocols, region, regionsDir } = options;
-  const connect = (target: RemoteTarget) => connectToRegion(target, regionsDir);
+  const { protocols, region } = options;
+  const connect = await createRegionConnector(options);
   return {
     ...options,
     peerListen: protocols.peer!.listen,
@@ -106,6 +107,16 @@ async function buildMemberConfig(
     protocols: await loadProtocols(options),
     tasks: [startProbes, (context) => startImporter(context, { region, connect })],
   };
+}
+
+/**
+ * Only links need the SDK. A member that is configured for regions loads it at startup, because an
+ * upgrade may have replaced the package's files by the time it becomes the leader.
+ */
+async function createRegionConnector({ region, regionsDir }: MemberOptions) {
+  const load = () => import('../../regions/connect.js');
+  if (region !== undefined || regionsDir !== undefined) await load();
+  return async (target: RemoteTarget) => (await load()).connectToRegion(target, regionsDir);
 }
 
 /**
