@@ -68,6 +68,14 @@ export function setHeapGrowth(): void {
 export const SEMI_SPACE_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
+ * Keeps V8's young generation at its size until `limitYoungGeneration` is called. Nearly all objects
+ * of a member's startup survive, which would otherwise give an idle member the size of a busy one.
+ */
+export function suspendYoungGenerationGrowth(): void {
+  setFlagsFromString('--semi-space-growth-factor=1');
+}
+
+/**
  * Limits V8's young generation. V8 doubles it whenever many objects have survived, but those of a
  * member are mostly nodes and connections, which survive at any size. `--max-semi-space-size` has no
  * effect in a running process, so this sets the growth factor after each collection.

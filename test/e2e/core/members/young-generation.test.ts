@@ -10,8 +10,11 @@ const MODULE_URL = new URL('../../../../dist/cli/member/process-tuning.js', impo
 async function measurePeakBytes(isLimited: boolean): Promise<number> {
   const program = `
     import { getHeapSpaceStatistics } from 'node:v8';
-    import { limitYoungGeneration } from ${JSON.stringify(MODULE_URL)};
-    if (${isLimited}) limitYoungGeneration();
+    import * as tuning from ${JSON.stringify(MODULE_URL)};
+    if (${isLimited}) {
+      tuning.suspendYoungGenerationGrowth();
+      tuning.limitYoungGeneration();
+    }
     globalThis.retained = [];
     let peakBytes = 0;
     for (let round = 0; round < 400; round++) {
@@ -28,8 +31,9 @@ async function measurePeakBytes(isLimited: boolean): Promise<number> {
 }
 
 test('the young generation grows up to its limit, and no further', async () => {
-  expect(await measurePeakBytes(false)).toBeGreaterThan(2 * SEMI_SPACE_BYTES_MAX);
+  expect(await measurePeakBytes(false)).toBeGreaterThan(3 * SEMI_SPACE_BYTES_MAX);
   const peakBytes = await measurePeakBytes(true);
   expect(peakBytes).toBeGreaterThan(SEMI_SPACE_BYTES_MAX);
-  expect(peakBytes).toBeLessThanOrEqual(2 * SEMI_SPACE_BYTES_MAX);
+  // Node.js 24 keeps some pages in addition to the two semi-spaces.
+  expect(peakBytes).toBeLessThan(3 * SEMI_SPACE_BYTES_MAX);
 });
