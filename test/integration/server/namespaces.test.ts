@@ -13,8 +13,8 @@ import {
   clientActionArbitrary,
   normalizeDeliveries,
   performAction,
-} from './namespace-actions.js';
-import { SingleMemberCluster, type TestClient } from './support.js';
+} from '../../unit/server/namespace-actions.js';
+import { SingleMemberCluster, type TestClient } from '../../unit/server/support.js';
 
 const AUDIT_INFO = { actor: 'ann', reason: '' };
 const createNamespace = (name: string) =>

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { create, set } from '../../support/state/driver.js';
-import { SingleMemberCluster, type TestClient } from './support.js';
+import { SingleMemberCluster, type TestClient } from '../../unit/server/support.js';
 
 const LARGE_VALUE = 'x'.repeat(900_000);
 

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import type { Core } from '../../../src/server/member-core.js';
 import { create } from '../../support/state/driver.js';
-import { TestClient } from './support.js';
-import { ThreeMemberCluster } from './three-member-cluster.js';
+import { TestClient } from '../../unit/server/support.js';
+import { ThreeMemberCluster } from '../../unit/server/three-member-cluster.js';
 
 function openStream(core: Core): TestClient {
   const client = new TestClient();

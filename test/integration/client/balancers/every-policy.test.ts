@@ -18,7 +18,7 @@ import {
   seededRandom,
   weightedPicks,
   zScore,
-} from './support.js';
+} from '../../../unit/client/balancers/support.js';
 
 const largePickList = equalWeightPicks(20_000);
 const names = POLICY_NAMES;

@@ -11,7 +11,7 @@ import { Tree } from '../../../src/state/state-machine.js';
 import { eventWith } from '../../support/builders/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
 import { customCheck, managed } from '../../support/state/managed.js';
-import { anyWideScript } from './script-generators.js';
+import { anyWideScript } from '../../unit/state/script-generators.js';
 
 const matchAll = () => true;
 const matchPrefix = (prefix: string) => (event: TreeEvent) => event.path.startsWith(prefix);

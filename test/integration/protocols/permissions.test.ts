@@ -21,7 +21,6 @@ import {
 } from '../../support/protocols/permissions/table.js';
 import { ZOOKEEPER_OPERATIONS } from '../../support/protocols/permissions/zookeeper.js';
 import { auth, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
-import { sampleRows } from '../../support/runner/property-runs.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const BUILT_IN_ROLES: readonly Grant[] = ['admin', 'operator', 'service', 'caller'];
@@ -140,7 +139,7 @@ test('the permission table has a column for every grant and a row for every atte
   expect(rows.slice(1).map(([operation]) => operation)).toEqual(operations);
 });
 
-test.each(sampleRows(rows.slice(1), 4))(
+test.each(rows.slice(1))(
   '%s: is allowed for exactly the grants listed in the permission table',
   async (operation, expected) => {
     const result = await Promise.all(GRANTS.map((grant) => attemptOperation(operation, grant)));

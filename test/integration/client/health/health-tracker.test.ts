@@ -17,7 +17,7 @@ import {
   makeReplacement,
   recordCall,
   recordFailures,
-} from './fixtures.js';
+} from '../../../unit/client/health/fixtures.js';
 
 const OPENS_AT_ONCE = { ...BREAKER_OPTIONS, consecutiveFailures: 1, minCalls: 1_000_000 };
 

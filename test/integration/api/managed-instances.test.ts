@@ -22,7 +22,7 @@ import {
   ttlCheck,
 } from '../../support/state/managed.js';
 import { roleBinding, setRule } from '../../support/state/rbac-driver.js';
-import { SELF, SingleMemberCluster } from '../server/support.js';
+import { SELF, SingleMemberCluster } from '../../unit/server/support.js';
 
 const TTL_MS = 3_000;
 const REF = { service: 'web', id: 'a' };

@@ -21,13 +21,12 @@ import {
   toRolloutFields,
   toSplitReports,
 } from '../../support/builders/rollouts.js';
-import { sampleRows } from '../../support/runner/property-runs.js';
 import {
   CORRECT_SCENARIOS,
   FAULTY_SCENARIOS,
   simulate,
 } from '../../support/simulation/rollout-model.js';
-import { seededRandom } from '../client/balancers/support.js';
+import { seededRandom } from '../../unit/client/balancers/support.js';
 
 const NO_CALLS: CallCounts = { requests: 0, failures: 0 };
 
@@ -314,7 +313,7 @@ function simulateRollout(failureRates: FailureRates, draw: RandomSource): Rollou
   return rollout.state;
 }
 
-test.each(sampleRows([0.001, 0.01], 2))(
+test.each([0.001, 0.01])(
   'at most 10 of 5000 rollouts are rolled back when both versions have the failure rate %d',
   (failureRate) => {
     const random = seededRandom();
@@ -332,7 +331,7 @@ test.each(sampleRows([0.001, 0.01], 2))(
 
 // This is a short run of the rollout simulation. `node test/tools/drill.mjs simulation/rollouts`
 // runs it at full length.
-test.each(sampleRows(CORRECT_SCENARIOS, 3))(
+test.each(CORRECT_SCENARIOS)(
   'a simulated rollout of a correct version (%s) is not rolled back',
   (scenario) => {
     const { promoted, rolledBack } = simulate(scenario, 10, 1);
@@ -341,7 +340,7 @@ test.each(sampleRows(CORRECT_SCENARIOS, 3))(
   },
 );
 
-test.each(sampleRows(FAULTY_SCENARIOS, 3))(
+test.each(FAULTY_SCENARIOS)(
   'a simulated rollout of a faulty version (%s) is rolled back',
   (scenario) => {
     expect(simulate(scenario, 10, 1).rolledBack).toBe(10);

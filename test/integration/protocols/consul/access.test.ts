@@ -3,13 +3,12 @@
  * required permission.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CheckAllowlist } from '../../../src/health/allowlist.js';
-import { createConsulApi, startConsulServer } from '../../../src/protocols/consul/server.js';
-import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { connect } from '../../support/client/connect.js';
-import { Harness } from '../../support/protocols/grpc/harness.js';
-import { sendRaw } from '../../support/protocols/http/raw-request.js';
-import { sampleRows } from '../../support/runner/property-runs.js';
+import { CheckAllowlist } from '../../../../src/health/allowlist.js';
+import { createConsulApi, startConsulServer } from '../../../../src/protocols/consul/server.js';
+import { EUREKA_API, startEurekaServer } from '../../../../src/protocols/eureka/server.js';
+import { connect } from '../../../support/client/connect.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+import { sendRaw } from '../../../support/protocols/http/raw-request.js';
 
 const ROUTES = [
   ...createConsulApi({ allowlist: new CheckAllowlist(undefined), trustedProxies: [] }).routes,
@@ -67,7 +66,7 @@ afterAll(async () => {
   await harness.stop();
 });
 
-test.each(sampleRows(ROUTES, 4).map(({ verb, path }) => [verb, path]))(
+test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
   '%s %s without a token gets 403 unless it is public, whether or not the service exists',
   async (verb, path) => {
     for (const query of ['', '?ns=staging']) {

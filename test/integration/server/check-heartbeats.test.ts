@@ -15,8 +15,8 @@ import {
   registerManaged,
   TTL_MS,
 } from '../../support/state/managed-instances.js';
-import { SingleMemberCluster } from './support.js';
-import { ThreeMemberCluster } from './three-member-cluster.js';
+import { SingleMemberCluster } from '../../unit/server/support.js';
+import { ThreeMemberCluster } from '../../unit/server/three-member-cluster.js';
 
 function heartbeat(overrides: Partial<CheckHeartbeatRequest> = {}): CheckHeartbeatRequest {
   const target = { service: 'web', instanceId: 'a', checkId: CHECK_ID };

@@ -8,7 +8,7 @@ import { Reaper } from '../../../src/server/leader/expiry-timers.js';
 import { REAPS_PER_TICK_MAX } from '../../../src/server/limits.js';
 import { create, Driver, register, remove, set } from '../../support/state/driver.js';
 import { drainHost } from '../../support/state/hosts.js';
-import { rev } from './support.js';
+import { rev } from '../../unit/server/support.js';
 
 const TICK_MS = 100;
 const IDLE_MS = 3_000;

@@ -1,10 +1,10 @@
 /** Tests that DNS does not deny a service on a member that may have missed its registration. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { startTestCluster } from '../../../src/testing/index.js';
-import { MemoryMember } from '../../../src/testing/memory-member.js';
-import { createDnsClient } from '../../support/protocols/dns/query.js';
-import { createProtocolContext } from '../../support/protocols/fake-member.js';
+import { startDnsServer } from '../../../../src/protocols/dns/server.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { MemoryMember } from '../../../../src/testing/memory-member.js';
+import { createDnsClient } from '../../../support/protocols/dns/query.js';
+import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 
 test('an outdated member that starts without a leader responds with SERVFAIL until it has one', async () => {
   // A test cluster has no DNS listeners, so the test opens one on a member.

@@ -9,7 +9,11 @@ import {
   RingBuilder,
 } from '../../../../src/client/balancers/consistent-hash.js';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
-import { equalWeightPicks, PickLists, weightedPicks } from './support.js';
+import {
+  equalWeightPicks,
+  PickLists,
+  weightedPicks,
+} from '../../../unit/client/balancers/support.js';
 
 function buildRing(picks: readonly WeightedEndpoint[]): Ring {
   return new RingBuilder().build(picks);
