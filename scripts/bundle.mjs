@@ -95,8 +95,7 @@ function isExternalToCli(name, importer = '') {
 
 /**
  * Returns a plugin and the chunk groups that it fills from the import graph. Help loads `startup` and
- * `model`, a client command also `rpc` and `sdk`, and a member `rpc` and `core`. Other modules get
- * small chunks.
+ * `model`, a client command also `sdk`, and a member also `core`. Other modules get small chunks.
  */
 function createCliChunks() {
   let startup, commands, sdk;
@@ -114,7 +113,6 @@ function createCliChunks() {
   }
   const groups = [
     { name: 'startup', test: (id) => startup.has(id) || (commands.has(id) && sdk.has(id)) },
-    { name: 'rpc', test: (id) => sdk.has(id) && !id.startsWith(join(root, 'dist', 'client')) },
     { name: 'sdk', test: (id) => sdk.has(id) },
     { name: 'model', test: (id) => CORE_MODULE_PATTERN.test(id) && commands.has(id) },
     { name: 'core', test: CORE_MODULE_PATTERN },

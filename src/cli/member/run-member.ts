@@ -8,6 +8,7 @@ import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
+import { connectToRegion } from '../../regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../regions/importer.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
 import { startProbes } from '../../server/probes/start-probes.js';
@@ -92,8 +93,8 @@ async function buildMemberConfig(
   logger: MemberLogger,
   signal: AbortSignal,
 ): Promise<MemberConfig> {
-  const { protocols, region } = options;
-  const connect = await createRegionConnector(options);
+  const { protocols, region, regionsDir } = options;
+  const connect = (target: RemoteTarget) => connectToRegion(target, regionsDir);
   return {
     ...options,
     peerListen: protocols.peer!.listen,
@@ -108,16 +109,6 @@ async function buildMemberConfig(
     protocols: await loadProtocols(options),
     tasks: [startProbes, (context) => startImporter(context, { region, connect })],
   };
-}
-
-/**
- * Only links need the SDK. A member that is configured for regions loads it at startup, because an
- * upgrade may have replaced the package's files by the time it becomes the leader.
- */
-async function createRegionConnector({ region, regionsDir }: MemberOptions) {
-  const load = () => import('../../regions/connect.js');
-  if (region !== undefined || regionsDir !== undefined) await load();
-  return async (target: RemoteTarget) => (await load()).connectToRegion(target, regionsDir);
 }
 
 /**
