@@ -66,29 +66,28 @@ export function setHeapGrowth(): void {
 
 /** The young generation consists of two semi-spaces. V8's limit is up to 64 MiB on Node.js 24. */
 export const SEMI_SPACE_BYTES_MAX = 8 * 1024 * 1024;
+/** Time in which a member loads its modules, joins an election and compiles its request paths. */
+const WARM_UP_MS = 5_000;
 
 /**
- * Keeps V8's young generation at its size until `limitYoungGeneration` is called. Nearly all objects
- * of a member's startup survive, which would otherwise give an idle member the size of a busy one.
+ * Limits V8's young generation, and keeps its size during the warm-up. V8 doubles it whenever many
+ * objects have survived, but those of a member are mostly code, nodes and connections, which survive
+ * at any size. `--max-semi-space-size` has no effect in a running process, so this sets the growth
+ * factor after each collection.
  */
-export function suspendYoungGenerationGrowth(): void {
-  setFlagsFromString('--semi-space-growth-factor=1');
-}
-
-/**
- * Limits V8's young generation. V8 doubles it whenever many objects have survived, but those of a
- * member are mostly nodes and connections, which survive at any size. `--max-semi-space-size` has no
- * effect in a running process, so this sets the growth factor after each collection.
- */
-export function limitYoungGeneration(): void {
+export function limitYoungGeneration(warmUpMs = WARM_UP_MS): void {
   let currentFactor: number | undefined;
-  new PerformanceObserver(() => {
-    const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')!;
-    const capacity = space.space_used_size + space.space_available_size;
-    const factor = 2 * capacity <= SEMI_SPACE_BYTES_MAX ? 2 : 1;
+  const setFactor = (factor: number): void => {
     if (factor !== currentFactor) setFlagsFromString(`--semi-space-growth-factor=${factor}`);
     currentFactor = factor;
-  }).observe({ type: 'gc' });
+  };
+  const observer = new PerformanceObserver(() => {
+    const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')!;
+    const capacity = space.space_used_size + space.space_available_size;
+    setFactor(2 * capacity <= SEMI_SPACE_BYTES_MAX ? 2 : 1);
+  });
+  setFactor(1);
+  setTimeout(() => observer.observe({ type: 'gc' }), warmUpMs).unref();
 }
 
 /**

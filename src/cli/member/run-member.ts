@@ -26,7 +26,6 @@ import {
   excludeMemoryFromCoreDumps,
   limitYoungGeneration,
   setHeapGrowth,
-  suspendYoungGenerationGrowth,
 } from './process-tuning.js';
 import { openDataDir, toStartFailure } from './start-failure.js';
 
@@ -45,7 +44,7 @@ const CONNECTION_CAP_LOG_RATIO = 0.9;
 export async function runMember(flags: ServeFlags): Promise<void> {
   excludeMemoryFromCoreDumps();
   disableBytecodeFlushing();
-  suspendYoungGenerationGrowth();
+  limitYoungGeneration();
   const { options, isListenExplicit } = await loadMemberOptions(flags);
   const logger = createLogger(options);
   // Install the signal handlers before writing any file, because another process may signal the
@@ -151,7 +150,6 @@ async function serveUntilStopped(
 ): Promise<never> {
   printLine(formatReadyLine(options));
   setHeapGrowth();
-  limitYoungGeneration();
   disablePretenuring();
   if (options.backups !== undefined)
     void createBackupSchedule(member, options.backups, options.name, logger).run(stopSignal);

@@ -10,11 +10,8 @@ const MODULE_URL = new URL('../../../../dist/cli/member/process-tuning.js', impo
 async function measurePeakBytes(isLimited: boolean): Promise<number> {
   const program = `
     import { getHeapSpaceStatistics } from 'node:v8';
-    import * as tuning from ${JSON.stringify(MODULE_URL)};
-    if (${isLimited}) {
-      tuning.suspendYoungGenerationGrowth();
-      tuning.limitYoungGeneration();
-    }
+    import { limitYoungGeneration } from ${JSON.stringify(MODULE_URL)};
+    if (${isLimited}) limitYoungGeneration(0);
     globalThis.retained = [];
     let peakBytes = 0;
     for (let round = 0; round < 400; round++) {
