@@ -47,7 +47,7 @@ describe('weighted round robin', () => {
     }
   });
 
-  test('weighted round robin keeps every instance within about two picks of its share at all times', () => {
+  test('weighted round robin keeps every instance within the EDF bound of its share at all times', () => {
     const weights = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 2, maxLength: 6 });
     const property = fc.property(weights, fc.nat(), (list, seed) => {
       const pickLists = new PickLists();
@@ -62,7 +62,10 @@ describe('weighted round robin', () => {
         counts.set(instance.id, (counts.get(instance.id) ?? 0) + 1);
         for (const { instance, weight } of picks) {
           const expectedCount = (pickCount * weight) / total;
-          if (Math.abs((counts.get(instance.id) ?? 0) - expectedCount) > 2.5) {
+          // Each count is within one pick of weight × virtual time. An instance deviates by its
+          // own error, less its share of the sum of all errors.
+          const deviationMax = 1 + (weight / total) * (list.length - 2);
+          if (Math.abs((counts.get(instance.id) ?? 0) - expectedCount) > deviationMax) {
             expect.fail(
               `${instance.id} was picked ${counts.get(instance.id)} times, expected ${expectedCount}`,
             );
@@ -70,7 +73,8 @@ describe('weighted round robin', () => {
         }
       }
     });
-    fc.assert(property, { numRuns: 60 });
+    // In the example, the random offsets of the light instances are close together.
+    fc.assert(property, { numRuns: 60, examples: [[[1, 1, 1, 29, 1], 1_749_220_727]] });
   });
 
   test('weighted round robin starts with a different instance in different clients', () => {
