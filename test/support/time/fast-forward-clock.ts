@@ -2,6 +2,7 @@
 
 import type { Cancel, Time } from '../../../src/lib/environment.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { hasPendingDiskIo } from './disk-io.js';
 
 /**
  * Virtual time that passes between two event-loop iterations. It equals one session tick of the
@@ -124,10 +125,10 @@ export class FastForwardClock implements Time {
 }
 
 /**
- * Yields for one event-loop iteration, and then until no file operation is pending. Otherwise one
- * fsync could span seconds of virtual time, and the member would consider its disk stalled.
+ * Yields for one event-loop iteration, and then until no disk I/O is pending. Otherwise one fsync
+ * could span minutes of virtual time, in which timeouts expire and the disk appears stalled.
  */
 async function yieldToIo(): Promise<void> {
   do await new Promise<void>((resolve) => systemTime.defer(resolve));
-  while (process.getActiveResourcesInfo().some((resource) => resource.startsWith('FSReq')));
+  while (hasPendingDiskIo());
 }
