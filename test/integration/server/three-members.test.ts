@@ -12,6 +12,7 @@ import type { Logger } from '../../../src/lib/environment.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Delivery } from '../../../src/server/member-api.js';
 import { freePorts } from '../../support/network/ports.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -91,6 +92,8 @@ function write(
       for (const delivery of batch) if ('id' in delivery) resolve(delivery);
     };
     const attachment = member.service.attach(options, { deliver, unsentBytes: () => 0 });
-    attachment.submit([{ type: 'write', id: 1, timeoutMs: 5000, kind: 'create', body, seq: 0 }]);
+    attachment.submit([
+      { type: 'write', id: 1, timeoutMs: WAIT_TIMEOUT_MS, kind: 'create', body, seq: 0 },
+    ]);
   });
 }

@@ -15,16 +15,12 @@ const SEED_COUNT = 3;
  */
 const RESPONSES_MIN = 20;
 
-function* seedsWithZooKeeperClients(): Iterable<number> {
-  for (let seed = 1; ; seed++) if (drawSwarm(new World(seed)).clients.has('zookeeper')) yield seed;
-}
+const seeds: number[] = [];
+for (let seed = 1; seeds.length < SEED_COUNT; seed++)
+  if (drawSwarm(new World(seed)).clients.has('zookeeper')) seeds.push(seed);
 
-test('simulated ZooKeeper clients are served despite all injected faults', async () => {
-  let runs = 0;
-  for (const seed of seedsWithZooKeeperClients()) {
-    const { problems, counts } = await runSeed({ seed, ...RUN });
-    expect(problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
-    expect(counts.get('zookeeper responses')).toBeGreaterThan(RESPONSES_MIN);
-    if (++runs === SEED_COUNT) return;
-  }
+test.each(seeds)('ZooKeeper clients are served despite all faults of seed %i', async (seed) => {
+  const { problems, counts } = await runSeed({ seed, ...RUN });
+  expect(problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
+  expect(counts.get('zookeeper responses')).toBeGreaterThan(RESPONSES_MIN);
 });

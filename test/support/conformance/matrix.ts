@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { hashId, withRetired } from '../../../src/catalog/version-policy.js';
+import { StaleListDelay } from '../../../src/client/discovery/stale-list-delay.js';
 import { FAIL_OPEN_FIELD, ON, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { REQUIRE_ROLLOUT_FIELD } from '../../../src/codec/version-fields.js';
 import { type ImportStatus, REGION_STALE_MS } from '../../../src/model/regions.js';
@@ -378,6 +379,9 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
       await applySituations(current, situations);
       await time.advanceUntil(Promise.all(members.map((member) => member.close())));
       await restart(0);
+      // Clients run on the system clock. On a slow machine their delay would end during this setup,
+      // and they would use the stale lists that the member sends while it catches up.
+      using _delay = vi.spyOn(StaleListDelay.prototype, 'expire').mockReturnValue();
       const at = await startIntermediary(getListeners(members[0]!));
       for (const reader of options.readers)
         for (const row of situations)
