@@ -323,6 +323,7 @@ export interface StreamItem {
    * has started, and then every 3 s.
    */
   readonly bookmark: number | undefined;
+  /** Applies to all watches on this stream until `live`, including those that start later. */
   readonly stale: Stale | undefined;
   readonly live: number | undefined;
   readonly ended: SessionEnded | undefined;

@@ -341,7 +341,7 @@ export class Connection {
     // has delivered all watch events up to the given revision.
     else if (bookmark !== undefined) this.watches.confirm(bookmark);
     else if (live !== undefined) this.watches.confirm(live);
-    else if (stale !== undefined) this.watches.markStale(stale.ageMs);
+    else if (stale !== undefined) this.watches.onStale(stale.ageMs);
     else if (ended !== undefined) this.#onSessionEnded(ended.cause);
     if (response?.watching === true) this.watches.stopUnlessAdopted(response.id);
   }

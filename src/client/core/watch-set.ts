@@ -61,6 +61,11 @@ export class WatchSet implements WatchConnection {
    * member.
    */
   readonly #unconfirmedIds = new Set<number>();
+  /**
+   * The member's STALE notice, until it confirms again. It is sent once per stream, and also applies
+   * to watches that start later.
+   */
+  #staleNotice: { readonly ageMs: number; readonly receivedAtMs: number } | undefined;
   /** The error that permanently ended all watches, if any. */
   #fatalError: RollcallError | undefined;
 
@@ -160,7 +165,7 @@ export class WatchSet implements WatchConnection {
   receive(id: number, response: wire.WatchResponse): void {
     const isConfirmed = response.bookmark !== undefined || response.live !== undefined;
     this.#recordRevision(getWatchRevision(response), isConfirmed);
-    this.#unconfirmedIds.delete(id);
+    this.onResponse(id);
     const watch = this.#running.get(id);
     if (watch === undefined) return;
     // The member has accepted the watch, so reset the count of responses that arrived ahead of its
@@ -242,6 +247,13 @@ export class WatchSet implements WatchConnection {
   /** Records a response. That to a watch request precedes the watch's events and bookmarks. */
   onResponse(id: number): void {
     this.#unconfirmedIds.delete(id);
+    if (this.#staleNotice === undefined) return;
+    const watch = this.#running.get(id);
+    if (watch === undefined) return;
+    const { ageMs, receivedAtMs } = this.#staleNotice;
+    const elapsedMs = Math.round(this.#options.time.nowMs() - receivedAtMs);
+    // A member that has never had a confirmation already reports the largest age.
+    this.#markStale([watch], Math.min(ageMs + elapsedMs, Number.MAX_SAFE_INTEGER));
   }
 
   confirm(revision: number): void {
@@ -257,7 +269,7 @@ export class WatchSet implements WatchConnection {
   checkStaleness(): void {
     const { time, activity } = this.#options;
     const ageMs = activity.getStaleAgeMs(time.nowMs());
-    if (ageMs !== undefined) this.markStale(ageMs);
+    if (ageMs !== undefined) this.#markStale(this.#getAllWatches(), ageMs);
   }
 
   /** The time since the last leader confirmation, or since the first watch if there was none. */
@@ -265,10 +277,16 @@ export class WatchSet implements WatchConnection {
     return this.#options.time.nowMs() - this.#options.activity.confirmedAtMs;
   }
 
-  markStale(ageMs: number): void {
+  /** Handles the notice that the member has had no leader confirmation for `ageMs`. */
+  onStale(ageMs: number): void {
+    this.#staleNotice = { ageMs, receivedAtMs: this.#options.time.nowMs() };
+    this.#markStale(this.#getAllWatches(), ageMs);
+  }
+
+  #markStale(watches: readonly TreeWatch[], ageMs: number): void {
     const { time, activity } = this.#options;
     const liveAgeMs = activity.limitAgeMs(ageMs, time.nowMs());
-    for (const watch of this.#getAllWatches()) watch.markStale(watch.isLive ? liveAgeMs : ageMs);
+    for (const watch of watches) watch.markStale(watch.isLive ? liveAgeMs : ageMs);
   }
 
   /** Handles the end of the stream. All running watches must be restarted on the next one. */
@@ -279,6 +297,7 @@ export class WatchSet implements WatchConnection {
     this.#ids.clear();
     this.#overtakeCounts.clear();
     this.#idsToUnwatch = [];
+    this.#staleNotice = undefined;
   }
 
   /** Resets all watches for a new cluster epoch, so that they restart from a snapshot. */
@@ -323,7 +342,10 @@ export class WatchSet implements WatchConnection {
    */
   #recordRevision(revision: number, isConfirmed: boolean): void {
     const { activity, seen } = this.#options;
-    if (isConfirmed) activity.onConfirmed();
+    if (isConfirmed) {
+      activity.onConfirmed();
+      this.#staleNotice = undefined;
+    }
     if (revision > seen.revision) seen.revision = revision;
   }
 

@@ -99,7 +99,7 @@ export async function startMembers(size: number) {
     await advanceUntil(() => hasQuorum() && members[0]!.service.status().leader !== leader);
   }
 
-  return { time, listeners, advanceUntil, stopLeader };
+  return { time, members, listeners, advanceUntil, stopLeader };
 }
 
 interface HttpRequest {

@@ -232,6 +232,28 @@ describe('a watch', () => {
     expect(types).toEqual(['snapshot', 'stale', 'live']);
   });
 
+  test.each([
+    ['is still stale', ['stale', 'snapshot']],
+    ['has recovered', ['snapshot']],
+    ['has been replaced', ['snapshot']],
+  ])('a new watch on a stale stream that %s emits %j', async (situation, expected) => {
+    const { cluster, time, tree } = setUp();
+    await using _first = tree.watch('/first');
+    await time.advance(10);
+    const member = cluster.activeMember!;
+    for (const stream of member.streams) {
+      stream.deliver([{ stale: { ageMs: 1_500, clusterWide: true } }]);
+      if (situation === 'has recovered') stream.deliver([{ live: 0 }]);
+    }
+    await time.advance(10);
+    if (situation === 'has been replaced') member.crash();
+    await time.advance(500);
+    const types: string[] = [];
+    using _second = tree.watch('/s').subscribe(({ type }) => types.push(type));
+    await time.advance(10);
+    expect(types).toEqual(expected);
+  });
+
   test('an aborted watch ends, removes its signal listener and sends an unwatch request', async () => {
     const { time, tree, cluster } = setUp();
     const controller = new AbortController();

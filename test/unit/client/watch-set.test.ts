@@ -82,3 +82,16 @@ test('the response to a later request is not taken as proof that the watch has s
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
 });
+
+test.each(['snapshot', 'now', 5] as const)(
+  'a watch from %s that starts after a STALE notice is stale once the member accepts it',
+  (from) => {
+    const { watches, send } = setUp();
+    watches.onStale(1_500);
+    const events: WatchEvent[] = [];
+    const watch = new TreeWatch(watches, '/n', { from });
+    watch.deliverTo({ onEvent: (event) => void events.push(event), onEnd: () => undefined });
+    watches.onResponse(send()[0]!.id);
+    expect(events).toEqual([{ type: 'stale', ageMs: 1_500 }]);
+  },
+);
