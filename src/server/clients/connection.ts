@@ -402,6 +402,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * confirmation for `ageMs`.
    */
   sendStale(ageMs: number, isClusterWide = false): void {
+    // The notice overtakes queued messages, and a confirmation that follows it would cancel it.
+    this.#dropLiveAndBookmarks();
     this.pushUrgent({ type: 'stale', ageMs, ...(isClusterWide && { isClusterWide }) });
     this.#isStale = true;
   }

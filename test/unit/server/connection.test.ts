@@ -227,3 +227,11 @@ it('the acknowledged sequence number only increases, and non-integer values are 
     connection.acknowledge(acked);
   expect(connection.binding.ackedSeq).toBe(5);
 });
+
+it.each(['bookmark', 'live'] as const)('a queued %s is not delivered after STALE', (type) => {
+  const { connection, client } = createStandaloneConnection();
+  connection.push({ type, revision: rev(1) });
+  connection.sendStale(1_500);
+  connection.flush(0);
+  expect(client.takeDeliveries()).toEqual(['stale']);
+});
