@@ -32,6 +32,8 @@ test('a request for a UI view that is still being computed reuses the pending co
   const first = viewCache.get(viewRequest);
   clockOffsetMs = 60_000;
   const second = viewCache.get(viewRequest);
+  // Otherwise the computation's remaining reads would be past their deadline.
+  clockOffsetMs = 0;
   expect(await second).toBe(await first);
   clockOffsetMs = 120_000;
   expect(await viewCache.get(viewRequest)).not.toBe(await first);
