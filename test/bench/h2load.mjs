@@ -19,8 +19,8 @@ function toGrpcFrame(message) {
 }
 
 /**
- * Runs h2load and returns `{ perSecond, meanMs, worstMs, replyBytes, generatorCpu }`. Throws if any
- * request failed.
+ * Runs h2load and returns `{ perSecond, meanMs, worstMs, generatorCpu }`. Throws if any request
+ * failed.
  */
 export async function h2load({ dir, address, call, connections, depth, count }) {
   const file = join(dir, 'frame.bin');
@@ -68,7 +68,6 @@ function parse(text, count) {
     perSecond: Number(/finished in [^,]+, ([\d.]+) req\/s/.exec(text)[1]),
     meanMs: milliseconds(mean),
     worstMs: milliseconds(max),
-    replyBytes: Number(/\((\d+)\) data/.exec(text)?.[1]),
   };
 }
 

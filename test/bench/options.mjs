@@ -17,7 +17,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --compare           compare with all other systems
   --case TEXT         run only cases whose label contains TEXT
   --seconds N         duration of one measurement (default: 5)
-  --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
+  --watchers N,N      numbers of subscribers for fanout (10,100,1000,3000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --sessions N        number of sessions for zk-idle (9000)
   --clients N         clients with one instance each in fleet and storm (2000)
@@ -27,12 +27,12 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --settle-seconds N  pause before each measurement in fleet (8)
   --replaced N        instances that deploy replaces (1000)
   --deploy-seconds N  time in which deploy replaces them (60)
-  --subscribers N     subscribers in deploy, catalog and xds-fanout (1000)
+  --subscribers N     subscribers in deploy (1000)
   --instances N,N     numbers of instances for million (1000,10000,100000,1000000)
   --registered N      registered clients in member-crash (15000)
   --namespaces        run clients with sessions in network namespaces, like remote hosts (Linux, root)
   --kills N           kills per round in failover, member-crash and removal (default: 5)
-  --changes N         changes per round in fanout, xds-fanout and zk-fanout (default: 100)
+  --changes N         changes per round in fanout (default: 100)
   --apart MS          add this one-way latency between members
   --quick             smoke test with minimal sizes; the results are meaningless
   --json FILE         write the results as JSON

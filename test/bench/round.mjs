@@ -57,7 +57,7 @@ async function runUnderLoad(shape, { profile = undefined, seconds }, observe) {
   const system = await startSystem('rollcall', { profile });
   try {
     const settings = settingsFor({ quick: false, warmUpSeconds: 1.5 });
-    const loadOptions = { system, settings, kind: 'set', connections, depth };
+    const loadOptions = { system, settings, connections, depth };
     await warmUp(loadOptions);
     const before = await countLogSyncs(system);
     const observed = await observe(system, () => load({ ...loadOptions, amount: `${seconds}s` }));

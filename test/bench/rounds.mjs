@@ -59,7 +59,7 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
     const { listeners } = workload;
     const [{ isSecured }] = cases;
     system = await startSystem(name, { dir, profile, apart, baseline, listeners, isSecured });
-    await workload.prepare?.(system, options.settings);
+    await workload.prepare?.(system);
     for (const [i, benchCase] of cases.entries()) {
       samples.push(
         await runCase({ name, system, benchCase, caseId: i, workload, round, options, progress }),
@@ -100,7 +100,7 @@ function selectCases({ name, workload, options }) {
     .filter(({ label }) => options.case === undefined || label.includes(options.case));
 }
 
-/** Returns where to write CPU profiles. Only Node.js systems write them. */
+/** Returns where to write CPU profiles. Only Rollcall writes them. */
 function profileFor({ name, workload, round, options }) {
   if (options.profile === undefined || PEERS.includes(name)) return undefined;
   return { dir: options.profile, prefix: `${workload.name}-${name}-${round + 1}` };

@@ -13,7 +13,6 @@ const FULL = {
   /** Longer than the session timeout, so that the sessions depend on their heartbeats. */
   idleSeconds: 12,
   nodes: [200_000],
-  picks: 5_000_000,
   services: 100,
   subscribers: 1000,
   followed: 1000,
@@ -40,7 +39,6 @@ const QUICK = {
   sessions: 100,
   idleSeconds: 1,
   nodes: [2000],
-  picks: 100_000,
   services: 5,
   subscribers: 20,
   followed: 20,

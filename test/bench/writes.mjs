@@ -1,14 +1,14 @@
 /**
- * Generates writes at a steady rate, one at a time per writer, and measures the longest gap between
+ * Generates writes at a steady rate, one at a time, and measures the longest gap between
  * acknowledgements.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Starts the writers. `paceMs` is the interval between two writes of one writer. */
-export function startWrites(writers, paceMs) {
+/** Starts the writer. `paceMs` is the interval between two writes. */
+export function startWrites(writer, paceMs) {
   let stopping = false;
   let ackTimes = [];
-  const writerLoops = writers.map(async (writer) => {
+  const writeUntilStopped = async () => {
     while (!stopping) {
       const nextMs = performance.now() + paceMs;
       // Ignore errors. A failed write appears as a gap between the acknowledgement times.
@@ -18,7 +18,8 @@ export function startWrites(writers, paceMs) {
       );
       await sleep(Math.max(0, nextMs - performance.now()));
     }
-  });
+  };
+  const writing = writeUntilStopped();
   return {
     lastMs: () => ackTimes.at(-1) ?? 0,
     longestGapMs: (fromMs) => {
@@ -30,8 +31,8 @@ export function startWrites(writers, paceMs) {
     },
     stop: async () => {
       stopping = true;
-      await Promise.all(writerLoops);
-      await Promise.all(writers.map((writer) => writer.close()));
+      await writing;
+      await writer.close();
     },
   };
 }

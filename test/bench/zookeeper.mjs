@@ -14,21 +14,14 @@ export async function zooKeeperPorts(system) {
 }
 
 /** Runs the load generator. `amount` is a number of requests, or a duration such as `5s`. */
-export async function load({ system, kind, connections, depth, amount, metered = undefined }) {
-  const args = [await zooKeeperPorts(system), kind, connections, depth, VALUE.length, amount];
+export async function load({ system, connections, depth, amount, metered = undefined }) {
+  const args = [await zooKeeperPorts(system), connections, depth, VALUE.length, amount];
   return runNative('zookeeper-load', args, metered);
 }
 
-export async function warmUp({ system, settings, kind, connections, depth }) {
+export async function warmUp({ system, settings, connections, depth }) {
   await untilSteady(settings, async (seconds) => {
-    const options = { system, kind, connections, depth, amount: `${seconds}s` };
+    const options = { system, connections, depth, amount: `${seconds}s` };
     return (await load(options)).perSecond;
   });
-}
-
-/** Warms up a system before a workload whose own load is too light to do so. */
-export async function prepareWarm(system, settings) {
-  for (const kind of ['set', 'get']) {
-    await warmUp({ system, settings, kind, connections: 100, depth: 10 });
-  }
 }

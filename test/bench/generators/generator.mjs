@@ -3,17 +3,13 @@
  * its cost is not attributed to the system under test. It handles one request at a time and exits
  * when its parent does.
  */
-import { writeFileSync } from 'node:fs';
-import { setPriority } from 'node:os';
 import { inOwnNetwork } from '../own-network.mjs';
 import { end, start } from '../processes.mjs';
 
-const NICENESS = 10;
-
 /** Starts a generator process and returns the parent's handle to it. */
-export function startGenerator(file, { profile = undefined, namespaces = false } = {}) {
+export function startGenerator(file, { namespaces = false } = {}) {
   /** @type {[string, string[]]} */
-  const command = [process.execPath, [...profileFlags(profile), file]];
+  const command = [process.execPath, [file]];
   const child = start(...(namespaces ? inOwnNetwork(...command) : command), {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     detached: true,
@@ -21,7 +17,7 @@ export function startGenerator(file, { profile = undefined, namespaces = false }
   return {
     pid: child.pid,
     request: (message) => sendRequest(child, message),
-    end: () => (profile === undefined ? end(child) : disconnectGracefully(child)),
+    end: () => end(child),
   };
 }
 
@@ -37,19 +33,6 @@ function sendRequest(child, request) {
   });
 }
 
-function profileFlags(profile) {
-  if (profile === undefined) return [];
-  const { dir, prefix } = profile;
-  const file = `${prefix}-server.cpuprofile`;
-  return ['--cpu-prof', '--cpu-prof-dir', dir, '--cpu-prof-name', file];
-}
-
-/** Lets the generator exit normally, because a CPU profile is only written on exit. */
-async function disconnectGracefully(child) {
-  child.disconnect();
-  await child.ended;
-}
-
 /**
  * Serves the parent's requests in the generator process. `steps` maps step names to handlers; the
  * default step is `run`.
@@ -63,19 +46,6 @@ export function serveSteps(steps) {
       process.send({ failure: String(error?.stack ?? error) });
     }
   });
-}
-
-/**
- * Lowers this process's priority, so that it only uses CPU that the members leave idle. Real
- * clients run on other machines and would not compete with the members.
- */
-export function yieldToMembers() {
-  setPriority(NICENESS);
-  try {
-    // With autogroup scheduling, Linux weighs process sessions rather than processes, so renice the
-    // autogroup too.
-    writeFileSync('/proc/self/autogroup', String(NICENESS));
-  } catch {}
 }
 
 /**

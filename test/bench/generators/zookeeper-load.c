@@ -1,17 +1,17 @@
 /*
- * Load generator for the ZooKeeper protocol: CONNECTIONS sessions that each keep DEPTH requests in
+ * Load generator for the ZooKeeper protocol: CONNECTIONS sessions that each keep DEPTH writes in
  * flight. Prints one line when all are connected, and one with the results. Every response is
  * checked, and the number of writes is verified against the node's stat.
  */
 #include "zookeeper.h"
 
-#define USAGE "zookeeper-load PORT,… set|get|create CONNECTIONS DEPTH BYTES COUNT|SECONDSs"
+#define USAGE "zookeeper-load PORT,… CONNECTIONS DEPTH BYTES COUNT|SECONDSs"
 
 /* Latency histogram in microseconds: exact below 128, then 64 buckets per doubling (1.6 %). */
 enum { STEPS = 64, BUCKETS = 32 * STEPS, TIMEOUT_MS = 30000 };
 
 static int64_t buckets[BUCKETS];
-static int operation, depth, value_length;
+static int depth, value_length;
 static struct connection *all;
 static double *sent_at;
 /* The batch of requests that a connection sends next, and the value that each carries. */
@@ -36,15 +36,9 @@ static double quantile_ms(double share) {
   return ((uint64_t)(bucket - doublings * STEPS) << doublings) / 1e3;
 }
 
-static struct frame request_frame(uint8_t *bytes) {
-  if (operation == SET) return set_frame(bytes, NODE, value, value_length);
-  if (operation == GET) return get_frame(bytes, false);
-  return create_frame(bytes, PARENT "/n-", value, value_length, EPHEMERAL_SEQUENTIAL);
-}
-
 static void prepare_requests(void) {
   requests = allocate(depth, value_length + 256);
-  request_length = request_frame(requests).length;
+  request_length = set_frame(requests, NODE, value, value_length).length;
   for (int i = 1; i < depth; i++) memcpy(requests + i * request_length, requests, request_length);
 }
 
@@ -70,20 +64,19 @@ static void read_responses(struct connection *connection, double now) {
     if (int_at(reply) != ++connection->response_count) fail("a response arrived out of order");
     done++;
     if (int_at(reply + ERROR_AT) != 0) errors++;
-    else if (operation == GET && int_at(reply + BODY_AT) != value_length) fail("a response lacks the value");
   }
 }
 
 /*
- * Returns the number of applied changes: the node's version, or its parent's child count. It uses a
- * write, whose response reflects all earlier writes. ZooKeeper does not guarantee that for reads.
+ * Returns the number of applied changes, from the node's version. It uses a write, whose response
+ * reflects all earlier writes. ZooKeeper does not guarantee that for reads.
  */
 static int32_t count_effects(void) {
   uint8_t *bytes = allocate(1, value_length + 256);
-  struct frame frame = set_frame(bytes, operation == CREATE ? PARENT : NODE, value, value_length);
-  int32_t found = int_at(round_trip(&all[0], frame) + (operation == CREATE ? CHILDREN_AT : VERSION_AT));
+  struct frame frame = set_frame(bytes, NODE, value, value_length);
+  int32_t found = int_at(round_trip(&all[0], frame) + VERSION_AT);
   free(bytes);
-  return operation == SET ? found - ++own_writes : found;
+  return found - ++own_writes;
 }
 
 static void run(int connections) {
@@ -129,14 +122,13 @@ static void prepare(int connections) {
 }
 
 int main(int count, char **args) {
-  if (count != 7) fail(USAGE);
-  const char *ports = args[1], *what = args[2], *amount = args[6];
-  int connections = atoi(args[3]);
-  operation = strcmp(what, "set") == 0 ? SET : strcmp(what, "get") == 0 ? GET : strcmp(what, "create") == 0 ? CREATE : 0;
-  depth = atoi(args[4]);
-  value_length = atoi(args[5]);
+  if (count != 6) fail(USAGE);
+  const char *ports = args[1], *amount = args[5];
+  int connections = atoi(args[2]);
+  depth = atoi(args[3]);
+  value_length = atoi(args[4]);
   bool fits = value_length >= 0 && value_length <= IN_BYTES / 2;
-  if (operation == 0 || connections < 1 || depth < 1 || !fits || atof(amount) <= 0) fail(USAGE);
+  if (connections < 1 || depth < 1 || !fits || atof(amount) <= 0) fail(USAGE);
 
   begin_process();
   double opening_ms = now_ms();
@@ -146,7 +138,7 @@ int main(int count, char **args) {
   print_line("{\"openedMs\":%.1f}", now_ms() - opening_ms);
   run_for(connections, amount);
   int32_t effects = count_effects() - before;
-  if (operation != GET && effects != done - errors) fail("%ld acknowledged writes made %d changes", (long)(done - errors), effects);
+  if (effects != done - errors) fail("%ld acknowledged writes made %d changes", (long)(done - errors), effects);
   close_sessions(all, connections);
   return 0;
 }

@@ -19,12 +19,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CREATE = 1, GET = 4, SET = 5, PING = 11, CLOSE = -11 };
-enum { EVENT_XID = -1, PING_XID = -2 };
+enum { CREATE = 1, SET = 5, PING = 11, CLOSE = -11 };
+enum { PING_XID = -2 };
 enum { NODE_EXISTS = -110 };
-enum { EPHEMERAL_SEQUENTIAL = 3, ALL_PERMISSIONS = 31, ANY_VERSION = -1 };
+enum { PERSISTENT = 0, ALL_PERMISSIONS = 31, ANY_VERSION = -1 };
 /* Offsets in a response: xid, zxid, error, then the body. The body of a write is the stat. */
-enum { ERROR_AT = 12, BODY_AT = 16, VERSION_AT = 48, CHILDREN_AT = 72 };
+enum { ERROR_AT = 12, VERSION_AT = 48 };
 /* Offsets in the connect response. */
 enum { SESSION_AT = 8, PASSWORD_AT = 20 };
 enum { SESSION_BYTES = 8, PASSWORD_BYTES = 16 };
@@ -135,7 +135,7 @@ static inline void end_frame(struct frame *frame) { write_int(frame->bytes, fram
 
 static inline void number_frame(uint8_t *bytes, int32_t xid) { write_int(bytes + 4, xid); }
 
-static inline struct frame create_frame(uint8_t *bytes, const char *path, const uint8_t *value, int length, int flags) {
+static inline struct frame create_frame(uint8_t *bytes, const char *path, const uint8_t *value, int length) {
   struct frame frame = begin_frame(bytes, 0, CREATE);
   put_text(&frame, path);
   put_bytes(&frame, value, length);
@@ -143,7 +143,7 @@ static inline struct frame create_frame(uint8_t *bytes, const char *path, const 
   put_int(&frame, ALL_PERMISSIONS);
   put_text(&frame, "world");
   put_text(&frame, "anyone");
-  put_int(&frame, flags);
+  put_int(&frame, PERSISTENT);
   end_frame(&frame);
   return frame;
 }
@@ -153,14 +153,6 @@ static inline struct frame set_frame(uint8_t *bytes, const char *path, const uin
   put_text(&frame, path);
   put_bytes(&frame, value, length);
   put_int(&frame, ANY_VERSION);
-  end_frame(&frame);
-  return frame;
-}
-
-static inline struct frame get_frame(uint8_t *bytes, bool watch) {
-  struct frame frame = begin_frame(bytes, 0, GET);
-  put_text(&frame, NODE);
-  put_flag(&frame, watch);
   end_frame(&frame);
   return frame;
 }
@@ -306,7 +298,7 @@ static inline void make_nodes(struct connection *connection, const uint8_t *valu
   uint8_t *bytes = allocate(1, length + 256);
   const char *paths[] = {PARENT, NODE};
   for (int i = 0; i < 2; i++) {
-    int error = int_at(round_trip(connection, create_frame(bytes, paths[i], value, length, 0)) + ERROR_AT);
+    int error = int_at(round_trip(connection, create_frame(bytes, paths[i], value, length)) + ERROR_AT);
     if (error != 0 && error != NODE_EXISTS) fail("%s cannot be created: error %d", paths[i], error);
   }
   round_trip(connection, set_frame(bytes, NODE, value, length));

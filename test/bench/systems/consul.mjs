@@ -17,7 +17,7 @@ export function consulVersion() {
 }
 
 /** Starts the server process, and returns it with its HTTP port. */
-export async function spawnConsul(dir, binary = 'consul') {
+async function spawnConsul(dir) {
   const [port, server, serf] = await freePorts(3);
   const config = {
     server: true,
@@ -31,7 +31,7 @@ export async function spawnConsul(dir, binary = 'consul') {
   };
   const file = join(dir, 'consul.json');
   writeFileSync(file, JSON.stringify(config));
-  return { child: start(binary, ['agent', `-config-file=${file}`]), port };
+  return { child: start('consul', ['agent', `-config-file=${file}`]), port };
 }
 
 export async function startConsul({ dir }) {
@@ -46,11 +46,6 @@ export async function startConsul({ dir }) {
     members: [member],
     startAll: () => until(() => hasLeader().catch(() => false), 'Consul has a leader'),
     leader: async () => member,
-    listInstances: async (service) => {
-      const flags = [`-service=${service}`, `-http-addr=${member.consulAddress}`];
-      const command = start('consul', ['catalog', 'nodes', ...flags]);
-      if ((await command.ended).code !== 0) throw new Error(`consul: ${command.errorText}`);
-    },
     stop: async () => {
       await end(child);
       removeTempDir(dir);

@@ -3,13 +3,12 @@
  * generators.
  */
 import { execFileSync } from 'node:child_process';
-import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
 import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 import { openChannel } from './channel.mjs';
-import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
+import { startOrCleanUp } from './lifetime.mjs';
 import { ATTEMPT_MS_MAX, createFailoverWriter } from './writer.mjs';
 
 const QUOTA_BYTES = 8_000_000_000;
@@ -20,10 +19,6 @@ const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
 const DELETE = '/etcdserverpb.KV/DeleteRange';
 const STATUS = '/etcdserverpb.Maintenance/Status';
-const MEMBERS = '/etcdserverpb.Cluster/MemberList';
-const ADD = '/etcdserverpb.Cluster/MemberAdd';
-const REMOVE = '/etcdserverpb.Cluster/MemberRemove';
-const PROMOTE = '/etcdserverpb.Cluster/MemberPromote';
 const WATCH = '/etcdserverpb.Watch/Watch';
 
 /** The subset of etcd's public API messages that the benchmarks use. */
@@ -36,11 +31,6 @@ const { root } = protobuf.parse(`syntax = "proto3";
   message StatusRequest {}
   message StatusResponse { Header header = 1; uint64 leader = 4; }
   message Header { uint64 member_id = 2; }
-  message Member { uint64 id = 1; string name = 2; repeated string peer_urls = 3; }
-  message MembersResponse { repeated Member members = 2; }
-  message AddRequest { repeated string peer_urls = 1; bool is_learner = 2; }
-  message AddResponse { Member member = 2; }
-  message MemberRequest { uint64 id = 1; }
   message WatchCreate { bytes key = 1; bytes range_end = 2; }
   message WatchRequest { WatchCreate create_request = 1; }`);
 
@@ -84,7 +74,7 @@ async function planMembers(dir, mapPeerPorts) {
  * reach it.
  */
 function planMember(dir, name, ports) {
-  const [client, peer, advertisedPort = peer] = ports;
+  const [client, peer, advertisedPort] = ports;
   const url = (port) => `http://127.0.0.1:${port}`;
   const flags = {
     '--name': name,
@@ -106,10 +96,7 @@ function planMember(dir, name, ports) {
 
 class Etcd {
   name = 'etcd';
-  unary = {
-    set: { path: PUT, message: encode('PutRequest', { key: KEY, value: VALUE }) },
-    get: { path: RANGE, message: encode('RangeRequest', { key: KEY }) },
-  };
+  unarySet = { path: PUT, message: encode('PutRequest', { key: KEY, value: VALUE }) };
   #dir;
   #members;
 
@@ -183,78 +170,21 @@ class Etcd {
     await this.leader();
   }
 
-  /** Adds a member, and resolves when it is a voter. */
-  async add(name) {
-    const member = withChannel(planMember(this.#dir, name, await freePorts(2)));
-    this.#members.push(member);
-    await this.#join(member);
-  }
-
-  /** Simulates the loss of a member's disk, and replaces it with a new member. */
-  async replace({ name }) {
-    const member = this.#find(name);
-    await end(member.child);
-    rmSync(join(this.#dir, name), { recursive: true });
-    await this.#changeMembership(REMOVE, 'MemberRequest', { id: await this.#findMemberId(member) });
-    await this.#join(member);
-  }
-
-  async remove({ name }) {
-    const member = this.#find(name);
-    await this.#changeMembership(REMOVE, 'MemberRequest', { id: await this.#findMemberId(member) });
-    this.#members = this.#members.filter((candidate) => candidate !== member);
-    await end(member.child);
-    member.channel.close();
-  }
-
-  async #join(member) {
-    const addRequest = { peerUrls: [member.peerUrl], isLearner: true };
-    const added = decode(
-      'AddResponse',
-      await this.#changeMembership(ADD, 'AddRequest', addRequest),
-    );
-    await startWithCrashDuringJoin(member, (candidate) => this.#start(candidate, 'existing'));
-    await this.#changeMembership(PROMOTE, 'MemberRequest', { id: added.member.id });
-  }
-
-  /**
-   * Sends a membership request to the leader and retries it. etcd rejects changes while a member
-   * was recently down or is lagging.
-   */
-  #changeMembership(path, type, message) {
-    let lastError;
-    const tryChange = async () => {
-      const statuses = await Promise.all(this.#members.map(status));
-      const call = this.#leaderIn(statuses)?.channel.call(path, encode(type, message));
-      return call?.catch((error) => {
-        lastError = error;
-      });
-    };
-    return until(tryChange, `etcd: ${path}`, CHANGE_MS_MAX).catch((error) => {
-      throw new Error(error.message, { cause: lastError });
-    });
-  }
-
-  async #findMemberId({ peerUrl }) {
-    const { members } = decode(
-      'MembersResponse',
-      await this.#changeMembership(MEMBERS, 'StatusRequest', {}),
-    );
-    return members.find(({ peerUrls }) => peerUrls.includes(peerUrl)).id;
-  }
-
   async prepareUnary() {
-    await this.#members[0].channel.call(PUT, this.unary.set.message);
+    await this.#members[0].channel.call(PUT, this.unarySet.message);
   }
 
   async writes() {
-    const response = await this.#members[0].channel.call(RANGE, this.unary.get.message);
+    const response = await this.#members[0].channel.call(
+      RANGE,
+      encode('RangeRequest', { key: KEY }),
+    );
     return Number(decode('RangeResponse', response).kvs[0].version);
   }
 
   async openWriter() {
     const channels = this.#members.map(({ address }) => openChannel(address));
-    const attempt = (i) => channels[i].call(PUT, this.unary.set.message, ATTEMPT_MS_MAX);
+    const attempt = (i) => channels[i].call(PUT, this.unarySet.message, ATTEMPT_MS_MAX);
     return {
       write: createFailoverWriter(channels.length, attempt),
       close: () => closeAll(channels),
@@ -305,7 +235,7 @@ class Etcd {
     return this.#members.find((member) => member.name === name);
   }
 
-  #start(member, state = 'new') {
+  #start(member) {
     const env = { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch };
     const initialCluster = this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
     const args = [
@@ -313,7 +243,7 @@ class Etcd {
       '--initial-cluster',
       initialCluster,
       '--initial-cluster-state',
-      state,
+      'new',
     ];
     member.child = start('etcd', args, { env, detached: true });
   }

@@ -4,8 +4,6 @@ import { startGenerator } from '../generators/generator.mjs';
 import { makeTempDir } from '../processes.mjs';
 import { consulVersion, startConsul } from './consul.mjs';
 import { etcdVersion, startEtcd } from './etcd.mjs';
-import { startFloor } from './floor.mjs';
-import { goControlPlaneVersion, startGoControlPlane } from './go-control-plane.mjs';
 import { startRollcall } from './rollcall.mjs';
 import { startZooKeeper, zooKeeperVersion } from './zookeeper.mjs';
 
@@ -18,14 +16,11 @@ const STARTERS = {
   consul: startConsul,
   etcd: startEtcd,
   zookeeper: startZooKeeper,
-  'go-control-plane': startGoControlPlane,
-  'grpc-js': startFloor,
 };
 const VERSIONS = {
   etcd: etcdVersion,
   zookeeper: zooKeeperVersion,
   consul: consulVersion,
-  'go-control-plane': goControlPlaneVersion,
 };
 
 /** Names of the systems that `--beside` accepts. */

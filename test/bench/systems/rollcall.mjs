@@ -1,6 +1,6 @@
 /**
  * Runs three Rollcall members, by default from this checkout, on loopback. Like every system under
- * test it provides `members`, `leader`, prepared calls for the unary load generators, a writer, and
+ * test it provides `members`, `leader`, a prepared call for the unary load generator, a writer, and
  * `stop`.
  */
 import { readFileSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { VALUE } from '../settings.mjs';
 import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
 
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
-const PORTS_PER_MEMBER = 6;
+const PORTS_PER_MEMBER = 5;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
@@ -40,7 +40,7 @@ export async function startRollcall({
 }) {
   const build = await loadBuild(checkout);
   const plans = await planMembers({ dir, listeners }, mapPeerPorts);
-  return startOrCleanUp(new Rollcall({ dir, build, listeners, plans, profile, marks, isSecured }));
+  return startOrCleanUp(new Rollcall({ dir, build, plans, profile, marks, isSecured }));
 }
 
 /** Returns the programs, the SDK and the recommended member environment of a built checkout. */
@@ -76,12 +76,12 @@ async function planMembers({ dir, listeners }, mapPeerPorts) {
 }
 
 /**
- * Builds a member's configuration. `clusterFlags` holds the flags with which it bootstraps or joins the
- * cluster.
+ * Builds a member's configuration. `clusterFlags` holds the flags with which it bootstraps
+ * the cluster.
  */
-function planMember({ dir, name, listeners, ports, clusterFlags = undefined }) {
-  const [client, peer, http, zooKeeperPort, consulPort, xdsPort] = ports;
-  const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort, xds: xdsPort };
+function planMember({ dir, name, listeners, ports, clusterFlags }) {
+  const [client, peer, http, zooKeeperPort, consulPort] = ports;
+  const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort };
   const flags = {
     '--name': name,
     '--data-dir': join(dir, name),
@@ -109,7 +109,6 @@ function planMember({ dir, name, listeners, ports, clusterFlags = undefined }) {
     http: health,
     zooKeeperPort,
     consulAddress,
-    xdsAddress: `127.0.0.1:${xdsPort}`,
     /** @type {ReturnType<typeof start> | undefined} */
     child: undefined,
   };
@@ -117,14 +116,13 @@ function planMember({ dir, name, listeners, ports, clusterFlags = undefined }) {
 
 class Rollcall {
   name = 'rollcall';
-  unary = {
-    set: unaryCall(services.Tree.Set.path, 'SetRequest', { path: NODE, data: VALUE }),
-    get: unaryCall(services.Tree.Get.path, 'GetRequest', { path: NODE }),
+  unarySet = {
+    path: services.Tree.Set.path,
+    message: codec('SetRequest').encode({ path: NODE, data: VALUE }),
   };
   #dir;
   /** @type {Awaited<ReturnType<typeof loadBuild>>} */
   #build;
-  #listeners;
   #profile;
   #marks;
   #members;
@@ -134,10 +132,9 @@ class Rollcall {
   /** The administrator's client options, if the cluster is secured. */
   #credentials = {};
 
-  constructor({ dir, build, listeners, plans, profile, marks, isSecured }) {
+  constructor({ dir, build, plans, profile, marks, isSecured }) {
     this.#isSecured = isSecured;
     this.#build = build;
-    this.#listeners = listeners;
     this.#dir = dir;
     this.#profile = profile;
     this.#marks = marks;
@@ -177,9 +174,9 @@ class Rollcall {
 
   async #createCertificates() {
     const dir = join(this.#dir, 'certs');
-    await this.run('cert', 'init', '--dir', dir);
+    await this.#run('cert', 'init', '--dir', dir);
     for (const { name, args } of this.#members) {
-      await this.run('cert', 'member', name, '--dir', dir);
+      await this.#run('cert', 'member', name, '--dir', dir);
       args.push('--tls-dir', dir);
     }
     this.#credentials = { tls: { ca: readFileSync(join(dir, 'ca.crt'), 'utf8') } };
@@ -258,28 +255,12 @@ class Rollcall {
     return performance.now() - startMs;
   }
 
-  /** Adds a member, and resolves when it is a voter. */
-  async add(name) {
-    const ports = await freePorts(PORTS_PER_MEMBER);
-    const member = planMember({ dir: this.#dir, name, listeners: this.#listeners, ports });
-    this.#members.push(member);
-    await this.#join(member);
-    await until(() => this.#tryPromote(member), `${name} votes`);
-  }
-
   /** Simulates the loss of a member's disk, and replaces it with a new member. */
   async replace({ name }) {
     const member = this.#find(name);
     await end(member.child);
     rmSync(join(this.#dir, name), { recursive: true });
     await this.#join(member);
-  }
-
-  async remove({ name }) {
-    const member = this.#find(name);
-    await this.client.admin.changeMember('remove', name);
-    this.#members = this.#members.filter((candidate) => candidate !== member);
-    await member.child.ended;
   }
 
   async #join(member) {
@@ -289,36 +270,12 @@ class Rollcall {
     await this.#untilReady(member);
   }
 
-  /**
-   * Returns true if the member is a voter, and otherwise requests its promotion. A third member is
-   * promoted automatically.
-   */
-  async #tryPromote({ name }) {
-    const members = await this.client.members();
-    if (members.some((member) => member.name === name && member.voter)) return true;
-    await this.client.admin.changeMember('promote', name).catch(() => {});
-    return false;
-  }
-
   /** Runs a `rollcall` command against this cluster. */
-  async run(...args) {
+  async #run(...args) {
     const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
     const child = start(process.execPath, [this.#build.main, ...args], { env });
     const { code } = await child.ended;
     if (code !== 0) throw new Error(`rollcall ${args.join(' ')}: ${child.errorText}`);
-  }
-
-  listInstances(service) {
-    return this.run('instances', service);
-  }
-
-  /** Starts a separate single-member cluster, with its data directory at `dir/name`. */
-  async startAlone(name, dir) {
-    const ports = await freePorts(PORTS_PER_MEMBER);
-    const clusterFlags = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
-    const member = planMember({ dir, name, listeners: this.#listeners, ports, clusterFlags });
-    this.#start(member);
-    return { child: member.child, serving: this.#untilReady(member) };
   }
 
   async prepareUnary() {
@@ -434,7 +391,7 @@ class Rollcall {
  * Returns the member's longest event-loop stall since the previous call, or undefined if it does
  * not respond.
  */
-export async function takeLongestPauseMs({ http }) {
+async function takeLongestPauseMs({ http }) {
   const signal = AbortSignal.timeout(1_000);
   const response = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
   const seconds = LONGEST_LAG.exec((await response?.text()) ?? '')?.[1];
@@ -444,8 +401,4 @@ export async function takeLongestPauseMs({ http }) {
 function toSubscription(service) {
   const message = codec('SubscribeRequest').encode({ service });
   return { kind: 'subscribe', path: services.Catalog.Subscribe.path, message };
-}
-
-function unaryCall(path, type, message) {
-  return { path, message: codec(type).encode(message) };
 }

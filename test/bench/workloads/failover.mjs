@@ -45,7 +45,7 @@ export const failover = {
 };
 
 async function run({ system, settings, metered, progress, fault, open }) {
-  const load = startWrites([await open(system)], PACE_MS);
+  const load = startWrites(await open(system), PACE_MS);
   const gaps = [];
   try {
     const usage = await metered(async () => {

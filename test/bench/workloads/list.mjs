@@ -1,13 +1,9 @@
-/**
- * Workloads that list a service of 20 instances: through the Consul HTTP API, and with the CLI.
- */
+/** Measures how often the Consul HTTP API lists a service of 20 instances per CPU second. */
 import { start, until } from '../processes.mjs';
-import { median } from '../summary.mjs';
 
 const INSTANCES = 20;
 const CONNECTIONS = 50;
 const PATH = '/v1/health/service/web?passing';
-const COMMAND_RUNS = 10;
 
 export const consulList = {
   name: 'consul-list',
@@ -22,16 +18,6 @@ export const consulList = {
       goal: '≥ 4 × Consul',
       run: measureRequests,
     },
-  ],
-};
-
-export const cliStart = {
-  name: 'cli-start',
-  systems: ['rollcall', 'consul'],
-  listeners: ['consul'],
-  prepare: registerInstances,
-  cases: () => [
-    { label: `list ${INSTANCES} instances`, unit: 'ms', better: 'lower', run: measureCommand },
   ],
 };
 
@@ -75,24 +61,4 @@ async function runWrk(address, seconds) {
   if (code !== 0 || /Non-2xx|Socket errors/.test(output))
     throw new Error(`requests failed: ${output}${child.errorText}`);
   return { requests: Number(/(\d+) requests in/.exec(output)[1]) };
-}
-
-/** Times the CLI's list command. An empty Node.js program shows how much of that is the runtime. */
-async function measureCommand({ system, metered }) {
-  await system.listInstances('web');
-  return metered(async () => {
-    const values = await timeRuns(() => system.listInstances('web'));
-    const nodeTimes = await timeRuns(() => start(process.execPath, ['-e', '0']).ended);
-    return { values, details: { emptyNodeProgramMs: median(nodeTimes) } };
-  });
-}
-
-async function timeRuns(run) {
-  const times = [];
-  while (times.length < COMMAND_RUNS) {
-    const startMs = performance.now();
-    await run();
-    times.push(performance.now() - startMs);
-  }
-  return times;
 }

@@ -83,7 +83,7 @@ async function measureMemory({ system, metered, progress, count }) {
 }
 
 /** Creates nodes until the system has `count` of them. Existing nodes are kept. */
-export async function load({ system, progress, count }) {
+async function load({ system, progress, count }) {
   for (let i = loadedCounts.get(system) ?? 0; i < count; i += CHILDREN_PER_PARENT) {
     await fillParent(system.client, i, Math.min(CHILDREN_PER_PARENT, count - i));
     if (i % 100_000 === 0 && i > 0) progress(`${i} nodes written`);
