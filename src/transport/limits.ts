@@ -24,7 +24,7 @@ export const PEER_REQUEST_BYTES_MAX = 64 * 1024;
 /** Maximum size of a frame between members. A heartbeat never waits behind more data than this. */
 export const PEER_FRAME_BYTES_MAX = 4 * 1024 * 1024;
 /**
- * Appends and forwarded writes are split into chunks of this size, so that one chunk is written
+ * Appends, forwarded writes and checkpoints are split into chunks of this size, so that one chunk is written
  * while the next is prepared.
  */
 export const PEER_CHUNK_BYTES = 32 * 1024;

@@ -73,8 +73,10 @@ export async function listenForPeers(
     ...COMMON_OPTIONS,
     'grpc.max_concurrent_streams': PEER_STREAMS_MAX,
     'grpc.max_receive_message_length': PEER_REQUEST_BYTES_MAX,
-    'grpc.keepalive_time_ms': 1_000,
-    'grpc.keepalive_timeout_ms': 1_000,
+    // Keepalive only frees the connections of dead peers. Its timeout is gRPC's default, because a
+    // ping queues behind a full flow control window of a checkpoint transfer.
+    'grpc.keepalive_time_ms': 5_000,
+    'grpc.keepalive_timeout_ms': 20_000,
   });
   server.addService(PEER_SERVICE, {
     FetchCheckpoint: handlers.fetchCheckpoint,

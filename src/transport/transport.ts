@@ -125,6 +125,11 @@ export interface CheckpointChunk {
   /** Checkpoint metadata, present only in the first chunk of a transfer. */
   readonly meta?: Uint8Array;
   readonly rows: Uint8Array;
+  /**
+   * True if `rows` continues in the next chunk. A transport may fragment large chunks, so that the
+   * receiver sees progress on a slow link.
+   */
+  readonly partial?: boolean;
   /** True for the last chunk of the transfer. */
   readonly done: boolean;
 }

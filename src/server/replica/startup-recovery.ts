@@ -30,6 +30,8 @@ import type {
 import type { MemberStorage, OpenedLog } from '../../storage/open-storage.js';
 import { StateDamage } from '../../storage/state-database.js';
 import type { LogStore, RecoveredLog } from '../../storage/wal.js';
+import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX } from '../../transport/limits.js';
+import { asUint8Array } from '../../transport/link/frame.js';
 import type { CheckpointChunk, Transport } from '../../transport/transport.js';
 import type { Tuning } from '../tuning-parameters.js';
 import type { Checkpointer } from './checkpointer.js';
@@ -215,6 +217,8 @@ export interface InstalledCheckpoint {
 
 /** Maximum wait between two chunks of a checkpoint transfer. */
 const CHUNK_TIMEOUT_MS = 3_000;
+/** Maximum number of fragments of one batch of rows. */
+const FRAGMENTS_MAX = PEER_FRAME_BYTES_MAX / PEER_CHUNK_BYTES;
 /** Maximum number of consecutive retries of a transfer that make no progress. */
 const RESUMES_MAX = 5;
 
@@ -273,6 +277,8 @@ class CheckpointTransfer {
   #meta: CheckpointMeta | undefined;
   #install: CheckpointInstall | undefined;
   #lastKey: Uint8Array | undefined;
+  /** The fragments received so far of the current batch of rows. */
+  #fragments: Uint8Array[] = [];
 
   constructor(options: InstallerOptions) {
     this.#options = options;
@@ -300,6 +306,7 @@ class CheckpointTransfer {
     const { index, term } = this.#meta?.snapshot ?? installRequest.snapshot;
     const request = { index, term, afterKey: this.#lastKey };
     const chunks = this.#options.transport.fetchCheckpoint(installRequest.from, request);
+    this.#fragments = [];
     const iterator = chunks[Symbol.asyncIterator]();
     try {
       for (;;) {
@@ -326,10 +333,12 @@ class CheckpointTransfer {
 
   async #add(chunk: CheckpointChunk): Promise<void> {
     if (chunk.meta !== undefined) await this.#begin(chunk.meta);
-    const rows = decodeRows(chunk.rows);
+    this.receivedBytes += chunk.rows.length;
+    this.#fragments.push(chunk.rows);
+    if (chunk.partial && this.#fragments.length < FRAGMENTS_MAX) return;
+    const rows = decodeRows(asUint8Array(Buffer.concat(this.#fragments.splice(0))));
     if (rows === undefined || this.#install === undefined)
       throw new RollcallError('CORRUPT', 'a checkpoint chunk cannot be decoded');
-    this.receivedBytes += chunk.rows.length;
     await this.#install.add(rows);
     this.#lastKey = rows.at(-1)?.[0] ?? this.#lastKey;
   }

@@ -25,7 +25,7 @@ import type { ForwardedRequest } from '../../model/peer-messages.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { loadSchema } from '../../rpc/protobuf-schema.js';
 import { resolveHostPort, toGrpcTarget } from '../address-resolution.js';
-import { PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../limits.js';
+import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../limits.js';
 import { asUint8Array } from '../link/frame.js';
 import type { PeerAuthenticator } from '../peer-auth.js';
 import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
@@ -380,8 +380,8 @@ function toFetchMessage({ clusterEpoch, memberId, request }: FetchOptions): Fetc
   };
 }
 
-function toChunk({ meta, rows, done }: ChunkMessage): CheckpointChunk {
-  const chunk = { rows: asUint8Array(rows), done };
+function toChunk({ meta, rows, partial, done }: ChunkMessage): CheckpointChunk {
+  const chunk = { rows: asUint8Array(rows), partial, done };
   return meta.length > 0 ? { ...chunk, meta: asUint8Array(meta) } : chunk;
 }
 
@@ -401,17 +401,30 @@ export async function serveChunks(call: FetchCall, serve: CheckpointSource): Pro
   call.on('cancelled', () => abortController.abort());
   call.on('error', () => abortController.abort());
   try {
-    for await (const { meta = EMPTY_BYTES, rows, done } of serve(
-      toCheckpointRequest(call.request),
-    )) {
-      if (abortController.signal.aborted) return;
-      const canWriteMore = call.write({ meta, rows, done });
-      if (!canWriteMore) await once(call, 'drain', { signal: abortController.signal });
+    for await (const chunk of serve(toCheckpointRequest(call.request))) {
+      for (const message of toFragments(chunk)) {
+        if (abortController.signal.aborted) return;
+        const canWriteMore = call.write(message);
+        if (!canWriteMore) await once(call, 'drain', { signal: abortController.signal });
+      }
     }
     call.end();
   } catch (error) {
     if (!abortController.signal.aborted)
       call.emit('error', { code: status.UNAVAILABLE, details: String(error) });
+  }
+}
+
+function* toFragments({ meta = EMPTY_BYTES, rows, done }: CheckpointChunk): Iterable<ChunkMessage> {
+  for (let start = 0; start === 0 || start < rows.length; start += PEER_CHUNK_BYTES) {
+    const end = start + PEER_CHUNK_BYTES;
+    const partial = end < rows.length;
+    yield {
+      meta: start === 0 ? meta : EMPTY_BYTES,
+      rows: rows.subarray(start, end),
+      partial,
+      done: done && !partial,
+    };
   }
 }
 

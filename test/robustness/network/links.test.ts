@@ -5,6 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
 import type { FaultCluster } from '../../support/fault-injection/cluster.js';
 import { until } from '../../support/fault-injection/drill.js';
 import {
@@ -139,7 +140,10 @@ async function startWithLaggingFollower(): Promise<{
   const [laggingFollower] = await fixture.followers();
   await fixture.kill(laggingFollower!);
   const data = Buffer.alloc(50_000, 'state');
-  for (let i = 0; i < STATE_BYTES / data.length; i++) await client.create(`/big/${i}`, data);
+  // At 1 Mbit/s, this row alone takes longer than the timeout for a chunk.
+  await client.create('/big/largest', Buffer.alloc(NODE_DATA_BYTES_MAX, 'state'));
+  for (let i = 0; i < (STATE_BYTES - NODE_DATA_BYTES_MAX) / data.length; i++)
+    await client.create(`/big/${i}`, data);
   const leader = await fixture.untilLeader();
   const firstLogIndex = () => fixture.metric(leader, 'raft_log_first_index');
   await until(

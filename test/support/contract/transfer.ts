@@ -4,6 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/id-types.js';
+import { PEER_CHUNK_BYTES } from '../../../src/transport/limits.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
 import {
   linkMembers,
@@ -60,6 +61,27 @@ export function describeCheckpointTransfer(
       expect(chunks.map((chunk) => chunk.rows[0])).toEqual(Array.from({ length: 20 }, (_, i) => i));
       expect(chunks.at(-1)!.done).toBe(true);
     });
+
+    it.each([0, PEER_CHUNK_BYTES, PEER_CHUNK_BYTES + 1, 1_000_000])(
+      'fetchCheckpoint delivers %i bytes of rows, and marks each fragment but the last as partial',
+      async (length) => {
+        await linkMembers([a, b]);
+        const rows = Uint8Array.from({ length }, (_, i) => i % 251);
+        b.recorder.chunks = async function* () {
+          yield { meta: Uint8Array.of(7), rows, done: true };
+        };
+        const chunks: CheckpointChunk[] = [];
+        for await (const chunk of a.transport.fetchCheckpoint(b.id, REQUEST)) chunks.push(chunk);
+        expect(Buffer.concat(chunks.map((chunk) => chunk.rows)).equals(rows)).toBe(true);
+        expect(chunks.map(({ meta, partial = false, done }) => [meta?.[0], partial, done])).toEqual(
+          chunks.map((_, i) => [
+            i === 0 ? 7 : undefined,
+            i < chunks.length - 1,
+            i === chunks.length - 1,
+          ]),
+        );
+      },
+    );
 
     it('fetchCheckpoint passes the request, including the resume key, to the source member', async () => {
       await linkMembers([a, b]);
