@@ -343,11 +343,18 @@ async function isLeader({ httpAddress }: TestMember): Promise<boolean> {
   return hasQuorum && (text ?? '').includes('\nrollcall_raft_is_leader 1\n');
 }
 
+/**
+ * Sends a GET request on a connection that is not reused. The checkers can block this process for
+ * longer than a member keeps an idle connection, and the next request on it would fail.
+ */
+export function fetchOnce(url: string, timeoutMs: number): Promise<Response> {
+  return fetch(url, { headers: { connection: 'close' }, signal: AbortSignal.timeout(timeoutMs) });
+}
+
 /** Returns the response body, or undefined if the request fails or the status is not 2xx. */
 async function getText(httpAddress: string, path: string): Promise<string | undefined> {
   try {
-    const signal = AbortSignal.timeout(1_000);
-    const response = await fetch(`http://${httpAddress}${path}`, { signal });
+    const response = await fetchOnce(`http://${httpAddress}${path}`, 1_000);
     const text = await response.text();
     return response.ok ? text : undefined;
   } catch {

@@ -4,9 +4,11 @@
  * `close` cleans up all processes and files.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
+import { connect } from '../client/connect.js';
 import {
   type ExitStatus,
+  fetchOnce,
   type LaunchOptions,
   ProcessCluster,
   type TestMember,
@@ -324,8 +326,7 @@ export class FaultCluster {
   }
 
   async metrics(name: string): Promise<string> {
-    const signal = AbortSignal.timeout(10_000);
-    const response = await fetch(`http://${this.member(name).httpAddress}/metrics`, { signal });
+    const response = await fetchOnce(`http://${this.member(name).httpAddress}/metrics`, 10_000);
     return response.text();
   }
 
