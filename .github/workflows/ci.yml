@@ -1,0 +1,28 @@
+# Runs the repeatable tests. This workflow has not run on GitHub yet.
+name: CI
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    # .ci/run installs its tools as root on Debian, which these images provide.
+    container:
+      image: node:${{ matrix.node }}-bookworm
+      options: --init --cap-add SYS_PTRACE
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 24]
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: .ci/run
