@@ -7,8 +7,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { listFiles, root } from './scripts/staleness.mjs';
+import { readRegressionSeeds } from './test/regression-seeds.mjs';
 import { WAIT_TIMEOUT_MS } from './test/support/runner/timeouts.js';
-import { FIXED_SEED, FOLDERS, FULL_RUNS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
+import { DEFAULT_SEED, FIXED_SEED, FOLDERS, TIMED_OUT } from './test/tiers.mjs';
 
 /**
  * True when scripts/test.mjs has just built the sources. Its tests then import dist/, which saves
@@ -27,7 +28,12 @@ const SOURCES = isBuilt && {
  */
 const SHORT_TEST_FLAGS = process.version.startsWith('v20.') ? ['--interrupt-budget=1000000'] : [];
 
-function project(folder: keyof typeof FOLDERS, seed: number) {
+type Folder = keyof typeof FOLDERS;
+
+/** The seed of all tiers except `npm test`. */
+const SEED = Number(process.env.ROLLCALL_TEST_SEED ?? DEFAULT_SEED);
+
+function project(folder: Folder, seed: number) {
   const rules = FOLDERS[folder];
   const isSlow = rules.processes && rules.realTime;
   return {
@@ -47,22 +53,32 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
   };
 }
 
-const FULL_RUN_MARKERS = { unit: /fc\.assert\(|sampleRows[(<]/, protocol: /sampleRows[(<]/ };
+/** The files of `npm test` that the integration tier runs again, with all their inputs. */
+const SAMPLED_FILE_MARKERS = { unit: /fc\.assert\(|sampleRows[(<]/, protocol: /sampleRows[(<]/ };
 
-function fullRunProjects() {
-  return Object.entries(FULL_RUNS).map(([name, directory]) => {
-    const folder = directory as keyof typeof FULL_RUN_MARKERS;
-    const include = (listFiles(`test/${folder}`) as string[]).filter(
-      (file) =>
-        file.endsWith('.test.ts') &&
-        FULL_RUN_MARKERS[folder].test(readFileSync(join(root, file), 'utf8')),
-    );
-    return { ...project(folder, freshSeed()), name, include };
-  });
+/** Returns the projects that run files again: those that `npm test` samples, and regression seeds. */
+function rerunProjects() {
+  const sampled = Object.entries(SAMPLED_FILE_MARKERS).flatMap(([folder, marker]) =>
+    (listFiles(`test/${folder}`) as string[])
+      .filter((file) => file.endsWith('.test.ts'))
+      .filter((file) => marker.test(readFileSync(join(root, file), 'utf8')))
+      .map((target) => ({ target, seed: SEED })),
+  );
+  // A run with `--seed` tests that seed alone.
+  const regressions = SEED === DEFAULT_SEED ? readRegressionSeeds() : [];
+  const reruns = new Map<string, ReturnType<typeof project>>();
+  for (const { target, seed } of [...sampled, ...regressions]) {
+    if (!target.endsWith('.test.ts')) continue;
+    const folder = target.split('/')[1] as Folder;
+    const name = `${folder}:${seed}`;
+    const include = [...(reruns.get(name)?.include ?? []), target];
+    reruns.set(name, { ...project(folder, seed), name, include });
+  }
+  return [...reruns.values()];
 }
 
-const projects = (Object.keys(FOLDERS) as (keyof typeof FOLDERS)[]).map((folder) =>
-  project(folder, FOLDERS[folder].realTime ? freshSeed() : FIXED_SEED),
+const projects = (Object.keys(FOLDERS) as Folder[]).map((folder) =>
+  project(folder, FOLDERS[folder].realTime ? SEED : FIXED_SEED),
 );
 
 export default defineConfig({
@@ -74,7 +90,12 @@ export default defineConfig({
     teardownTimeout: 10_000,
     expect: { poll: { timeout: WAIT_TIMEOUT_MS } },
     allowOnly: false,
-    projects: [...projects, ...(isBuilt ? fullRunProjects() : [])].map((test) => ({
+    coverage: {
+      include: ['src/**/*.ts'],
+      exclude: ['src/gen/**', 'src/ui/**'],
+      reporter: ['text-summary', 'html', 'lcovonly'],
+    },
+    projects: [...projects, ...(isBuilt ? rerunProjects() : [])].map((test) => ({
       extends: true as const,
       test,
     })),

@@ -1,10 +1,9 @@
 /**
- * The slices of the test suite that CI runs in rotation, one for each commit, and the tools that
- * each needs. `node .ci/slices.mjs [SLICE]` prints the slice of this commit, or the named one, as
- * three lines for .ci/run: the arguments of the test runner, Debian packages, and PyPI packages.
+ * The slices of the test suite, and the tools that each needs. A slice is a directory of slow tests,
+ * which `.ci/run` runs only if it is named. `node .ci/slices.mjs [SLICE...]` prints two lines for
+ * that script: the Debian packages and the PyPI packages of the slices.
  */
 import { fileURLToPath } from 'node:url';
-import { commitSeed } from '../test/tiers.mjs';
 
 const PYTHON_GRPC = ['python3-grpcio', 'python3-grpc-tools'];
 const GO_GRPC = [
@@ -37,9 +36,10 @@ const ZOOKEEPER = [
 ];
 
 /**
- * The CI slices. Each is a directory under test/ and takes at most about eight minutes; a slower
- * directory is split into `shards`. The packages for the e2e core tests (.ci/run) are always
- * installed.
+ * The slices by their directory under test/. `.ci/run` always installs the packages of e2e/core.
+ * `npm run test:all` leaves the slices with `isReleaseOnly` to `npm run test:release`.
+ *
+ * @type {Record<string, { debian?: string[], pypi?: string[], isReleaseOnly?: boolean }>}
  */
 export const SLICES = {
   'e2e/agent': {},
@@ -112,57 +112,36 @@ export const SLICES = {
   },
   'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
+  'robustness/crash-points': {},
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/fuzz': {},
   'robustness/load': {},
-  'robustness/model-check': { debian: ['spin', 'gcc'] },
+  'robustness/model-check': { debian: ['spin', 'gcc'], isReleaseOnly: true },
   'robustness/network': { debian: ['iproute2'] },
+  'robustness/planted-bugs': { isReleaseOnly: true },
   'robustness/processes': { debian: ['iproute2'] },
   'robustness/recovery': { debian: PYTHON_GRPC },
+  'robustness/release-soak': {
+    debian: ['iproute2', 'systemd', 'curl', 'golang-go', 'default-jdk-headless'],
+    isReleaseOnly: true,
+  },
   'robustness/rollouts': {},
   'robustness/simulation': {},
   'robustness/soak': {},
   'robustness/storage': {},
 };
 
-/**
- * Test directories that are not in the CI rotation. CI always runs the first one, and a sample of
- * each of the next two.
- */
-export const NOT_SLICED = [
-  'e2e/core',
-  'robustness/crash-points',
-  'robustness/planted-bugs',
-  'robustness/release-soak',
-];
-
-/** Lists the slices in the CI rotation, with a separate entry for each shard of a directory. */
-function listSlices() {
-  return Object.entries(SLICES).flatMap(([folder, { shards = 1, debian = [], pypi = [] }]) =>
-    Array.from({ length: shards }, (_, i) => ({
-      name: shards === 1 ? folder : `${folder}:${i + 1}`,
-      args: [`test/${folder}/`, ...(shards === 1 ? [] : ['--shard', `${i + 1}/${shards}`])],
-      debian,
-      pypi,
-    })),
-  );
-}
-
-function printSlice(sliceName) {
-  const slices = listSlices();
-  const slice =
-    sliceName === undefined
-      ? slices[commitSeed() % slices.length]
-      : slices.find(({ name }) => name === sliceName);
-  if (slice === undefined) {
-    const names = slices.map(({ name }) => name).join(', ');
-    process.stderr.write(`ci: unknown slice "${sliceName}": use one of ${names}\n`);
+function printPackages(names) {
+  const unknown = names.find((name) => !Object.hasOwn(SLICES, name));
+  if (unknown !== undefined) {
+    const known = Object.keys(SLICES).join(', ');
+    process.stderr.write(`ci: unknown slice "${unknown}": use one of ${known}\n`);
     return 2;
   }
-  for (const values of [slice.args, slice.debian, slice.pypi])
-    process.stdout.write(`${values.join(' ')}\n`);
+  for (const source of ['debian', 'pypi'])
+    process.stdout.write(`${names.flatMap((name) => SLICES[name][source] ?? []).join(' ')}\n`);
   return 0;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url))
-  process.exitCode = printSlice(process.argv[2]);
+  process.exitCode = printPackages(process.argv.slice(2));

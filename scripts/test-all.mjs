@@ -1,20 +1,27 @@
 /**
- * `npm run test:all`: runs all tests in parts, and records each result, so that an interrupted or
- * failed run resumes. Exits with 0 only once every part has passed.
+ * `npm run test:all` and `npm run test:release`: run the tests in parts, and record each result, so
+ * that an interrupted or failed run resumes. Exit with 0 only once every part has passed.
  */
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { RESULTS_DIR } from '../test/tiers.mjs';
+import { runAndCapture } from './run-and-capture.mjs';
 import { root } from './staleness.mjs';
-import { formatReport, listPending, PARTS, parseOutcome } from './test-parts.mjs';
+import {
+  ALL_PARTS,
+  formatReport,
+  listPending,
+  parseOutcome,
+  RELEASE_PARTS,
+} from './test-parts.mjs';
 
 const USAGE = `npm run test:all -- [PART...] [options]
 
 Runs the parts that have not passed yet. With a PART, such as compat or e2e/ui, only those.
 
+  --release  add the soak, planted bugs and model checking, as npm run test:release does
   --restart  discard the recorded results; do this for each release
   --report   print the recorded results, and run nothing`;
 const RESULTS_FILE = join(RESULTS_DIR, 'all.json');
@@ -40,21 +47,7 @@ function readResults() {
 
 async function runPart({ name, args }, commit) {
   const startedMs = performance.now();
-  const child = spawn(process.execPath, [join(root, 'scripts', 'test.mjs'), ...args], {
-    // CI makes a missing snapshot fail.
-    env: { ...process.env, CI: 'true', ROLLCALL_TEST_SAMPLE: undefined },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  const interrupt = (signal) => child.kill(signal);
-  process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
-  let output = '';
-  child.stdout.setEncoding('utf8').on('data', (text) => {
-    output += text;
-    process.stdout.write(text);
-  });
-  const [exitCode] = await once(child, 'close');
-  process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
-  if (child.killed) throw new Error(`interrupted in ${name}: run the command again to resume`);
+  const { output, exitCode } = await runAndCapture(['scripts/test.mjs', ...args]);
   if (requireCleanCommit() !== commit)
     throw new Error(`the commit changed during ${name}: run the command again`);
   const seconds = Math.round((performance.now() - startedMs) / 1000);
@@ -68,15 +61,15 @@ async function runPart({ name, args }, commit) {
   renameSync(`${RESULTS_FILE}.new`, RESULTS_FILE);
 }
 
-function selectParts(prefix) {
-  const parts = PARTS.filter(({ name }) => `${name}/`.startsWith(`${prefix}/`));
+function selectParts(candidates, prefix) {
+  const parts = candidates.filter(({ name }) => `${name}/`.startsWith(`${prefix}/`));
   if (parts.length === 0) throw new Error(`unknown part "${prefix}": --report lists the parts`);
   return parts;
 }
 
 async function main() {
   const flag = /** @type {const} */ ({ type: 'boolean' });
-  const options = { help: flag, restart: flag, report: flag };
+  const options = { help: flag, release: flag, restart: flag, report: flag };
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
   if (values.help) {
     print(USAGE);
@@ -84,14 +77,16 @@ async function main() {
   }
   if (values.report && values.restart)
     throw new Error('--restart discards the results that --report prints: pass one of them');
-  const selected = positionals.length === 0 ? PARTS : positionals.flatMap(selectParts);
+  const parts = values.release ? RELEASE_PARTS : ALL_PARTS;
+  const selected =
+    positionals.length === 0 ? parts : positionals.flatMap((prefix) => selectParts(parts, prefix));
   const commit = values.report ? git('rev-parse', 'HEAD') : requireCleanCommit();
   if (values.restart) rmSync(RESULTS_DIR, { recursive: true, force: true });
-  for (const part of values.report ? [] : listPending(readResults(), commit))
+  for (const part of values.report ? [] : listPending(parts, readResults(), commit))
     if (selected.includes(part)) await runPart(part, commit);
   const results = readResults();
-  print(`\n${formatReport(results, commit)}`);
-  return listPending(results, commit).length === 0 ? 0 : 1;
+  print(`\n${formatReport(parts, results, commit)}`);
+  return listPending(parts, results, commit).length === 0 ? 0 : 1;
 }
 
 try {

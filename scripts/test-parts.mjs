@@ -1,34 +1,41 @@
-/** The parts of `npm run test:all`, which of them are still to run, and the report. Pure. */
-import { NOT_SLICED, SLICES } from '../.ci/slices.mjs';
+/**
+ * The parts of `npm run test:all` and `npm run test:release`, which of them are still to run, and
+ * the report. Pure.
+ */
+import { SLICES } from '../.ci/slices.mjs';
 
 /**
- * @typedef {{ name: string, args: string[], isCiTier: boolean }} Part
+ * @typedef {{ name: string, args: string[], isCiTier?: boolean, isReleaseOnly?: boolean }} Part
  * @typedef {{ passed: number, failed: number, skipped: number, notes: string[] }} Outcome
  * @typedef {Outcome & { commit: string, seconds: number }} Result
  */
 
 /** @type {Part[]} `args` are those of scripts/test.mjs. */
-export const PARTS = [
+export const RELEASE_PARTS = [
   { name: 'default', args: [], isCiTier: true },
   { name: 'integration', args: ['--tier', 'integration'], isCiTier: true },
-  ...[...new Set(['e2e/core', ...Object.keys(SLICES), ...NOT_SLICED])].map((name) => ({
+  { name: 'e2e/core', args: ['test/e2e/core/'], isCiTier: true },
+  ...Object.entries(SLICES).map(([name, { isReleaseOnly }]) => ({
     name,
     args: [`test/${name}/`],
-    isCiTier: name === 'e2e/core',
+    isReleaseOnly,
   })),
 ];
+
+export const ALL_PARTS = RELEASE_PARTS.filter(({ isReleaseOnly }) => !isReleaseOnly);
 
 /**
  * Returns the parts that have failed, and then those without a result that counts for `commit`. The
  * tiers of CI must have passed on that commit; the other parts on any commit of the run.
  *
+ * @param {Part[]} parts
  * @param {Record<string, Result>} results
  */
-export function listPending(results, commit) {
+export function listPending(parts, results, commit) {
   const hasFailed = ({ name }) => results[name]?.failed > 0;
-  const isMissing = ({ name, isCiTier }) =>
+  const isMissing = ({ name, isCiTier = false }) =>
     results[name] === undefined || (isCiTier && results[name].commit !== commit);
-  return [...new Set([...PARTS.filter(hasFailed), ...PARTS.filter(isMissing)])];
+  return [...new Set([...parts.filter(hasFailed), ...parts.filter(isMissing)])];
 }
 
 /**
@@ -55,11 +62,14 @@ export function parseOutcome(output, exitCode) {
 const formatTotals = ({ passed, failed, skipped }) =>
   `${passed} passed, ${failed} failed, ${skipped} skipped`;
 
-/** @param {Record<string, Result>} results */
-export function formatReport(results, commit) {
-  const pending = listPending(results, commit);
+/**
+ * @param {Part[]} parts
+ * @param {Record<string, Result>} results
+ */
+export function formatReport(parts, results, commit) {
+  const pending = listPending(parts, results, commit);
   const totals = { passed: 0, failed: 0, skipped: 0, seconds: 0 };
-  const lines = PARTS.flatMap((part) => {
+  const lines = parts.flatMap((part) => {
     const result = results[part.name];
     if (result === undefined || (pending.includes(part) && result.failed === 0))
       return `to run  ${part.name}`;
@@ -68,7 +78,7 @@ export function formatReport(results, commit) {
     columns.push(result.commit.slice(0, 9), `${result.seconds} s`.padStart(7));
     return [`${columns.join('  ')}  ${formatTotals(result)}`, ...result.notes];
   });
-  const progress = `${PARTS.length - pending.length} of ${PARTS.length} parts have passed`;
+  const progress = `${parts.length - pending.length} of ${parts.length} parts have passed`;
   const duration = `${Math.round(totals.seconds / 60)} min`;
   return [...lines, `${progress}; the run took ${duration}`, formatTotals(totals)].join('\n');
 }

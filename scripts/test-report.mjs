@@ -6,7 +6,7 @@
 import { normalize } from 'node:path';
 import { Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
-import { FOLDERS, FULL_RUNS, TIMED_OUT } from '../test/tiers.mjs';
+import { FOLDERS, TIMED_OUT } from '../test/tiers.mjs';
 
 const MESSAGE_CHARS_MAX = 500;
 const OUTPUT_CHARS_MAX = 200_000;
@@ -111,9 +111,6 @@ export class TestReport {
     for (const { id, relativeModuleId } of modules)
       if (!this.#finishedFileIds.has(id))
         this.addFailure(relativeModuleId, 'did not finish: its worker exited');
-    // With --shard, not all files of a suite have run.
-    for (const [name, suite] of this.#suites)
-      if (suite.pending > 0 && suite.passed + suite.failed > 0) this.#printSuite(name, suite);
     for (const error of unhandledErrors) {
       this.#vitest.logger.printError(error);
       this.addFailure('outside of any test', error.message);
@@ -155,7 +152,7 @@ export class TestReport {
   #countPassed(module, test, errors) {
     // vitest decides on a retry from the last error only, so it also retries an assertion failure
     // that is followed by a cleanup timeout. Such a test must still fail the run.
-    const mayRetry = FOLDERS[module.project.name]?.realTime;
+    const mayRetry = usesRealTime(module);
     if (errors.some(({ message }) => !mayRetry || !TIMED_OUT.test(message))) {
       this.#fail(module, test, errors);
       return;
@@ -166,8 +163,7 @@ export class TestReport {
   }
 
   #countSkipped(module, test, reason) {
-    if (FOLDERS[module.project.name]?.realTime)
-      this.#skips.set(reason, (this.#skips.get(reason) ?? 0) + 1);
+    if (usesRealTime(module)) this.#skips.set(reason, (this.#skips.get(reason) ?? 0) + 1);
     else this.addFailure(formatTitle(module, test), `npm test may not skip a test (${reason})`);
   }
 
@@ -208,17 +204,20 @@ export class TestReport {
  * subdirectories run separately in CI.
  */
 function getSuiteName(project, file) {
-  if (project in FULL_RUNS)
-    return `test/${FULL_RUNS[project]} with seed ${process.env.ROLLCALL_TEST_SEED}`;
+  const [folder, seed] = project.split(':');
+  if (seed !== undefined) return `test/${folder} with seed ${seed}`;
   const { processes, realTime } = FOLDERS[project];
   const dir = `test/${project}`;
   if (!processes || !realTime) return dir;
   return `${dir}/${file.slice(file.lastIndexOf(`/${dir}/`) + 1).split('/')[2]}`;
 }
 
+const usesRealTime = ({ project }) => FOLDERS[project.name.split(':')[0]].realTime;
+
 function formatTitle(module, task) {
-  const seed = module.project.name in FULL_RUNS ? ' (fresh seed)' : '';
-  return `${module.relativeModuleId}${task === module ? '' : ` > ${task.fullName}`}${seed}`;
+  const [, seed] = module.project.name.split(':');
+  const title = `${module.relativeModuleId}${task === module ? '' : ` > ${task.fullName}`}`;
+  return seed === undefined ? title : `${title} (seed ${seed})`;
 }
 
 const formatTestCount = (count) => `${count} ${count === 1 ? 'test' : 'tests'}`;

@@ -4,7 +4,6 @@
  * describes the tiers and the options.
  */
 import './setup.mjs';
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +11,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { commitSeed, TIERS } from '../test/tiers.mjs';
+import { DEFAULT_SEED, parseSeed, TIERS } from '../test/tiers.mjs';
+import { runChecks } from './checks.mjs';
 import { extractNodeOption, runOnNode } from './node.mjs';
 import { killDescendants } from './process-tree.mjs';
 import { root } from './staleness.mjs';
@@ -25,8 +25,7 @@ Runs the default tier, or the test files of any tier whose paths contain a PATH.
   --tier NAME      ${Object.keys(TIERS).join(', ')}
   -t, --name TEXT  only tests whose titles match this regular expression
   -u, --update     regenerate snapshots
-  --seed N         the fresh seed (default: derived from the commit)
-  --shard I/N      only the I-th of N parts of the files
+  --seed N         the seed of all tiers except the default one (default: ${DEFAULT_SEED})
   --node WHICH     on another Node.js: a version such as 24, or a path
   --timings        list the slowest files`;
 
@@ -39,19 +38,9 @@ const OPTIONS = {
   tier: { type: 'string' },
   name: { type: 'string', short: 't' },
   update: { type: 'boolean', short: 'u' },
-  shard: { type: 'string' },
   seed: { type: 'string' },
   timings: { type: 'boolean' },
 };
-
-/** @type {[name: string, args: string[]][]} */
-const CHECKS = [
-  ['format and lint', ['node_modules/@biomejs/biome/bin/biome', 'check', '--error-on-warnings']],
-  // The tests use all cores, and each further checker would resolve the same types again.
-  ['types', ['node_modules/typescript/bin/tsc', '-p', 'test/tsconfig.json', '--checkers', '1']],
-  ['types of scripts', ['node_modules/typescript/bin/tsc', '-p', 'scripts/tsconfig.json']],
-  ['generated code', ['scripts/proto.mjs', '--check']],
-];
 
 const print = (line) => process.stdout.write(`${line}\n`);
 
@@ -60,9 +49,7 @@ function parseOptions(args) {
   const name = values.tier ?? 'default';
   if (!Object.hasOwn(TIERS, name))
     throw new Error(`unknown tier "${name}": use one of ${Object.keys(TIERS).join(', ')}`);
-  const seed = values.seed ?? String(commitSeed());
-  if (!/^\d{1,10}$/.test(seed) || Number(seed) >= 2 ** 32)
-    throw new Error(`invalid --seed "${seed}": use an integer from 0 to ${2 ** 32 - 1}`);
+  const seed = values.seed === undefined ? DEFAULT_SEED : parseSeed(values.seed);
   const isPartial = positionals.length > 0 || values.name !== undefined;
   // A path selects tests of any tier, unless a tier is named too.
   const isAnyTier = positionals.length > 0 && values.tier === undefined;
@@ -71,19 +58,7 @@ function parseOptions(args) {
   return { ...values, tier, paths: positionals, seed, isPartial };
 }
 
-async function runChecks(report) {
-  for (const [name, args] of CHECKS) {
-    const startedMs = performance.now();
-    const failure = await new Promise((resolve) => {
-      execFile(process.execPath, args, { cwd: root }, (error, stdout, stderr) =>
-        resolve(error === null ? undefined : `${stdout}${stderr}`),
-      );
-    });
-    report.addCheck(name, failure, performance.now() - startedMs);
-  }
-}
-
-async function runTests(report, { tier, paths, name, update, shard }) {
+async function runTests(report, { tier, paths, name, update }) {
   // vitest is imported dynamically because, in a fresh clone, it is only installed when this file's
   // first import (the setup script) runs.
   const { startVitest } = await import('vitest/node');
@@ -94,7 +69,6 @@ async function runTests(report, { tier, paths, name, update, shard }) {
     reporters: [report],
     testNamePattern: name,
     update,
-    shard,
   };
   const streams = { stdout: report.output, stderr: report.output };
   const vitest = await startVitest('test', paths, options, undefined, streams);
@@ -132,10 +106,10 @@ async function run(options) {
   }
   print(
     isPartial
-      ? `Running ${paths.join(' ') || tier.title} (fresh seed ${seed})`
+      ? `Running ${paths.join(' ') || tier.title} (seed ${seed})`
       : `Running ${tier.title}: about ${tier.minutes} minutes on two cores`,
   );
-  process.env.ROLLCALL_TEST_SEED = seed;
+  process.env.ROLLCALL_TEST_SEED = String(seed);
   process.env.ROLLCALL_TEST_BUILT = '1';
   // Thousands of processes load the same code. Node.js 20 ignores this variable.
   process.env.NODE_COMPILE_CACHE = join(root, 'node_modules', '.cache', 'compiled');

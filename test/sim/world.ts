@@ -65,7 +65,7 @@ export class World implements Clock {
   /**
    * Returns an independent random stream for one purpose, unaffected by draws from other streams.
    * The same name returns the same sequence from its start. The name seeds the stream, so renaming
-   * it changes what every seed generates, including those in `seeds.txt`.
+   * it changes what every seed generates, including those in `regression-seeds.txt`.
    */
   stream(name: string): SeededRandom {
     return new SeededRandom(hashText(name, this.seed));

@@ -4,9 +4,9 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
+import { SCENARIOS } from '../regression-seeds.mjs';
 
 const SEEDS_MAX = 2 ** 31;
-const SCENARIOS = ['checks', 'rollouts', 'storm', 'lost-writes', 'operations'];
 const USAGE = `npm run simulate -- [options]
 
 Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates a guarantee.
@@ -47,10 +47,11 @@ function readOptions() {
       help: { type: 'boolean', short: 'h' },
     },
   });
-  const { help, scenario, ...flagValues } = values;
+  const { help, scenario: scenarioName = 'default', ...flagValues } = values;
   if (help) return undefined;
-  if (scenario !== undefined && !SCENARIOS.includes(scenario))
-    throw new Error(`--scenario must be one of ${SCENARIOS.join(', ')}, got "${scenario}"`);
+  if (!SCENARIOS.includes(scenarioName))
+    throw new Error(`--scenario must be one of ${SCENARIOS.join(', ')}, got "${scenarioName}"`);
+  const scenario = scenarioName === 'default' ? undefined : scenarioName;
   const numbers = Object.entries(flagValues).map(([name, text]) => [name, readNumber(text, name)]);
   const {
     seed,

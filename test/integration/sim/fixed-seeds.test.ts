@@ -5,4 +5,3 @@ import { FIXED_SEED } from '../../tiers.mjs';
 testSeeds(range(FIXED_SEED + 1, 3), 'fixed seeds');
 testSeeds(range(FIXED_SEED, 2), 'fixed seeds with managed instances', 'checks');
 testSeeds([FIXED_SEED], 'the reconnect storms of a fixed seed', 'storm');
-testSeeds([2724380813], 'storms in which a failed registration is rolled back', 'storm');

@@ -1,8 +1,8 @@
 /**
- * Like disk-crash.test.ts, but with many crash points generated from a seed (ROLLCALL_DRILL_SEED).
+ * Like disk-crash.test.ts, but with many crash points generated from the seed of the run.
  * Covers running members and members that start far behind the leader.
  */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, inject, test } from 'vitest';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   expectNoWritesLost,
@@ -13,10 +13,10 @@ import {
   crashDuringStartup,
   crashWhileRunning,
 } from '../../support/fault-injection/crash-points.js';
-import { seed } from '../../support/fault-injection/drill.js';
 import { straceSkipReason } from '../../support/fault-injection/strace.js';
-import { isSampled, sample } from '../../support/runner/sample.js';
+import { createSeededRandom } from '../../support/fault-injection/tcp-proxy.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { DEFAULT_SEED } from '../../tiers.mjs';
 
 let cluster: ProcessCluster;
 let closeCluster: (() => Promise<void>) | undefined;
@@ -48,28 +48,17 @@ const SYSCALLS_WHILE_STARTING = [
   'unlink,unlinkat',
   'openat',
 ];
-const POINTS = 24;
+const seed = inject('seed');
+const isFullRun = seed === DEFAULT_SEED;
+/** Crash points of each kind. Other seeds take one per syscall, so that a regression seed is cheap. */
+const POINTS = isFullRun ? 24 : 6;
 const NTH_MAX = 40;
-
-/**
- * Seeded random number generator (mulberry32), so that a crash point can be reproduced from its
- * seed.
- */
-function createRandom(state: number): () => number {
-  let a = state;
-  return () => {
-    a = (a + 0x6d2b79f5) | 0;
-    let t = Math.imul(a ^ (a >>> 15), 1 | a);
-    t = (t + Math.imul(t ^ (t >>> 7), 61 | t)) ^ t;
-    return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
-  };
-}
 
 function generateCrashPoints(
   syscallGroups: readonly string[],
   salt: number,
 ): (readonly [number, string, number])[] {
-  const next = createRandom(seed * 1000 + salt);
+  const next = createSeededRandom(seed * 1000 + salt);
   return Array.from({ length: POINTS }, (_, i) => {
     return [i, syscallGroups[i % syscallGroups.length]!, 1 + Math.floor(next() * NTH_MAX)] as const;
   });
@@ -78,7 +67,7 @@ function generateCrashPoints(
 let reachedCount = 0;
 
 for (const role of ['leader', 'follower'] as const) {
-  test.for(sample(generateCrashPoints(SYSCALLS_WHILE_RUNNING, role.length), 1))(
+  test.for(generateCrashPoints(SYSCALLS_WHILE_RUNNING, role.length))(
     `A4, C20: crash point %i: no acknowledged write is lost when a ${role} is killed in syscall %s, call %i`,
     { timeout: 60_000 },
     async ([i, syscalls, nth], context) => {
@@ -90,7 +79,7 @@ for (const role of ['leader', 'follower'] as const) {
   );
 }
 
-test.for(sample(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0), 1))(
+test.for(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0))(
   'C14: crash point %i: no acknowledged write is lost when a member catching up at startup is killed in syscall %s, call %i',
   { timeout: 60_000 },
   async ([i, syscalls, nth], context) => {
@@ -103,6 +92,5 @@ test.for(sample(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0), 1))(
 
 test('A4, C14, C20: enough of the random crash points are actually reached', (context) => {
   skipIfMissing(context, straceSkipReason);
-  context.skip(isSampled, 'only a sample of the crash points was run');
-  expect(reachedCount).toBeGreaterThan(POINTS);
+  expect(reachedCount).toBeGreaterThan(isFullRun ? POINTS : 0);
 });

@@ -1,10 +1,9 @@
 /** Coverage-guided fuzzing of every decoder of untrusted input. */
-import { test } from 'vitest';
+import { inject, test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/system/tools.js';
-import { freshSeed } from '../../tiers.mjs';
 
 test('two minutes of coverage-guided fuzzing find no failure in any decoder', {
   timeout: 10 * MINUTE_MS,
 }, async () => {
-  await runTool('test/tools/fuzz.mjs', '--minutes', 2, '--seed', freshSeed() || 1);
+  await runTool('test/tools/fuzz.mjs', '--minutes', 2, '--seed', inject('seed'));
 });

@@ -9,7 +9,7 @@ import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { MINUTE_MS } from '../../support/system/tools.js';
 
 const MODEL = join(import.meta.dirname, 'early-commit.pml');
-/** Four terms with three entries have more than 13 million states, too many for a CI slice. */
+/** Four terms with three entries have more than 13 million states, too many for a test. */
 const BOUNDS = [
   ['-DTERMS=4', '-DENTRIES=2'],
   ['-DTERMS=3', '-DENTRIES=3'],

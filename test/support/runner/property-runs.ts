@@ -3,8 +3,8 @@ import { inject } from 'vitest';
 import { FIXED_SEED } from '../../tiers.mjs';
 
 /**
- * Returns an eighth of `full` under the fixed seed of `npm test`, which repeats the same inputs
- * every time. Returns all of it when the integration tier runs the test with a fresh seed.
+ * Returns an eighth of `full` in `npm test`, and all of it when the integration tier runs the test
+ * again with its own seed.
  */
 export function propertyRuns(full: number): number {
   return inject('seed') === FIXED_SEED ? Math.ceil(full / 8) : full;

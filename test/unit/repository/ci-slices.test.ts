@@ -1,14 +1,25 @@
-/**
- * Checks that CI runs every test. CI splits the slow test suites into slices (groups that run as
- * separate jobs), and a suite that belongs to no slice would never run before a release.
- */
-import { readdirSync } from 'node:fs';
+/** Checks that every directory of slow tests is a slice, and that contributors can find it. */
+import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { NOT_SLICED, SLICES } from '../../../.ci/slices.mjs';
+import { SLICES } from '../../../.ci/slices.mjs';
 
-test('every entry of test/e2e, test/compat and test/robustness is assigned to a CI slice or listed as an exception', () => {
+const ROOT = new URL('../../../', import.meta.url);
+const list = (dir: string) => readdirSync(new URL(dir, ROOT));
+
+test('every entry of test/e2e, test/compat and test/robustness is a slice, except e2e/core', () => {
   const entries = ['e2e', 'compat', 'robustness'].flatMap((tier) =>
-    readdirSync(new URL(`../../${tier}`, import.meta.url)).map((name) => `${tier}/${name}`),
+    list(`test/${tier}`).map((name) => `${tier}/${name}`),
   );
-  expect([...Object.keys(SLICES), ...NOT_SLICED].sort()).toEqual(entries.sort());
+  expect([...Object.keys(SLICES), 'e2e/core'].sort()).toEqual(entries.sort());
+});
+
+test('the table of slices in CONTRIBUTING.md names every slice and every directory of src', () => {
+  const [, section = ''] = readFileSync(new URL('CONTRIBUTING.md', ROOT), 'utf8').split(
+    '### Slices\n',
+  );
+  const rows = section.split('\n#')[0]!.match(/^\| .*/gm) ?? [];
+  const readColumn = (i: number) => rows.flatMap((row) => row.split('|')[i]!.match(/`.+?`/g) ?? []);
+  const quote = (name: string) => `\`${name}\``;
+  expect(new Set(readColumn(2))).toEqual(new Set(Object.keys(SLICES).map(quote)));
+  expect(readColumn(1)).toEqual(expect.arrayContaining(list('src').map(quote)));
 });
