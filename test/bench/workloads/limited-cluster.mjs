@@ -1,10 +1,11 @@
 /** Runs the members of a system under a CPU limit, injects faults, and samples their CPU use. */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { limitCpu } from '../cpu-limit.mjs';
+import { limitCpu } from '../../support/fault-injection/cgroup.mjs';
 import { end, until } from '../processes.mjs';
 import { cpuSeconds } from '../usage.mjs';
 
+const CPU_PERIOD_US = 50_000;
 const READY_MS_MAX = 120_000;
 /** The interval of readiness requests, which count against the member's limit. */
 const READY_POLL_MS = 250;
@@ -54,15 +55,15 @@ export class LimitedCluster {
     await until(isReady, `${member.name} serves`, READY_MS_MAX);
   }
 
-  /** Stops sampling and removes the limits. */
+  /** Stops sampling and lifts the limits. The cgroups are removed when this process exits. */
   close() {
     clearInterval(this.#timer);
-    for (const { removeLimit } of this.#processes.values()) removeLimit();
+    for (const { limit } of this.#processes.values()) limit.lift();
   }
 
   #limit(pid) {
-    const removeLimit = limitCpu(pid, this.#millicores);
-    this.#processes.set(pid, { removeLimit, seconds: cpuSeconds(pid) });
+    const limit = limitCpu(pid, this.#millicores / 1000, CPU_PERIOD_US);
+    this.#processes.set(pid, { limit, seconds: cpuSeconds(pid) });
   }
 
   #sample() {

@@ -4,7 +4,7 @@
  * 10,000 at one core, and the clients' own CPU is not the bottleneck.
  */
 import { fileURLToPath } from 'node:url';
-import { describeMissingCpuLimits } from '../cpu-limit.mjs';
+import { describeMissingCgroupSupport } from '../../support/fault-injection/cgroup.mjs';
 import { startGenerator } from '../generators/generator.mjs';
 import { sharedCases } from '../shared-cases.mjs';
 import {
@@ -58,7 +58,7 @@ export const storm = {
   systems: ['rollcall', 'etcd'],
   listeners: ['zookeeper', 'consul'],
   isCold: true,
-  describeMissing: describeMissingCpuLimits,
+  describeMissing: () => describeMissingCgroupSupport('cpu'),
   cases: () => FAULTS.flatMap(createCases),
 };
 

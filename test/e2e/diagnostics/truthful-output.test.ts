@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type ClusterTruth, findFalseSentences } from '../../support/cli/output-oracle.js';
 import { MAIN } from '../../support/clusters/processes.js';
-import { missingCpuCgroups } from '../../support/fault-injection/cpu-quota.js';
+import { describeMissingCgroupSupport } from '../../support/fault-injection/cgroup.mjs';
 import {
   describeMissingNamespaceSupport,
   Hosts,
@@ -31,7 +31,7 @@ const SETTLE_MS = 15_000;
 const PROXY_SCRIPT = `require('net').createServer(a => { const b = require('net').connect(8655, '${MEMBERS.r1}');
   a.pipe(b).pipe(a); a.on('error', () => b.destroy()); b.on('error', () => a.destroy()); }).listen(8655, '${PROXY_ADDRESS}')`;
 
-const skipReason = describeMissingNamespaceSupport() ?? missingCpuCgroups();
+const skipReason = describeMissingNamespaceSupport() ?? describeMissingCgroupSupport('cpu');
 const members = new Map<Name, Program>();
 let hosts: Hosts;
 let dir: string;

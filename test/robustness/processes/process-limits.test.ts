@@ -3,11 +3,14 @@
  * Acknowledged writes are preserved, and the other members keep serving.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { connect as dial, type Socket } from 'node:net';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  describeMissingCgroupSupport,
+  limitCpu,
+  limitMemory,
+} from '../../support/fault-injection/cgroup.mjs';
 import {
   expectAcknowledgedWritesKept,
   expectNoWritesLost,
@@ -75,68 +78,36 @@ function openSockets(address: string, count: number): Socket[] {
 const refusedConnectionCount = (name: string) =>
   readMetric(cluster.member(name), 'rollcall_connections_refused_total');
 
-const CPU_CGROUP = '/sys/fs/cgroup/cpu';
-const cpuMissing =
-  existsSync(join(CPU_CGROUP, 'cpu.cfs_quota_us')) && canCreateCgroup(CPU_CGROUP)
-    ? undefined
-    : 'no cgroup v1 for cpu';
-const MEMORY_CGROUP = '/sys/fs/cgroup/memory';
-const memoryMissing =
-  existsSync(join(MEMORY_CGROUP, 'memory.limit_in_bytes')) && canCreateCgroup(MEMORY_CGROUP)
-    ? undefined
-    : 'no cgroup v1 for memory';
-
-function canCreateCgroup(parent: string): boolean {
-  const path = join(parent, `rollcall-probe-${process.pid}`);
-  try {
-    mkdirSync(path);
-    rmdirSync(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /**
- * Moves a process into its own cgroup with the given limits. The cgroup is removed after the test,
- * once the process has exited.
+ * Removes a member's cgroup after the test. If the test failed while the member was still limited,
+ * the member is restarted first, because the next test uses the same cluster.
  */
-function confineToCgroup(
-  parent: string,
-  pid: number,
-  limits: Readonly<Record<string, number>>,
-): void {
-  const path = join(parent, `rollcall-${pid}`);
-  mkdirSync(path);
-  onTestFinished(() => until(() => tryRemoveCgroup(path), 'the group is empty').then(() => {}));
-  for (const [file, value] of Object.entries(limits)) writeFileSync(join(path, file), `${value}`);
-  writeFileSync(join(path, 'cgroup.procs'), `${pid}`);
-}
-
-function tryRemoveCgroup(path: string): boolean {
-  try {
-    rmdirSync(path);
-    return true;
-  } catch {
-    return false;
-  }
+function removeAfterTest(name: string, limit: { remove(): Promise<void> }): void {
+  const { pid } = cluster.member(name);
+  onTestFinished(async () => {
+    try {
+      if (cluster.member(name).pid === pid) await cluster.restart(name);
+    } finally {
+      await limit.remove();
+    }
+  });
 }
 
 test('A9: no write is lost when the leader is throttled to a tenth of a CPU', async (context) => {
-  skipIfMissing(context, cpuMissing);
+  skipIfMissing(context, describeMissingCgroupSupport('cpu'));
   const { name, pid } = await findMemberByRole(cluster, 'leader');
   const fixture = await startLoadOn(cluster, { parent: '/slow' });
-  confineToCgroup(CPU_CGROUP, pid!, { 'cpu.cfs_period_us': 100_000, 'cpu.cfs_quota_us': 10_000 });
+  removeAfterTest(name, limitCpu(pid!, 0.1));
   await waitForWrites(fixture.load, 200);
   await cluster.restart(name);
   await expectNoWritesLost(fixture);
 });
 
 test('A9: no acknowledged write is lost when the leader is killed for exceeding its memory limit', async (context) => {
-  skipIfMissing(context, memoryMissing);
+  skipIfMissing(context, describeMissingCgroupSupport('memory'));
   const { name, pid } = await findMemberByRole(cluster, 'leader');
   const fixture = await startLoadOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
-  confineToCgroup(MEMORY_CGROUP, pid!, { 'memory.limit_in_bytes': 8 * 1024 * 1024 });
+  removeAfterTest(name, limitMemory(pid!, 8 * 1024 * 1024));
   expect((await waitForExit(cluster, name)).signal).toBe('SIGKILL');
   await waitForWrites(fixture.load, 20);
   cluster.start(name);

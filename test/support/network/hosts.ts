@@ -6,7 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { CpuQuota } from '../fault-injection/cpu-quota.js';
+import { limitCpu } from '../fault-injection/cgroup.mjs';
 import type { ProcessResult } from '../system/processes.js';
 
 const UNUSED_MAC = '02:00:00:00:00:01';
@@ -44,7 +44,7 @@ export class Hosts {
   readonly #cleanupExit = once(this.#cleanup, 'exit');
   readonly #children: ChildProcess[] = [];
   readonly #cpuShareByHost = new Map<string, number>();
-  readonly #cpuLimits: CpuQuota[] = [];
+  readonly #cpuLimits: ReturnType<typeof limitCpu>[] = [];
 
   constructor(prefix = `rc${process.pid}`) {
     this.#prefix = prefix;
@@ -137,9 +137,7 @@ export class Hosts {
 
   /** Limits a running program to the given fraction of one CPU. */
   limitProgramCpu({ pid }: Pick<Program, 'pid'>, share: number): void {
-    const cpuLimit = new CpuQuota(`${pid}`, share);
-    cpuLimit.add(pid);
-    this.#cpuLimits.push(cpuLimit);
+    this.#cpuLimits.push(limitCpu(pid, share));
   }
 
   #start(name: string, args: readonly string[]): ChildProcess {
@@ -161,7 +159,7 @@ export class Hosts {
     await Promise.all(exits);
     this.#cleanup.stdin.end();
     const [code] = await this.#cleanupExit;
-    for (const share of this.#cpuLimits) share.close();
+    await Promise.all(this.#cpuLimits.map((limit) => limit.remove()));
     if (code !== 0) throw new Error(`cannot delete ${this.#prefix}-*: see \`ip netns list\``);
   }
 
