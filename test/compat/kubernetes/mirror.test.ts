@@ -12,7 +12,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { KubernetesSource } from '../../../src/cli/commands/mirror/kubernetes-source.js';
 import { Mirror } from '../../../src/cli/commands/mirror/reconciler.js';
 import { fetchDirectly } from '../../../src/cli/fetch-without-proxy.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import {
   type CommandOrReason,
   installFromConda,

@@ -9,8 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
-import { connect, type TlsOptions } from '../../../src/client/index.js';
+import type { TlsOptions } from '../../../src/client/index.js';
 import { exitMessage, normalizeOutput } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { MAIN } from '../../support/clusters/processes.js';
 import {
   getUnitSetting,

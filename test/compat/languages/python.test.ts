@@ -4,7 +4,7 @@
  * deregisters the instance after the session's grace period.
  */
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { formatSeconds, recordMeasurement } from '../../support/fault-injection/drill.js';
 import { findPython, type JsonLine, Python } from '../../support/system/python.js';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { install } from '../../support/system/install.js';
 import { findCommands, findProgram, readCodeBlocks } from '../../support/system/languages.js';

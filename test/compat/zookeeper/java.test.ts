@@ -3,7 +3,7 @@
  * against ZooKeeper.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { startPair } from '../../support/regions/region.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';

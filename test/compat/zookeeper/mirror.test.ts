@@ -3,7 +3,7 @@
  * (through Curator) and half in Rollcall, and that a ZooKeeper outage does not affect them.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';

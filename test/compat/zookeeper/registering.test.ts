@@ -4,7 +4,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { hasCommand, Program } from '../../support/system/languages.js';

@@ -2,8 +2,8 @@
 
 import { writeFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { AgentProcess } from '../../support/agent/process.js';
+import { connect } from '../../support/client/connect.js';
 import { describeMissingLoopbackRange } from '../../support/network/loopback.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';

@@ -2,7 +2,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import {
   apiService,
   fileService,
@@ -10,6 +9,7 @@ import {
   TestRegistry,
   ttlCheck,
 } from '../../support/agent/registry.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import { Processes } from '../../support/system/processes.js';

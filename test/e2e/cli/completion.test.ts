@@ -7,7 +7,8 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 50 };

@@ -1,6 +1,6 @@
 /** Tests that the cluster can tell a crash of a wrapped command from a graceful stop. */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { Processes } from '../../support/system/processes.js';
 

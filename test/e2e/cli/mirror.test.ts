@@ -4,9 +4,9 @@
  * deregistered.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { Processes } from '../../support/system/processes.js';
 

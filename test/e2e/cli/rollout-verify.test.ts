@@ -15,9 +15,9 @@ import { createCommandVerifier } from '../../../src/cli/commands/rollout/step-ve
 import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { startFirstStep } from '../../support/cli/rollouts.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 const PLAN = { version: 'version=8', steps: [50, 100], everyMs: 1, requiresVerify: true };
 const POLL_OPTIONS = { timeout: 10_000 };

@@ -3,8 +3,8 @@
  * unhealthy.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import type { OverviewView, ServicesView } from '../../../src/model/ui-views.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import { Processes } from '../../support/system/processes.js';

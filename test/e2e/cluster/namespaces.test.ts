@@ -4,11 +4,12 @@
  */
 import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
+import type { Client, ClientOptions } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import { Processes } from '../../support/system/processes.js';

@@ -3,7 +3,7 @@
  * results.
  */
 import { expect, test, vi } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { runExample } from '../../support/system/example.js';
 
 const EXAMPLES = ['cached-values', 'shard-map', 'jobs', 'hot-keys'];

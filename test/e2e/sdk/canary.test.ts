@@ -4,8 +4,9 @@
  * run repeats this many times and picks the failing calls at random.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { connect, type Discovery } from '../../../src/client/index.js';
+import type { Discovery } from '../../../src/client/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   formatSeconds,

@@ -1,9 +1,10 @@
 /** Tests the web UI's hosts, callers and instance table in a browser, against a real cluster. */
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { formatAgentLabel } from '../../../src/model/session.js';
 import { announceHost } from '../../support/agent/announce-host.js';
+import { connect } from '../../support/client/connect.js';
 import {
   findAccessibilityViolations,
   measureHorizontalOverflow,

@@ -3,7 +3,7 @@
  * members, some of which are suspended.
  */
 import { expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import { MAIN } from '../../support/clusters/processes.js';
 import { freePorts } from '../../support/network/ports.js';
 import { useUiFixture } from '../../support/ui/fixture.js';

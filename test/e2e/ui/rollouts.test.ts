@@ -8,7 +8,7 @@ import { parseRollout } from '../../../src/catalog/rollout.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { startRollout, undoRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { readSettings } from '../../../src/cli/service-settings.js';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
 import {
   findAccessibilityViolations,
   measureHorizontalOverflow,

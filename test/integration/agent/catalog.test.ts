@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ClientOptions } from '../../../src/client/index.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { startAgentCatalog } from '../../support/agent/catalog.js';
 import { connect } from '../../support/client/connect.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { eventually, Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

@@ -8,9 +8,9 @@ import { type RecordType, type StringAnswer, streamDecode, streamEncode } from '
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { startDns } from '../../../src/agent/apis/dns.js';
 import type { Client } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { buildQuery, createDnsClient } from '../../support/protocols/dns/query.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { IDENTITIES_MAX } from '../../../src/agent/registry/limits.js';
 import type { ServiceDefinition } from '../../../src/agent/registry/service-definition.js';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import {
   apiService,
   fileService,
@@ -13,6 +13,7 @@ import {
   ttlCheck,
 } from '../../support/agent/registry.js';
 import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

@@ -8,7 +8,7 @@ import type {
   SessionStore,
   StoredSession,
 } from '../../../src/client/index.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
 const TIMING = { sessionTimeoutMs: 30_000, graceMs: 0 };

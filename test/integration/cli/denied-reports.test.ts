@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { startFirstStep } from '../../support/cli/rollouts.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('`rollout show` and `traffic` name the missing permission when reports from a read-only caller are denied', async () => {
   await using cluster = await startTestCluster();

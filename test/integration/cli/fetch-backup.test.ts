@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { fetchBackup } from '../../../src/cli/commands/backup/save.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('fetchBackup fails over to the next member when the first one hangs', async () => {
   const cluster = await startTestCluster({ members: 1 });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { runRenderLoop } from '../../../src/cli/commands/render/render-loop.js';
 import { parseTemplate } from '../../../src/cli/commands/render/template.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 test('an instance is reported once, and rendered when its host name begins to resolve', async () => {

@@ -21,9 +21,9 @@ import type { Client, Discovery } from '../../../src/client/index.js';
 import { SPLIT_FIELD_NAMES } from '../../../src/codec/balancing-fields.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Rollout } from '../../../src/model/rollout.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { redact } from '../../support/assertions/redact.js';
 import { startFirstStep } from '../../support/cli/rollouts.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

@@ -1,7 +1,7 @@
 /** Tests the table that `rollcall traffic` prints. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('`traffic` shows 100% for an instance whose calls all failed, and failed connects separately', async () => {
   await using cluster = await startTestCluster();

@@ -1,7 +1,7 @@
 /** Tests the tag filter of `rollcall wait`. */
 import { onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
 test('`wait --tag` counts only the instances that have all the tags', async () => {

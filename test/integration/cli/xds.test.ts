@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Failure, UsageError } from '../../../src/cli/errors.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Client, ClientLogger } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
 const PROCESS_EVENTS = ['unhandledRejection', 'uncaughtException', 'warning'] as const;

@@ -4,8 +4,9 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { type Calls, type Client, connect } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { Calls, Client } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 
 let cluster: TestCluster;
 let client: Client;

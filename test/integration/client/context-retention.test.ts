@@ -1,7 +1,7 @@
 /** The SDK does not retain the async context of a request. Forces garbage collections. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { collectGarbage } from '../../support/runner/garbage-collection.js';
 
 test('the shared connection does not retain the async context of the request that opened it', async () => {

@@ -1,8 +1,8 @@
 /** Leader election while members of the cluster fail. */
 import { expect, test } from 'vitest';
 import { createElection } from '../../../src/client/recipes/election.js';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { createRecipeDeps } from '../../support/client/recipes-setup.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('election observers see leaders in fencing token order while a cluster member is killed and restarted', async () => {
   await using cluster = await startTestCluster();

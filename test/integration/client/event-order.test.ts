@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import { errorDetail } from '../../support/client/fake-messages.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
 describe('during failover to another member', () => {

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { connect } from '../../support/client/connect.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 /** Enough clients that some of them dial both hanging members first. */
 const CLIENTS = 20;

@@ -1,6 +1,6 @@
 /** Listing a service whose instances do not fit in one page. */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('instances() returns all instances in registration order when they span several pages', async () => {
   await using cluster = await startTestCluster({ members: 1 });

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Agent, createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 /** Sends one request over the agent's keep-alive connection and reads the response. */
 async function sendRequest(agent: Agent, port: number): Promise<IncomingMessage> {

@@ -4,12 +4,12 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { createLock } from '../../../src/client/recipes/lock.js';
-import { startTestCluster } from '../../../src/testing/index.js';
 import {
   createRecipeDeps,
   FencedResource,
   waitForWaiterCount,
 } from '../../support/client/recipes-setup.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('a lock with 20 contenders never has two holders while members are killed, paused and partitioned', async () => {
   const cluster = await startTestCluster();

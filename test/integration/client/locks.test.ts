@@ -4,18 +4,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
-import { type Client, connect, type HeldLock, type Session } from '../../../src/client/index.js';
+import type { Client, HeldLock, Session } from '../../../src/client/index.js';
 import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import {
   createRecipeDeps,
   listWaiters,
   SHORT_SESSION_TIMEOUT_MS,
   waitForWaiterCount,
 } from '../../support/client/recipes-setup.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 
 let cluster: TestCluster;

@@ -3,7 +3,7 @@
  * member's size limit.
  */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('thousands of watches with long paths start together and resume after failover', async () => {
   await using cluster = await startTestCluster();

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('a contended semaphore never exceeds its limit, and every waiter eventually acquires it', async () => {
   await using cluster = await startTestCluster();

@@ -1,6 +1,6 @@
 /** A watched value while the cluster has no quorum. */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('a watched value keeps its data and turns STALE without a quorum, then turns LIVE again', async () => {
   const cluster = await startTestCluster();

@@ -3,7 +3,7 @@
  * no response.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
 const STATIC = { id: 'fixed', static: true, address: '10.0.0.1' };

@@ -3,7 +3,7 @@
  * second for each.
  */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 
 test('admin.service counts the subscribers of a service across all members', async () => {
   await using cluster = await startTestCluster();

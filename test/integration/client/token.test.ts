@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createAccessApi } from '../../../src/client/admin/admin.js';
-import { connect } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
 import { mentioning } from '../../support/assertions/errors.js';
+import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

@@ -3,9 +3,10 @@
  * that the awaited resource is missing.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { redact } from '../../support/assertions/redact.js';
+import { connect } from '../../support/client/connect.js';
 import { freePorts } from '../../support/network/ports.js';
 
 const SHORT_TIMEOUT = { timeoutMs: 400 };

@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { createDispatcher } from '../../../src/integrations/http/index.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { connect } from '../../support/client/connect.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import {

@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 import {
   auth,

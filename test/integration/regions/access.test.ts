@@ -1,7 +1,7 @@
 /** Regions with namespaces, access control and ACLs. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { PERMISSIONS_ALL } from '../../../src/model/node.js';
+import { connect } from '../../support/client/connect.js';
 import { SERVERS, startAgent } from '../../support/regions/lookups.js';
 import { poll, startPair } from '../../support/regions/region.js';
 

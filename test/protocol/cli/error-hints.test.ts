@@ -1,8 +1,8 @@
 /** Tests that the CLI selects its hint from the error that a member returns. */
 import { describe, expect, it } from 'vitest';
 import { CAUSES, describeFailure } from '../../../src/cli/errors.js';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client/connect.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const ENDPOINT = '127.0.0.1:8655';

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import type { ForwardToMemberResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/service-definitions.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 let cluster: TestCluster;

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import * as code from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/protocols/zookeeper/limits.js';
 import { FAILURES_BEFORE_BACKOFF } from '../../../src/security/auth/failure-backoff.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import {
   auth,
   create,

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import * as code from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import * as ask from '../../support/protocols/zookeeper/wire-client.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

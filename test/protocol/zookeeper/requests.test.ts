@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import * as code from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import {
   auth,
   check,

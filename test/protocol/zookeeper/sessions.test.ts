@@ -1,7 +1,7 @@
 /** Tests ZooKeeper sessions: opening, moving to another member, and ending. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import {
   EXPIRED_SESSION_RESPONSE,
   existsAfterSync,

@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, NO_WATCHER, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { CHECK_WATCHES, REMOVE_WATCHES } from '../../../src/protocols/zookeeper/jute/opcodes.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import {
   addWatch,
   children,

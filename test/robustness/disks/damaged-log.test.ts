@@ -6,12 +6,13 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import {
   exitMessage,
   logEvents,
   normalizeOutput,
 } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { WriteLoad } from '../../support/load/write-load.js';

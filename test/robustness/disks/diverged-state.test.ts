@@ -7,8 +7,9 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { logEvents } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { divergeMember } from '../../support/fault-injection/diverge-member.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';

@@ -4,8 +4,8 @@
  * its disk writes.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { logEvents } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/fault-injection/strace.js';

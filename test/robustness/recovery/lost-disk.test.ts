@@ -6,8 +6,9 @@
 import { cpSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { exitMessage, normalizeOutput } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { WriteLoad } from '../../support/load/write-load.js';

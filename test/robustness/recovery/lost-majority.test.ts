@@ -5,13 +5,13 @@
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   exitMessage,
   extractNumbers,
   normalizeOutput,
 } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { Processes } from '../../support/system/processes.js';

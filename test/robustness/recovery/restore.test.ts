@@ -5,9 +5,9 @@
  */
 import { renameSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { logEvents } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { WriteLoad } from '../../support/load/write-load.js';

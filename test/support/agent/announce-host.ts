@@ -1,10 +1,10 @@
 /** Makes a host appear as if its agent were running, until the test ends. */
 
 import { expect, onTestFinished } from 'vitest';
-import { connectInternal } from '../../../src/client/connect.js';
 import { ObservableValue } from '../../../src/client/core/observable.js';
 import type { ClientOptions } from '../../../src/client/index.js';
 import { type AgentReport, EMPTY_REPORT } from '../../../src/model/agent-problems.js';
+import { connect } from '../client/connect.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 /** Resolves when the cluster lists the agent, with a function that stops it. */
@@ -15,7 +15,7 @@ export async function announceHost(
   { report = EMPTY_REPORT, ...options }: ClientOptions & { readonly report?: AgentReport } = {},
 ): Promise<() => Promise<void>> {
   const sessionStore = { load: () => undefined, save: async () => {} };
-  const client = connectInternal(endpoints, { tls: false, sessionStore, ...options });
+  const client = connect(endpoints, { tls: false, sessionStore, ...options });
   const controller = new AbortController();
   const stop = () => {
     controller.abort();

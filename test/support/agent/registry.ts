@@ -8,9 +8,9 @@ import type {
   ServiceDefinition,
 } from '../../../src/agent/registry/service-definition.js';
 import type { HostCaller, ManagedRegistration } from '../../../src/api/managed-instances.js';
-import { connectInternal } from '../../../src/client/connect.js';
 import type { ClientOptions } from '../../../src/client/index.js';
 import { FIELD_DEFAULTS } from '../../../src/model/instance.js';
+import { connect } from '../client/connect.js';
 import { temporaryDirectory } from '../runner/temporary-directory.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 import { FastForwardClock } from '../time/fast-forward-clock.js';
@@ -104,7 +104,7 @@ export class TestRegistry {
     const log = (fields: object, message: string) => void this.logs.push({ ...fields, message });
     const open = (options: ClientOptions) => {
       const token = options.token ?? this.#clientOptions.token;
-      return connectInternal(this.#endpoints, { ...this.#clientOptions, ...options, token });
+      return connect(this.#endpoints, { ...this.#clientOptions, ...options, token });
     };
     this.metrics = new MetricsRegistry();
     return {

@@ -3,7 +3,9 @@
  * revision that goes backward or repeats, or a later snapshot that is not flagged as a resync.
  * Comparing the copy with the tree at the end reveals dropped events.
  */
-import { type Client, connect, type WatchEvent } from '../../../src/client/index.js';
+
+import type { Client, WatchEvent } from '../../../src/client/index.js';
+import { connect } from '../client/connect.js';
 
 export interface TreeMirrorOptions {
   readonly endpoints: readonly string[];

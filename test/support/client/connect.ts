@@ -1,4 +1,4 @@
-/** SDK clients for the tests of `npm test`. */
+/** SDK clients for tests. A test of deadlines passes its own `timeoutMs`. */
 import type { InternalClient } from '../../../src/client/api/internal.js';
 import { connectInternal } from '../../../src/client/connect.js';
 import type { ClientOptions } from '../../../src/client/index.js';

@@ -1,10 +1,10 @@
-/** In-process clusters for the tests that `npm test` runs. */
+/** In-process clusters for tests. */
 import * as testing from '../../../src/testing/index.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 export type { TestCluster } from '../../../src/testing/index.js';
 
-/** Starts a test cluster whose clients have the generous default deadline of ./client.ts. */
+/** Starts a test cluster whose clients have the generous default deadline of ../client/connect.ts. */
 export async function startTestCluster(
   options: testing.TestClusterOptions = {},
 ): Promise<testing.TestCluster> {

@@ -3,7 +3,8 @@
  * commands.
  */
 import { afterAll, beforeAll } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
+import { connect } from '../client/connect.js';
 import { Processes } from '../system/processes.js';
 import { ProcessCluster } from './processes.js';
 

@@ -7,7 +7,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type Client,
   type ClientOptions,
-  connect,
   type HeldLock,
   isRollcallError,
   type Registration,
@@ -18,6 +17,7 @@ import { ANY_VERSION, type Create, type TreeOperation } from '../../../src/model
 import type { NodeKind } from '../../../src/model/node.js';
 import type { RecordedResult } from '../../sim/checkers/history.js';
 import type { ClientRecorder, Recorder } from '../../sim/checkers/recorder.js';
+import { connect } from '../client/connect.js';
 import type { FaultCluster } from './cluster.js';
 import { RecordedTree } from './recorded-client.js';
 import { SessionsRecorder } from './sessions.js';

@@ -3,7 +3,8 @@
  * afterwards verifies that every acknowledged write exists exactly once on every member.
  */
 import { expect, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
+import { connect } from '../client/connect.js';
 import { ProcessCluster, type TestClusterOptions, type TestMember } from '../clusters/processes.js';
 import { WriteLoad, type WriteLoadOptions } from '../load/write-load.js';
 import { until } from './drill.js';

@@ -2,7 +2,9 @@
  * Keeps instances registered throughout a drill, and records every leave event that a watcher
  * receives. No instance may leave while its client is alive.
  */
-import { type Client, connect, type Registration } from '../../../src/client/index.js';
+
+import type { Client, Registration } from '../../../src/client/index.js';
+import { connect } from '../client/connect.js';
 
 export interface LiveInstancesOptions {
   readonly endpoints: readonly string[];

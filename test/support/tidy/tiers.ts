@@ -11,6 +11,10 @@ const REAL_TIME_PATTERNS: readonly (readonly [pattern: RegExp, instead: string])
 
 /** Returns the tier rule violations of one file under test/. */
 export function checkTierRules(path: string, source: string): string[] {
+  return [...checkFolderRules(path, source), ...checkDeadline(path, source)];
+}
+
+function checkFolderRules(path: string, source: string): string[] {
   const folder = path.split('/')[1] as keyof typeof FOLDERS;
   if (!Object.hasOwn(FOLDERS, folder)) {
     const tierNames = Object.keys(FOLDERS).join(', ');
@@ -21,16 +25,23 @@ export function checkTierRules(path: string, source: string): string[] {
   const code = stripCommentsAndStrings(source);
   if (/\.skip\(\)/.test(code)) return [`${path}: skips without a reason; name the missing tool`];
   if (FOLDERS[folder].realTime) return [];
-  const violations = code.split('\n').flatMap((line, i) =>
+  return code.split('\n').flatMap((line, i) =>
     REAL_TIME_PATTERNS.flatMap(([pattern, hint]) => {
       const matchedText = pattern.exec(line)?.[0].trim();
       return matchedText === undefined ? [] : [`${path}:${i + 1}: "${matchedText}": ${hint}`];
     }),
   );
-  const usesDefaultDeadline = /\bconnect\b[^;]*} from '[./]+\/src\/client\/index\.js'/.test(source);
-  if (FOLDERS[folder].sockets && usesDefaultDeadline)
-    violations.push(
-      `${path}: import connect from test/support/client/connect.ts, whose deadline is generous`,
-    );
-  return violations;
+}
+
+const SDK_IMPORT =
+  /^import {[^}]*\b(connect|connectInternal|startTestCluster)\b[^}]*} from '[./]+\/src\/(client|testing)\//m;
+/** Unit tests have no sockets, and the others test or wrap the SDK's own functions. */
+const MAY_IMPORT_SDK = /^test\/(unit\/|sim\/|integration\/testing\/|support\/client\/connect\.ts)/;
+
+/** Reports a client with the production deadline, which can expire on a busy machine. */
+function checkDeadline(path: string, source: string): string[] {
+  if (!SDK_IMPORT.test(source) || MAY_IMPORT_SDK.test(path)) return [];
+  return [
+    `${path}: use test/support/client/connect.ts or test/support/clusters/in-process.ts, whose deadline is generous`,
+  ];
 }

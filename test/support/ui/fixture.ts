@@ -4,7 +4,8 @@
  */
 import type { Browser, BrowserContextOptions } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, vi } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
+import { connect } from '../client/connect.js';
 import { ProcessCluster, type TestClusterOptions } from '../clusters/processes.js';
 import { skipIfMissing } from '../runner/skip-if-missing.js';
 import { Processes } from '../system/processes.js';

@@ -358,7 +358,6 @@ describe('the convention checks', () => {
     'expect(Date.now() - startedMs).toBeLessThan(10);',
     'const seed = Math.random();',
     '}, 5_000);',
-    "import { connect } from '../../../src/client/index.js';",
   ])(
     'the test tier check rejects %s in test/protocol and allows it in test/integration',
     (source) => {
@@ -366,6 +365,14 @@ describe('the convention checks', () => {
       expect(checkTierRules('test/integration/a.test.ts', source)).toEqual([]);
     },
   );
+
+  test.each([
+    "import { connect } from '../../../src/client/index.js';",
+    "import { type TestCluster, startTestCluster } from '../../../src/testing/index.js';",
+  ])('the tier check rejects the production deadline of %s', (source) => {
+    for (const path of ['test/protocol/a.test.ts', 'test/e2e/a.test.ts', 'test/support/a.ts'])
+      expect(checkTierRules(path, source)).toHaveLength(1);
+  });
 
   test('the tier check rejects a test file outside the tiers, but not a helper file', () => {
     expect(checkTierRules('test/support/a.test.ts', '')).toHaveLength(1);

@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import { HealthImplementation } from 'grpc-health-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { type Client, connect } from '../../../../src/client/index.js';
+import type { Client } from '../../../../src/client/index.js';
 import { normalizeOutput } from '../../../support/assertions/process-output.js';
 import {
   findClosedPort,
@@ -16,6 +16,7 @@ import {
   startGrpcServer,
   startHttpServer,
 } from '../../../support/cli/check/servers.js';
+import { connect } from '../../../support/client/connect.js';
 import { ProcessCluster } from '../../../support/clusters/processes.js';
 import { type Process, Processes } from '../../../support/system/processes.js';
 

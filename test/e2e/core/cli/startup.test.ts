@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { MAIN } from '../../../support/clusters/processes.js';
 import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
 

@@ -9,9 +9,10 @@ import { createDispatcher, createFetch } from '../../../../src/integrations/http
 import { HttpFixture } from '../../../support/integrations/http/support.js';
 
 const PROGRAM = `
+  let requestCount = 0;
   const server = require('node:http').createServer((request, response) => {
     request.resume();
-    setTimeout(() => response.end('ok'), Math.random() * 10);
+    setTimeout(() => response.end('ok'), requestCount++ % 10);
   });
   server.listen(0, '127.0.0.1', () => console.log(server.address().port));
 `;

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { startServer as startGrpc } from '../../../support/integrations/grpc/support.js';
 import { startServer as startHttp } from '../../../support/integrations/http/support.js';
 

@@ -5,8 +5,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
 import { TreeMirror } from '../../../support/assertions/tree-mirror.js';
+import { connect } from '../../../support/client/connect.js';
 import { ProcessCluster } from '../../../support/clusters/processes.js';
 import {
   formatSeconds,

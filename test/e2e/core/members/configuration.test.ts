@@ -6,8 +6,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
 import { exitMessage, normalizeOutput } from '../../../support/assertions/process-output.js';
+import { connect } from '../../../support/client/connect.js';
 import { freeBasePort, freePorts } from '../../../support/network/ports.js';
 import { Process } from '../../../support/system/processes.js';
 

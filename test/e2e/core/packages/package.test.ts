@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { type PackResult, pack } from '../../../support/system/npm-pack.js';
 
 const run = promisify(execFile);

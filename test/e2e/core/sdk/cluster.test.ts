@@ -7,8 +7,8 @@ import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, InstanceEvent } from '../../../../src/client/index.js';
-import { connect } from '../../../../src/client/index.js';
 import { errorWith } from '../../../support/assertions/errors.js';
+import { connect } from '../../../support/client/connect.js';
 import { ProcessCluster, type TestMember } from '../../../support/clusters/processes.js';
 
 let cluster: ProcessCluster;

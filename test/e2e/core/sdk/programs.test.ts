@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
+import { connect } from '../../../support/client/connect.js';
 import { ProcessCluster, type TestMember } from '../../../support/clusters/processes.js';
 
 let cluster: ProcessCluster;

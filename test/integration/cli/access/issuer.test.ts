@@ -4,9 +4,9 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { checkIssuerKeys } from '../../../../src/cli/commands/access.js';
-import { connect } from '../../../../src/client/index.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { redact } from '../../../support/assertions/redact.js';
+import { connect } from '../../../support/client/connect.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { AUDIENCE, TestIssuer } from '../../../support/security/issuer.js';
 
 test('reports the reason when members cannot fetch the keys of a JWT issuer', async () => {

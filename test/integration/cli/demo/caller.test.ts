@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
 import { DemoCaller } from '../../../../src/cli/demo/demo.js';
-import { connect } from '../../../../src/client/index.js';
+import { connect } from '../../../support/client/connect.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 

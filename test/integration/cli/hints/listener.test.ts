@@ -13,9 +13,9 @@ import {
   diagnoseEndpoints,
   identifyListener,
 } from '../../../../src/cli/hints/connection-failure.js';
-import { connect } from '../../../../src/client/index.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { mentioning } from '../../../support/assertions/errors.js';
+import { connect } from '../../../support/client/connect.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { createAuthority } from '../../../support/security/certificates.js';
 
 async function listen(server: Server): Promise<string> {

@@ -15,8 +15,8 @@ import {
   writeEndpointFile,
 } from '../../../../src/cli/local-cluster.js';
 import { OPTIONAL_LISTENERS } from '../../../../src/protocols/listener-definitions.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { redact } from '../../../support/assertions/redact.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 function createTempDir(): string {
   const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));

@@ -17,7 +17,7 @@ import type { Client } from '../../../../src/client/index.js';
 import { encodeInstance, instancePath } from '../../../../src/codec/instance.js';
 import { Secret } from '../../../../src/lib/secret.js';
 import type { InstanceSpec } from '../../../../src/model/instance.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 
 const SERVICES = 5;

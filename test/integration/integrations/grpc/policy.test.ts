@@ -8,8 +8,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { Client, ClientDescription } from '../../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { collectUncaught } from '../../../support/assertions/uncaught.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {
   type Caller,

@@ -7,8 +7,8 @@ import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { mentioning } from '../../../support/assertions/errors.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {
   type Caller,

@@ -21,9 +21,11 @@ beforeEach(async () => {
 
 afterEach(() => world[Symbol.asyncDispose]());
 
-/** Request handler that echoes the request body after a random delay of up to 5 ms. */
+let requestCount = 0;
+
+/** Request handler that echoes the request body after a varying delay of up to 4 ms. */
 const echoHandler: RequestHandler = (incoming, response) => {
-  void text(incoming).then((body) => setTimeout(() => response.end(body), Math.random() * 5));
+  void text(incoming).then((body) => setTimeout(() => response.end(body), requestCount++ % 5));
 };
 
 /**

@@ -12,7 +12,7 @@ import { createAdaptorServer } from '@hono/node-server';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 import { createAuthority } from '../../../support/security/certificates.js';

@@ -11,8 +11,8 @@ import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { type App, serve } from '../../../../src/integrations/servers/index.js';
 import type { RegistrationFields } from '../../../../src/model/instance.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { errorWith } from '../../../support/assertions/errors.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {
   TEST_SERVE_OPTIONS,

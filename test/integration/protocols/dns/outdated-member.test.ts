@@ -1,8 +1,8 @@
 /** Tests that DNS does not deny a service on a member that may have missed its registration. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startDnsServer } from '../../../../src/protocols/dns/server.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { MemoryMember } from '../../../../src/testing/memory-member.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { createDnsClient } from '../../../support/protocols/dns/query.js';
 import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 

@@ -13,7 +13,7 @@ import { fetchBackup } from '../../../../src/cli/commands/backup/save.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { backup } from '../../../../src/protocols/grpc/backup-handler.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/protocols/grpc/limits.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 const NEVER_ABORTED = new AbortController().signal;
 

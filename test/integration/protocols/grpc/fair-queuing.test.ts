@@ -7,7 +7,7 @@ import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import type { WatchResponse } from '../../../../src/gen/index.js';
 import { codec, services } from '../../../../src/rpc/service-definitions.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 
 const GREEDY_WATCHES = 2_000;

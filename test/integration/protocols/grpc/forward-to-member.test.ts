@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 test('a status request forwarded to a hung member fails with UNAVAILABLE, and the forwarding member keeps serving', async () => {
   await using cluster = await startTestCluster({ members: 3 });

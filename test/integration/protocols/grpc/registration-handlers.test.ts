@@ -7,7 +7,7 @@ import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js'
 import { expect, onTestFinished, test } from 'vitest';
 import { RegistrationStatus } from '../../../../src/gen/index.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 
 async function setUp(members: 1 | 3) {

@@ -3,10 +3,10 @@
  * subscribers, and services too large for a single message.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
 import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
+import { connect } from '../../../support/client/connect.js';
 import {
   eventually,
   Harness,

@@ -1,8 +1,8 @@
 /** Tests the web UI's sparklines and graphs on a member whose clock passes a minute boundary. */
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
 

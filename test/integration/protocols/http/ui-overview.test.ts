@@ -1,8 +1,8 @@
 /** Tests what the web UI's overview says about failed calls. */
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../../src/client/index.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
 

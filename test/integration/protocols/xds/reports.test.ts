@@ -2,16 +2,15 @@ import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { parseRollout } from '../../../../src/catalog/rollout.js';
 import { createProgram } from '../../../../src/cli/program.js';
-import { connect as connectClient } from '../../../../src/client/index.js';
 import { decodeSettings } from '../../../../src/codec/service-settings.js';
 import {
   LOAD_REPORT_BURST,
   LOAD_REPORT_CALLS_MAX,
   RESOURCE_NAMES_MAX,
 } from '../../../../src/protocols/xds/limits.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { startFirstStep } from '../../../support/cli/rollouts.js';
 import { connect } from '../../../support/client/connect.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { AdsClient } from '../../../support/protocols/xds/ads-client.js';
 import { LrsClient } from '../../../support/protocols/xds/lrs-client.js';
 
@@ -80,7 +79,7 @@ test('load reports are counted for each instance, without latency and without ef
       ],
     });
   // Other members would report `healthy` in any case until the next periodic status message.
-  await using local = connectClient(member.endpoint, {
+  await using local = connect(member.endpoint, {
     tls: false,
     learnMembers: false,
     token: adminToken,

@@ -5,7 +5,7 @@
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { NODE_DATA_BYTES_MAX } from '../../../../src/model/limits.js';
 import { OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import {
   create,
   exists,

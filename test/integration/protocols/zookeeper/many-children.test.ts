@@ -1,6 +1,6 @@
 /** `getChildren` on a znode with tens of thousands of children. */
 import { expect, it } from 'vitest';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import {
   children,
   create,

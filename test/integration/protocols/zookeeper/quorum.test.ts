@@ -1,11 +1,8 @@
 /** Tests how ZooKeeper clients are affected when members are partitioned or killed. */
 import { expect, it, onTestFinished } from 'vitest';
 import { NOT_READ_ONLY, OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
-import {
-  startTestCluster,
-  type TestCluster,
-  type TestMember,
-} from '../../../../src/testing/index.js';
+import type { TestMember } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import {
   CLOSE,
   create,

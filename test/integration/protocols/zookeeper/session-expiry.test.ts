@@ -1,7 +1,7 @@
 /** ZooKeeper session expiry in a cluster, in real time. */
 import { expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/clusters/in-process.js';
 import {
   EXPIRED_SESSION_RESPONSE,
   existsAfterSync,

@@ -5,7 +5,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll } from 'vitest';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { services } from '../../../../src/rpc/service-definitions.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../clusters/in-process.js';
 import { until } from '../../fault-injection/drill.js';
 import { callOn } from './harness.js';
 
