@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { listFiles, root } from './scripts/staleness.mjs';
 import { readRegressionSeeds } from './test/regression-seeds.mjs';
-import { WAIT_TIMEOUT_MS } from './test/support/runner/timeouts.js';
+import { TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './test/support/runner/timeouts.js';
 import { DEFAULT_SEED, FIXED_SEED, FOLDERS, TIMED_OUT } from './test/tiers.mjs';
 
 /**
@@ -85,8 +85,8 @@ export default defineConfig({
   test: {
     pool: 'forks',
     // These limits only detect hangs, so they are generous.
-    testTimeout: 2 * WAIT_TIMEOUT_MS,
-    hookTimeout: 2 * WAIT_TIMEOUT_MS,
+    testTimeout: TEST_TIMEOUT_MS,
+    hookTimeout: TEST_TIMEOUT_MS,
     teardownTimeout: 10_000,
     expect: { poll: { timeout: WAIT_TIMEOUT_MS } },
     allowOnly: false,

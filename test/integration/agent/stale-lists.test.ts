@@ -100,4 +100,4 @@ test('every caller uses the saved list if the cluster is silent, and not if it i
   link.heal();
   link.delay(50);
   await expectFirst(NEW, link.address, directory);
-}, 60_000);
+});

@@ -36,4 +36,4 @@ test('an instance is reported once, and rendered when its host name begins to re
   expect(write.mock.calls.filter(([text]) => `${text}`.includes('web/a'))).toHaveLength(1);
   abort.abort();
   await rendering;
-}, 40_000);
+});

@@ -161,7 +161,6 @@ test.each([
       await expect.poll(states, pollOptions).toEqual(['LIVE', 'LIVE']);
     });
   },
-  40_000,
 );
 
 test.each([

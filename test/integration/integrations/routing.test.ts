@@ -99,7 +99,7 @@ test('when the sessions of all instances time out, clients keep calling them as 
   await until(areSuspects, 'all instances are suspects');
   expect(new Set(await listCalledIds())).toEqual(new Set(['abc']));
   expect(connections()).toEqual(connectionsBefore);
-}, 60_000);
+});
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_, grpc) => {
   test.each(Object.entries(CONFIGS))(

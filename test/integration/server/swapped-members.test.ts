@@ -90,5 +90,4 @@ test.each([
     );
     await until(() => members.every(({ service }) => service.status().hasQuorum));
   },
-  60_000,
 );

@@ -106,5 +106,4 @@ test.each(OUTAGES)(
   async (outage) => {
     expect(await runOutage(outage)).toEqual({ missing: [], states: new Set(['REGISTERED']) });
   },
-  60_000,
 );

@@ -3,3 +3,9 @@
  * speed.
  */
 export const WAIT_TIMEOUT_MS = 30_000;
+
+/**
+ * Timeout of a test or a hook. The longest simulations take a minute on a busy machine, whose load
+ * must not change the verdict.
+ */
+export const TEST_TIMEOUT_MS = 300_000;

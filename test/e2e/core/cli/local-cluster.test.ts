@@ -204,7 +204,6 @@ test.each(['dev', 'dev --demo'])(
     expect(err).toContain('--data-dir');
     expect(err).not.toMatch(/^\s+at /m);
   },
-  20_000,
 );
 
 test('`dev` exits and shows the member’s error when a member cannot start', async () => {

@@ -374,5 +374,5 @@ describe('copying a subtree into itself', () => {
       '/self/again',
     );
     expect(normalizeOutput(zookeeperImport.out)).toMatchInlineSnapshot(`"4004 nodes created"`);
-  }, 90_000);
+  });
 });

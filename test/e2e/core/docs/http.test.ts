@@ -20,9 +20,7 @@ const CURL_TIMEOUT_EXIT_CODE = 28;
 /** Matches the commands that a service's own token does not allow. */
 const OPERATOR_COMMAND = /\/override|\/settings|\/events|reason=broken/;
 
-test('every curl command in the HTTP reference returns 200 with the documented kind of body', {
-  timeout: 60_000,
-}, async (context) => {
+test('every curl command in the HTTP reference returns 200 with the documented kind of body', async (context) => {
   skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not installed: curl');
   const shell = await DocsShell.start();
   await writeFile(join(shell.dir, '.curlrc'), CURL_CONFIG);

@@ -55,7 +55,6 @@ test.each([
     const { stdout } = await run(process.execPath, ['caller.mjs'], { cwd: dir, env });
     expect(stdout).toBe(expectedOutput);
   },
-  30_000,
 );
 
 test('the serve() example of the integrations guide registers the application and deregisters it on SIGTERM', async () => {

@@ -92,7 +92,7 @@ test('writes, sessions and watches survive when all members are killed under loa
     formatGaps(gaps),
   );
   recordMeasurement('snapshots marked as replacing what was missed', mirror.resyncs);
-}, 180_000);
+});
 
 const formatGaps = (gaps: readonly number[]) => gaps.map((gap) => formatSeconds(gap)).join(', ');
 

@@ -107,7 +107,7 @@ test('killing the leader under load loses or duplicates no write and deregisters
   );
   recordMeasurement('longest gap of all, restarts included', formatSeconds(longestMs));
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
-}, 240_000);
+});
 
 test('a hung leader loses or duplicates no write, expires no session and serves no stale read when it resumes', async () => {
   const load = await startLoad('/load-hung');
@@ -136,7 +136,7 @@ test('a hung leader loses or duplicates no write, expires no session and serves 
     readOutcomes.join(', '),
   );
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
-}, 120_000);
+});
 
 /**
  * Suspends the leader, writes through the other members, sends the leader a read and resumes it.
@@ -181,4 +181,4 @@ test('on SIGTERM the leader transfers leadership and exits with 0, and no write 
     summarizeDurations(gaps),
   );
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
-}, 120_000);
+});

@@ -102,7 +102,6 @@ test.each(['--client-port', '--peer-port', '--http-port'])(
     expect(err).toContain(flag);
     expect(err).not.toMatch(/^\s+at /m);
   },
-  30_000,
 );
 
 test('C17: a member with a wiped data directory refuses to start, and the other two keep serving', async () => {

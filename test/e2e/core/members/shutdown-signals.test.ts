@@ -44,7 +44,6 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
     expect(code).toBe(0);
     expect(err).toContain(`"cause":"${name}"`);
   },
-  30_000,
 );
 
 it('rollcall dev stops and removes its files on SIGQUIT', async () => {

@@ -217,7 +217,7 @@ test('clients that stop reading catch up with a snapshot or coalesced changes, w
   recordMeasurement('  member, before', `${memoryBeforeMb.toFixed(0)} MB`);
   recordMeasurement('  member, largest during', `${memoryMb.toFixed(0)} MB`);
   recordMeasurement('  messages that the slow subscription had in the end', messages);
-}, 240_000);
+});
 
 function firstMessage(
   stream: RawStream<'WatchRequest' | 'SubscribeRequest', 'WatchResponse' | 'SubscribeResponse'>,

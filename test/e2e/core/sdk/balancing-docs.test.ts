@@ -73,7 +73,6 @@ test.each(blocksInLanguage('sh'))(
       fields: { 'breaker.openMs': '1000', panicPercent: '30' },
     });
   },
-  30_000,
 );
 
 /**
@@ -93,5 +92,4 @@ test.each(blocksInLanguage('js'))(
     writeFileSync(join(dir, 'program.mjs'), text);
     expect(await runNode('service:web', 'program.mjs')).toMatch(expectedOutput);
   },
-  30_000,
 );

@@ -12,9 +12,7 @@ import { until } from '../../../support/fault-injection/drill.js';
 const WORKERS = fileURLToPath(new URL('../../../support/programs/workers.mjs', import.meta.url));
 const TIMEOUT_MS = 60_000;
 
-test('each node:cluster worker is registered under its own ID until it exits', {
-  timeout: 120_000,
-}, async () => {
+test('each node:cluster worker is registered under its own ID until it exits', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const primary = fork(WORKERS, [cluster.endpoints.join(','), '3']);

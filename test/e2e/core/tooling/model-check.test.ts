@@ -42,7 +42,7 @@ function search(world: string, patch?: Patch): SearchResult {
   return JSON.parse(String(stdout));
 }
 
-describe('the Raft model checker', { timeout: 60_000 }, () => {
+describe('the Raft model checker', () => {
   it('the model checker explores every event order of a small model and finds no invariant violation', () => {
     const { states, transitions, isComplete, problems } = search('two terms');
     expect(problems).toEqual([]);

@@ -15,7 +15,7 @@ describe('each planted bug', () => {
 
   beforeAll(() => {
     build = compile('test/sim/tsconfig.json', 'rollcall-sim');
-  }, 120_000);
+  });
 
   it.each(plantedBugs)(
     'each patch of mutation test $name matches exactly one place in the code and changes it',

@@ -267,7 +267,7 @@ test('the mirror copies 1,000 instances at once and skips an instance without an
   expect(output.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
     `"rollcall: skipped: bad/one: the node contains no server address"`,
   );
-}, 120_000);
+});
 
 test('the mirror registers Dubbo providers from their URLs in ZooKeeper', async () => {
   const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);

@@ -116,7 +116,7 @@ test('5,000 hosts are paged and filtered, with the unhealthy one first', async (
   expect((await getView('hosts', 'find=host123')).matching).toBe(10);
   const hosts = await connectAs('cli').admin.hosts();
   expect(hosts.map(({ instances }) => instances.length)).toEqual(Array(5_000).fill(1));
-}, 120_000);
+});
 
 test('watchers have a name and a protocol, and are no dependency without calls', async () => {
   const { origin, getView, connectAs } = await setUp();
