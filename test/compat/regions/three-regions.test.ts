@@ -86,7 +86,7 @@ async function startThirdPartyCallers(
     const env = {
       GRPC_XDS_BOOTSTRAP_CONFIG: await readOutput(east.startCli(`xds bootstrap ${flags}`)),
     };
-    callers.add(name, east.start([...xdsClient, 'rpc', '10'], env), 'rpc');
+    callers.add(name, east.start([...xdsClient, 'rpc', '10', '3s'], env), 'rpc');
   }
   await spring.until(/^ports /, 0, POLL.timeout);
 }

@@ -45,6 +45,12 @@ export interface ServicePlan {
 
 const getProtocol = ({ caller }: ServicePlan) => (caller === 'xds' ? 'grpc' : 'http');
 
+/**
+ * Only a hanging version needs callers that give up. With a short deadline, the calls to other
+ * versions fail whenever the agent is short of CPU time.
+ */
+const getTimeoutMs = ({ fault }: ServicePlan) => (fault === 'hanging' ? 3_000 : 60_000);
+
 export const getVerifyCommand = (plan: ServicePlan): string =>
   `'${process.execPath}' '${PROGRAMS}/verify.mjs' ${getProtocol(plan)}`;
 
@@ -103,7 +109,7 @@ export class RolloutFixture {
     const { results } = this.#callers.get(service)!;
     const from = results.length;
     await expect
-      .poll(() => results.slice(from).slice(-SAMPLE_CALLS), { interval: 250, message: service })
+      .poll(() => results.slice(from).slice(-SAMPLE_CALLS), { ...ROLLOUT_POLL, message: service })
       .toEqual(new Array(SAMPLE_CALLS).fill(version));
   }
 
@@ -154,11 +160,12 @@ export class RolloutFixture {
     const { ports, cli } = this.agent;
     const targets = plans
       .filter(({ caller }) => caller !== 'xds')
-      .map((plan) =>
-        plan.caller === 'dns-only'
-          ? { ...plan, port: ports.dns }
-          : { ...plan, port: fixedPorts.get(plan.service) ?? ports.proxy },
-      );
+      .map((plan) => ({
+        ...plan,
+        port:
+          plan.caller === 'dns-only' ? ports.dns : (fixedPorts.get(plan.service) ?? ports.proxy),
+        timeoutMs: getTimeoutMs(plan),
+      }));
     const args = [this.cluster.endpoints.join(), JSON.stringify(targets)];
     this.#collectResults(targets, startProgram([process.execPath, 'callers.mjs', ...args]));
     if (xdsClient === undefined) return;
@@ -166,7 +173,7 @@ export class RolloutFixture {
     const { out } = await cli.run('xds', 'bootstrap', '--server', `127.0.0.1:${ports.xds}`);
     const command = [
       ...xdsClient,
-      ...xdsPlans.flatMap(({ service, rate }) => [service, `${rate}`]),
+      ...xdsPlans.flatMap((plan) => [plan.service, `${plan.rate}`, `${getTimeoutMs(plan)}ms`]),
     ];
     this.#collectResults(xdsPlans, startProgram(command, { GRPC_XDS_BOOTSTRAP_CONFIG: out }));
   }

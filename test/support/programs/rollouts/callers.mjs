@@ -1,6 +1,6 @@
 /**
- * Calls services at a constant rate, and gives up on a call after 3 s. Arguments: endpoints, and a
- * JSON list of `{ service, caller, port, rate }`, where `port` is the agent's. It prints the service
+ * Calls services at a constant rate. Arguments: endpoints, and a JSON list of
+ * `{ service, caller, port, rate, timeoutMs }`, where `port` is the agent's. It prints the service
  * and the response or "failed" for each call. An input line stops the calls to that service.
  */
 import { Resolver } from 'node:dns/promises';
@@ -9,7 +9,6 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { connect } from '../../../../dist/client/index.js';
 
-const TIMEOUT_MS = 3_000;
 /** Calls are sent in batches, which takes less CPU time. */
 const BATCH_SIZE = 5;
 /**
@@ -55,9 +54,9 @@ const CALLERS = {
 };
 
 /** Returns undefined after the timeout: a plain abort, which does not tell the SDK its reason. */
-async function call(send) {
+async function call(send, timeoutMs) {
   const controller = new AbortController();
-  const timer = setTimeout(() => controller.abort(), TIMEOUT_MS);
+  const timer = setTimeout(() => controller.abort(), timeoutMs);
   try {
     const response = await send(controller.signal);
     const body = await text(response);
@@ -75,7 +74,9 @@ for (const target of JSON.parse(json)) {
   let resumeAtMs = 0;
   const sendBatch = async () => {
     if (performance.now() < resumeAtMs) return;
-    const results = await Promise.all(Array.from({ length: BATCH_SIZE }, () => call(send)));
+    const results = await Promise.all(
+      Array.from({ length: BATCH_SIZE }, () => call(send, target.timeoutMs)),
+    );
     if (results.every((result) => result === undefined))
       resumeAtMs = performance.now() + BACKOFF_MS;
     console.log(results.map((result) => `${target.service} ${result ?? 'failed'}`).join('\n'));
