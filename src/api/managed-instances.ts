@@ -93,7 +93,7 @@ export class ManagedInstances {
   deregister({ service, id }: InstanceRef, caller: HostCaller): Promise<void> {
     return withLocalClient(this.#context, caller, async (client) => {
       for (let attempt = 1; ; attempt++) {
-        const instances = await findInstances(client, { id, includesRemoved: true });
+        const instances = await findInstances(client, { id });
         const incarnation = instances.find((other) => other.service === service)?.incarnation;
         if (incarnation === undefined)
           throw new RollcallError('NO_NODE', `there is no managed instance ${service}/${id}`);

@@ -90,9 +90,7 @@ function countHealthy(
  * `SUSPECT_BURST_WINDOW_MS`.
  */
 function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
-  const sortedSuspects = suspects
-    .filter(({ source }) => source !== 'removed')
-    .sort((a, b) => a.timedOutAt - b.timedOutAt);
+  const sortedSuspects = suspects.toSorted((a, b) => a.timedOutAt - b.timedOutAt);
   const burstSuspects = new Set<S>();
   for (let end = SUSPECT_BURST_MIN; end <= sortedSuspects.length; end++) {
     const start = end - SUSPECT_BURST_MIN;

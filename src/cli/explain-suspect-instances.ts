@@ -42,11 +42,6 @@ export function describeSuspect(
 ): string[] {
   const { source, timedOutAt, timeoutMs, expiresAt } = suspect;
   const ago = describeAgo(timedOutAt, now);
-  if (source === 'removed')
-    return [
-      `It was deregistered ${ago}, after a check had no response for ${describeDuration(timeoutMs)}.`,
-      `It returns if the check gets a response; that is possible ${describeUntil(expiresAt, now)}.`,
-    ];
   const recoveryCondition = source === 'session' ? 'it registers' : 'its check passes';
   return [
     source === 'session'

@@ -287,7 +287,7 @@ const ROW_CODECS: {
   suspect: [
     PATH_KEY,
     structCodec<Omit<SuspectRow, 'table' | 'path'>>({
-      source: oneOf('session', 'probe', 'removed'),
+      source: oneOf('session', 'probe'),
       revision: COUNT,
       time: COUNT,
       timeoutMs: COUNT,

@@ -10,7 +10,7 @@ import {
   type InstanceHealth,
   UTF8_BYTES_PER_CHAR_MAX,
 } from './health-check.js';
-import { NO_INDEX, type Revision } from './id-types.js';
+import type { Revision } from './id-types.js';
 
 /**
  * The tag of an instance that `rollcall mirror` copied from another registry. Its value names the
@@ -114,13 +114,6 @@ export interface ManagedFilter {
   readonly checkId?: string;
   /** If true, only the first match is returned. */
   readonly firstOnly?: true;
-  /** If true, instances that were removed by a timeout and may still return are included. */
-  readonly includesRemoved?: true;
-}
-
-/** Returns whether an instance that a `ManagedFilter` selected is no longer in the catalog. */
-export function isRemoved({ createRevision }: { readonly createRevision: Revision }): boolean {
-  return createRevision === NO_INDEX;
 }
 
 const NO_DEFINITIONS: InstanceExtension['definitions'] = new Map();

@@ -177,17 +177,13 @@ export function hasPort({ port }: Pick<Instance, 'port'>): boolean {
 }
 
 /** What made an instance a suspect. See `RememberedSuspect.source`. */
-export type SuspectSource = 'session' | 'probe' | 'removed';
+export type SuspectSource = 'session' | 'probe';
 
 /** An instance that timed out, and has not registered again. */
 export interface RememberedSuspect {
   /** The instance as it was before the timeout, with any operator drain applied. */
   readonly instance: Instance;
-  /**
-   * `session` if the instance's session or lease timed out, and `probe` if a check did. `removed` if
-   * it was then deregistered for a check that stayed critical: it is never served, but returns if
-   * that check gets a response.
-   */
+  /** `session` if the instance's session or lease timed out, and `probe` if a check did. */
   readonly source: SuspectSource;
   /**
    * Whether this timed-out instance is currently included in the instance lists returned to

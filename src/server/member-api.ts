@@ -113,10 +113,7 @@ export interface MemberApi {
 export interface ManagedInstanceObserver {
   /** Called at first, and whenever a checkpoint replaces the state. */
   replace(nodes: readonly TreeNode[]): void;
-  /**
-   * `node` is undefined if the path no longer holds a managed instance. One that was removed by a
-   * timeout and may return has a node (`isRemoved`), and no update follows when that chance ends.
-   */
+  /** `node` is undefined if the path no longer holds a managed instance. */
   update(path: string, node: TreeNode | undefined): void;
 }
 

@@ -5,14 +5,16 @@
  */
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { ExtensionRow, HostMaintenanceRow } from '../codec/auxiliary-table-rows.js';
-import { isCopyPath, isRestored } from '../codec/instance.js';
+import { getSuspectTimeoutMs } from '../codec/balancing-fields.js';
+import { isCopyPath } from '../codec/instance.js';
 import { EXTENSION } from '../codec/instance-extension.js';
+import { decodeSettings } from '../codec/service-settings.js';
 import { encodeWith } from '../codec/struct-codec.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { type CheckDefinition, type HealthCheck, isProbe } from '../model/health-check.js';
 import type { Revision } from '../model/id-types.js';
 import type { InstanceExtension, ManagedFilter } from '../model/instance-extension.js';
-import { CHECK_OUTPUT_BYTES_MAX, RESTORED_SESSION_MS } from '../model/limits.js';
+import { CHECK_OUTPUT_BYTES_MAX } from '../model/limits.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
@@ -56,16 +58,16 @@ function getChargedBytes(extension: InstanceExtension | undefined): number {
 
 /**
  * Returns how long a check may be critical before its instance is deregistered, or 0 for no limit.
- * A restored instance has a limit like all others from a backup, and one that fails open has none.
+ * A check that gets no response has the suspect timeout in addition: the cause may be the members'
+ * own network, and Consul clients register only when they start.
  */
 function getDeregisterAfterMs(
   { deregisterAfterMs }: CheckDefinition,
-  { health }: InstanceExtension,
-  { data }: NodeRecord,
+  timedOut: boolean,
+  service: NodeRecord,
 ): number {
-  if (health.annotations?.failOpen) return 0;
-  if (!isRestored(data)) return deregisterAfterMs;
-  return Math.min(deregisterAfterMs || RESTORED_SESSION_MS, RESTORED_SESSION_MS);
+  if (deregisterAfterMs === 0 || !timedOut) return deregisterAfterMs;
+  return deregisterAfterMs + getSuspectTimeoutMs(decodeSettings(service.data)?.fields ?? {});
 }
 
 /** Returns whether the instance has or needs a history (`annotations/address-reuse.ts`). */
@@ -120,7 +122,9 @@ export class ExtensionTable {
       const definition = extension.definitions.get(checkId);
       if (definition === undefined) return [];
       const { ttlMs, probe } = definition;
-      const deregisterAfterMs = getDeregisterAfterMs(definition, extension, node);
+      const deregisterAfterMs = extension.health.annotations?.failOpen
+        ? 0
+        : getDeregisterAfterMs(definition, timedOut === true, node.parent!);
       const { revision } = extension.writes!.get(checkId)!;
       const check = { path, checkId, revision, incarnation, status, since };
       return {

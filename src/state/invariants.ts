@@ -197,12 +197,7 @@ function checkSuspects(state: TreeState): void {
   for (const { row } of suspects.records()) {
     const node = nodes.get(row.path);
     const isPlaceholder = node !== undefined && state.ownerOf(node)?.placeholderKind === 'loss';
-    if (row.source === 'removed')
-      assert(
-        node === undefined && !!row.extension?.owner,
-        'removed instance has a node, or no owner',
-      );
-    else if (row.source === 'probe')
+    if (row.source === 'probe')
       assert(node !== undefined && !isPlaceholder, 'probe suspect has no registered node');
     else
       assert(

@@ -30,7 +30,6 @@ import {
   isReregistration,
   isSentBy,
 } from './commands/managed-instances.js';
-import { checkReturn } from './commands/removed-instances.js';
 import { isSameData } from './node-row-allocator.js';
 import { isRevokedInstance } from './rbac/revocation.js';
 
@@ -48,11 +47,6 @@ export function previewManaged(body: ManagedChange, context: ApplyContext): Mana
   if (body.kind === 'register') return previewRegistration(body, context);
   if (body.kind === 'setHostMaintenance') return previewHostMaintenance(body, context);
   const path = instancePath(body.service, body.id);
-  const removed = context.state.suspects.getRemoved(path);
-  if (removed !== undefined && body.kind === 'reportCheck') {
-    const verdict = checkReturn(removed, body, context);
-    return verdict === true ? CHANGED : verdict || UNCHANGED;
-  }
   const extension = context.state.extensions.get(path);
   if (extension?.owner === undefined) return rejected('NO_NODE', path);
   const node = findHealthTarget(body, context);

@@ -145,13 +145,7 @@ export class ServiceMembers {
       const reported = this.#getReportedState(row);
       const [ownState, { tags }] = [getServingState(reported), reported];
       const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
-      const { state } = this.#applyOverride(
-        path,
-        {
-          state: source === 'removed' ? 'DOWN' : derived,
-        },
-        this.#resolveUnlisted(row),
-      );
+      const { state } = this.#applyOverride(path, { state: derived }, this.#resolveUnlisted(row));
       const id = lastPathSegment(path);
       return { id, state, tags, path, row, source, timedOutAt: time, isListed };
     });

@@ -10,7 +10,6 @@ import type { Departure, NodeVersion } from '../model/audit-records.js';
 import type { TreeEvent } from '../model/event.js';
 import type { InstanceHealth } from '../model/health-check.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
-import type { ManagedFilter } from '../model/instance-extension.js';
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../model/limits.js';
 import {
   extractNamespaceRoot,
@@ -74,7 +73,6 @@ import { findFailover } from './regions/failover.js';
 import { ServiceMembers } from './service-instance-reader.js';
 import type { PlaceholderKind, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './state-tables.js';
-import { EMPTY_ROOT } from './state-tables.js';
 import { findExpiringTokens } from './token-expiry.js';
 import { type ChangesRequest, decodeNodeVersion } from './value-history.js';
 
@@ -181,30 +179,10 @@ export class TreeView {
     return this.state.extensions;
   }
 
-  /** Yields the nodes of the managed instances of all namespaces, including removed ones. */
+  /** Yields the nodes of the managed instances of all namespaces. */
   *managedNodes(): Iterable<TreeNode> {
     for (const { row } of this.state.extensions.records())
       if (row.extension.owner !== undefined) yield this.get(row.path)!;
-    for (const { row } of this.state.suspects.records())
-      if (row.source === 'removed') yield this.getRemovedNode(row.path)!;
-  }
-
-  /** Returns the sorted paths of the managed instances of a namespace that match the filter. */
-  findManaged(root: string, filter: ManagedFilter): string[] {
-    const paths = this.state.extensions.findManaged(root, filter);
-    if (!filter.includesRemoved) return paths;
-    return [...paths, ...this.state.suspects.findRemoved(root, filter)].sort(comparePaths);
-  }
-
-  /**
-   * Returns the former node of an instance that was removed by a timeout and may return. Its stat
-   * has only the incarnation.
-   */
-  getRemovedNode(path: string): TreeNode | undefined {
-    const row = this.state.suspects.getRemoved(path);
-    if (row === undefined) return undefined;
-    const { data, extension, claimRevision: incarnation } = row;
-    return { path, data, extension, stat: { ...EMPTY_ROOT, incarnation } };
   }
 
   /** Yields the path and the health of every instance that has an extension. */

@@ -7,24 +7,19 @@
  *   (`placeholder-sessions.ts`). An unlisted suspect has no node.
  * - After a health probe timeout, the node stays with its owner. It is UP while listed, otherwise
  *   DOWN.
- * - A managed instance that was then deregistered has no node, and is never listed
- *   (`commands/removed-instances.ts`).
  */
 
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
 import { decodeHostPort, decodeSpec } from '../codec/instance.js';
 import { hasPort } from '../model/instance.js';
-import type { ManagedFilter } from '../model/instance-extension.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, parentPath, ROOT } from '../model/path.js';
 import { formatEndpoint } from './departed-instances.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { getExtensionBytes } from './instance-extensions.js';
 import { STORED_ADDRESS_LENGTH_MAX, SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
-import { ManagedIndex } from './managed-index.js';
 
-export type RemovedRow = SuspectRow & Required<Pick<SuspectRow, 'extension'>>;
 type SuspectRecord = RetainedRow<SuspectRow>;
 type SuspectIndex = Map<string, Set<SuspectRecord>>;
 
@@ -33,7 +28,6 @@ export class SuspectTable {
   readonly #byPath = new Map<string, SuspectRecord>();
   readonly #byService: SuspectIndex = new Map();
   readonly #byAddress: SuspectIndex = new Map();
-  readonly #removed = new ManagedIndex();
   readonly #perNamespace = new UsageCounter();
   #bytes = 0;
 
@@ -51,17 +45,6 @@ export class SuspectTable {
 
   get(path: string): SuspectRow | undefined {
     return this.#byPath.get(path)?.row;
-  }
-
-  /** Returns the row of a managed instance that was deregistered by a timeout, and may return. */
-  getRemoved(path: string): RemovedRow | undefined {
-    const row = this.get(path);
-    return row?.source === 'removed' ? (row as RemovedRow) : undefined;
-  }
-
-  /** Returns the sorted paths of the removed instances of a namespace that match the filter. */
-  findRemoved(root: string, filter: ManagedFilter): string[] {
-    return this.#removed.find(root, filter);
   }
 
   /**
@@ -143,8 +126,6 @@ export class SuspectTable {
   #adjustUsage(row: SuspectRow, delta: 1 | -1): void {
     this.#perNamespace.add(extractNamespaceRoot(row.path), delta);
     this.#bytes += delta * getSavedBytes(row);
-    const { path, extension } = row;
-    if (row.source === 'removed' && extension) this.#removed.account({ path, extension }, delta);
   }
 }
 

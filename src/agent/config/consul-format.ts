@@ -143,16 +143,11 @@ function parseJson(text: string): unknown {
 }
 
 function parseFileCheck(check: FileCheck): LocalCheck {
-  // The API's default for TTL checks does not apply: a service stays as long as its file does.
-  const deregisterAfterMs = toDeregisterAfterMs(check);
-  if (check.Args.length === 0) {
-    const spec = parseCheck(check, 'local');
-    return { ...spec, definition: { ...spec.definition!, deregisterAfterMs } };
-  }
+  if (check.Args.length === 0) return parseCheck(check, 'local');
   if (check.TTL > 0 || check.HTTP + check.TCP + check.GRPC !== '')
     throw invalidArgument('args cannot be combined with ttl, http, tcp or grpc: use two checks');
   const schedule = parseSchedule({ ...check, Timeout: check.Timeout || SCRIPT_TIMEOUT_MS_DEFAULT });
-  const definition = { ttlMs: probeTtlMs(schedule), deregisterAfterMs };
-  const spec = toCheckSpec(check, 'custom', definition) as LocalCheck;
+  const definition = { ttlMs: probeTtlMs(schedule), deregisterAfterMs: toDeregisterAfterMs(check) };
+  const spec = toCheckSpec(check, 'custom', definition);
   return { ...spec, command: { ...schedule, args: check.Args } };
 }

@@ -15,7 +15,6 @@ import {
   withoutCheck,
 } from '../../model/extension-changes.js';
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
-import { NO_INDEX } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
 import type { ManagedFilter } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
@@ -50,13 +49,9 @@ export class ApiInstances implements LocalInstances {
   /** Every local client sees all instances of this host, whatever host the filter names. */
   async find(filter: ManagedFilter, _caller: RequestContext): Promise<readonly Instance[]> {
     const table = this.#table;
-    const registered = table.entries
+    return table.entries
       .filter(({ record }) => matchesFilter(record, filter))
       .map((entry) => table.toInstance(entry));
-    const removed = (filter.includesRemoved ? table.removed.records : [])
-      .filter((record) => matchesFilter(record, filter))
-      .map((record) => ({ ...table.toInstance({ record }), createRevision: NO_INDEX }));
-    return [...registered, ...removed];
   }
 
   async getHostMaintenance(_caller: HostCaller): Promise<string | undefined> {
@@ -93,11 +88,6 @@ export class ApiInstances implements LocalInstances {
   }
 
   async deregister(target: InstanceRef, caller: HostCaller): Promise<void> {
-    const removed = this.#table.removed.get(toKey(target));
-    if (removed !== undefined) {
-      requireApiOwner(removed, this.#authenticate(caller));
-      return this.#table.removed.delete(toKey(target));
-    }
     return this.#change(target, caller, requireApiOwner, (entry) => this.#table.delete(entry));
   }
 
@@ -134,12 +124,6 @@ export class ApiInstances implements LocalInstances {
     caller: RequestContext,
   ): Promise<void> {
     const { checkId } = target;
-    const removed = this.#table.removed.get(toKey(target));
-    if (removed !== undefined) {
-      requireOwner(removed, this.#authenticate(caller));
-      checkReport(removed, checkId, result);
-      return this.#table.change(() => this.#table.removed.report(toKey(target), checkId, result));
-    }
     let stored: Promise<void> | undefined;
     await this.#change(target, caller, requireOwner, async (entry) => {
       checkReport(entry.record, checkId, result);

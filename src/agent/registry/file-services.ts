@@ -92,7 +92,6 @@ export class FileServices {
     invalidFiles: readonly string[],
   ): Promise<void> {
     const { table, sessions, instanceFiles } = this.#deps;
-    table.removed.deleteWhere(isFromServiceFile);
     for (const entry of table.entries) {
       const { record } = entry;
       if (isFromServiceFile(record) && !keys.has(toKey(record.spec))) void table.discard(entry);

@@ -4,6 +4,7 @@ import { runCheck, runPeriodically } from '../../health/check-loop.js';
 import { ResultStreak } from '../../health/result-streak.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import type { CheckResult, HealthCheck, Probe } from '../../model/health-check.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import type { InstanceRecord } from './instance-record.js';
 import type { RegistryDeps } from './registry-deps.js';
 import type { CommandProbe } from './service-definition.js';
@@ -28,6 +29,8 @@ interface Timer {
 interface RunningCheck {
   readonly probe: Probe | CommandProbe | undefined;
   readonly controller: AbortController;
+  /** True if the check's last result is a timeout. */
+  timedOut?: boolean | undefined;
   ttl?: Timer | undefined;
   deregistration?: Timer | undefined;
 }
@@ -51,6 +54,7 @@ export class InstanceChecks {
       if (!isDeepStrictEqual(this.#running.get(id)?.probe, probe)) this.#stopCheck(id);
       const running = this.#running.get(id) ?? this.#startCheck(id, probe);
       if (probe === undefined && running.ttl?.ms !== ttlMs) this.#startTtl(id, running, ttlMs);
+      running.timedOut = check.timedOut;
       this.#updateDeregistration(check, running, deregisterAfterMs);
     }
   }
@@ -117,14 +121,21 @@ export class InstanceChecks {
     if (ms > 0) this.#startDeregistration(id, running, ms, false);
   }
 
-  /** An instance that was served gets the full time again, in which it can recover like the others. */
+  /**
+   * An instance that was served gets the full time again, in which it can recover like the others.
+   * As on a member, a check that gets no response gets the suspect timeout in addition.
+   */
   #startDeregistration(id: string, running: RunningCheck, ms: number, wasServed: boolean): void {
-    const expire = (): void => {
-      const isServed = this.#deps.isServed();
-      if (isServed || wasServed) this.#startDeregistration(id, running, ms, isServed);
-      else this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
+    const startTimer = (delayMs: number, isExtension: boolean): void => {
+      const expire = (): void => {
+        const isServed = this.#deps.isServed();
+        if (isServed || wasServed) this.#startDeregistration(id, running, ms, isServed);
+        else if (running.timedOut && !isExtension) startTimer(SUSPECT_TIMEOUT_MS_DEFAULT, true);
+        else this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
+      };
+      const timer: Timer = { ms, cancel: this.#deps.time.after(delayMs, expire) };
+      running.deregistration = timer;
     };
-    const timer: Timer = { ms, cancel: this.#deps.time.after(ms, expire) };
-    running.deregistration = timer;
+    startTimer(ms, false);
   }
 }

@@ -8,7 +8,7 @@ import { isRoutable } from '../../catalog/routing.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import type { Check } from '../../health/check-loop.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
-import { findCheck, getMaintenanceReason } from '../../model/extension-changes.js';
+import { getMaintenanceReason } from '../../model/extension-changes.js';
 import { type CheckResult, type Probe, pickResult } from '../../model/health-check.js';
 import { isHostEntry } from '../../model/host-checks.js';
 import { type Instance, pickRegistrationFields } from '../../model/instance.js';
@@ -20,7 +20,6 @@ import { PENDING_CHANGES_MAX } from './limits.js';
 import type { RegistryMetrics, RemovalReason } from './metrics.js';
 import { isOwnHostProbe, withAddress } from './own-host.js';
 import type { RegistryContext } from './registry-deps.js';
-import { RemovedInstances } from './removed-instances.js';
 import type { CommandProbe } from './service-definition.js';
 import type { IdentitySession, PendingRegistration, Sessions } from './sessions.js';
 import type { StateFiles } from './state-files.js';
@@ -50,7 +49,6 @@ export interface Entry {
 }
 
 export class InstanceTable {
-  readonly removed: RemovedInstances;
   readonly #deps: InstanceTableDeps;
   readonly #checkHosts: CheckHosts;
   readonly #entries = new Map<string, Entry>();
@@ -70,14 +68,6 @@ export class InstanceTable {
     this.#deps = deps;
     this.#checkHosts = new CheckHosts(deps.context);
     this.#hostMaintenance = hostMaintenance;
-    const { time, checkTimers } = deps.context;
-    this.removed = new RemovedInstances({
-      time,
-      loadCheck: (probe, record) => this.#loadCheck(probe, record),
-      checkTimers,
-      enqueue: (change) => this.#enqueue(change),
-      restore: (record) => this.#restore(record),
-    });
   }
 
   get entries(): readonly Entry[] {
@@ -138,7 +128,6 @@ export class InstanceTable {
   apply(record: InstanceRecord): Entry {
     const key = toKey(record.spec);
     const session = this.#deps.sessions.get(record.token);
-    this.removed.deleteReplacedBy(record);
     const previous = this.#entries.get(key);
     const isMoved = previous !== undefined && previous.session !== session;
     const isTakeover = isMoved && canTakeOver(previous, record);
@@ -196,7 +185,6 @@ export class InstanceTable {
     this.#isStopped = true;
     await this.#lastChange;
     for (const { checks } of this.#entries.values()) checks.stop();
-    this.removed.deleteWhere(() => true);
     await this.#deps.instanceFiles.flush();
   }
 
@@ -219,7 +207,7 @@ export class InstanceTable {
     const { service, id } = record.spec;
     const checks = new InstanceChecks({
       time,
-      loadCheck: (probe) => this.#loadCheck(probe, entry.record, entry),
+      loadCheck: (probe) => this.#loadCheck(probe, entry),
       checkTimers,
       onResult: (checkId, result, isCurrent) =>
         this.#changeEntry(entry, () => {
@@ -228,10 +216,8 @@ export class InstanceTable {
       isServed: () => !!entry.registration?.revision && isServed(entry.registration.instance),
       onCriticalTooLong: (checkId, isCurrent) =>
         void this.#changeEntry(entry, () => {
-          if (!isCurrent()) return;
-          this.#remove(entry, 'critical', `its check "${checkId}" was critical for too long`);
-          if (findCheck(entry.record.extension, checkId)?.timedOut)
-            this.removed.add(entry.record, this.#incarnation);
+          if (isCurrent())
+            this.#remove(entry, 'critical', `its check "${checkId}" was critical for too long`);
         }),
       onSkipped: (checkId, { message }) =>
         logger.warn(
@@ -247,17 +233,14 @@ export class InstanceTable {
   }
 
   /** A path check uses loopback if the advertised address is unknown or not this host's own. */
-  async #loadCheck(
-    probe: Probe | CommandProbe,
-    { spec }: InstanceRecord,
-    entry?: Entry,
-  ): Promise<Check> {
+  async #loadCheck(probe: Probe | CommandProbe, entry: Entry): Promise<Check> {
+    const { spec } = entry.record;
     const { loadCheck, isLocalAddress, settings } = this.#deps.context;
     if ('args' in probe) return loadCheck(probe);
     if (!isOwnHostProbe(probe)) return this.#checkHosts.loadCheck(probe, spec);
     // The first registration detects the address.
-    if ((settings.address ?? this.#detectedAddress) === undefined) await entry?.lastWrite;
-    if (entry?.registration?.revision) this.#detectedAddress = entry.registration.instance.address;
+    if ((settings.address ?? this.#detectedAddress) === undefined) await entry.lastWrite;
+    if (entry.registration?.revision) this.#detectedAddress = entry.registration.instance.address;
     const address = settings.address ?? this.#detectedAddress;
     const isLocal = address !== undefined && (await isLocalAddress(address));
     const instance = { ...spec, address: address ?? '127.0.0.1' };
@@ -366,14 +349,6 @@ export class InstanceTable {
       `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${hint}`,
     );
     void this.discard(entry);
-  }
-
-  #restore(record: InstanceRecord): void {
-    if (this.#isStopped) return;
-    const { service, id } = record.spec;
-    const text = `${toKey(record.spec)} responds again, and is registered again`;
-    this.#deps.context.logger.info({ service, id }, text);
-    void this.set(record);
   }
 
   /** The instance outlasts the attempt `takeover` only, because its checks no longer run. */

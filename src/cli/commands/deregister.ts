@@ -157,7 +157,7 @@ async function prepareDeregistration(
   name: InstanceName,
   { reason }: DeregisterOptions,
 ): Promise<InstanceOperation> {
-  if (!(await isRegistered(client, name)) && !(await mayReturn(client, name))) {
+  if (!(await isRegistered(client, name))) {
     const instanceName = describeInstanceName(name);
     const hint = `see \`rollcall why ${instanceName}\`; to block its ID from now on, add --for`;
     throw new Failure(`${instanceName} is not registered`, hint);
@@ -167,12 +167,6 @@ async function prepareDeregistration(
     perform: async ({ service, id }) =>
       (await client.deregister(service, id, auditInfo({ reason }))).revision,
   };
-}
-
-/** Returns whether the instance was removed by a timeout, and would return with a response. */
-async function mayReturn(client: Client, { service, id }: InstanceName): Promise<boolean> {
-  const suspects = await client.admin.suspects(service);
-  return suspects.some(({ instance, source }) => instance.id === id && source === 'removed');
 }
 
 function prepareBlock(client: Client, options: DeregisterOptions): InstanceOperation {

@@ -66,7 +66,7 @@ async function reportHeartbeat(
   // Some clients register again when they get this text with status 500.
   const createUnknownCheckError = () =>
     new RollcallError('NO_INSTANCE', `CheckID "${checkId}" does not have associated TTL`);
-  const instance = await agent.findHeartbeatTarget(checkId);
+  const instance = await agent.findCheck(checkId);
   if (!instance?.checks?.some(({ id, kind }) => id === checkId && kind === 'ttl'))
     throw createUnknownCheckError();
   await agent

@@ -13,7 +13,6 @@ import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-chang
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import { isHostEntry } from '../../model/host-checks.js';
 import type { Instance } from '../../model/instance.js';
-import { isRemoved } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { type ConsulServiceData, toCatalogId } from '../consul-common/metadata.js';
 import type {
@@ -168,17 +167,8 @@ export class Agent {
     return this.#instances.find({ host: this.machine.host, idPrefix }, this.#caller);
   }
 
-  /** The result includes the instances that were removed by a timeout and may return. */
   #listByCheckId(checkId: string): Promise<readonly Instance[]> {
-    const filter = { host: this.machine.host, checkId, includesRemoved: true } as const;
-    return this.#instances.find(filter, this.#caller);
-  }
-
-  /** Returns the client's instances with the service ID that were removed and may return. */
-  async #listRemoved(serviceId: string): Promise<readonly Instance[]> {
-    const idPrefix = toCatalogId(serviceId, '');
-    const filter = { host: this.machine.host, idPrefix, includesRemoved: true } as const;
-    return this.#filterOwn(await this.#instances.find(filter, this.#caller)).filter(isRemoved);
+    return this.#instances.find({ host: this.machine.host, checkId }, this.#caller);
   }
 
   /** Returns the instances that were registered with the client's token or certificate. */
@@ -234,19 +224,7 @@ export class Agent {
 
   /** Returns the instance that has the check. */
   async findCheck(checkId: string): Promise<Instance | undefined> {
-    const matches = await this.#listByCheckId(checkId);
-    return this.#select(
-      matches.filter((match) => !isRemoved(match)),
-      `check ID "${checkId}"`,
-    );
-  }
-
-  /** Like `findCheck`, but falls back to a removed instance, which a heartbeat brings back. */
-  async findHeartbeatTarget(checkId: string): Promise<Instance | undefined> {
-    const matches = await this.#listByCheckId(checkId);
-    const registered = matches.filter((match) => !isRemoved(match));
-    const candidates = registered.length > 0 ? registered : this.#filterOwn(matches);
-    return this.#select(candidates, `check ID "${checkId}"`);
+    return this.#select(await this.#listByCheckId(checkId), `check ID "${checkId}"`);
   }
 
   /** Registers a service. What it replaces is removed afterwards, so a refusal changes nothing. */
@@ -293,7 +271,7 @@ export class Agent {
     const holders = this.#filterOwn(await this.#listByCheckId(check.id)).filter(
       (holder) => !isSameService(candidate, holder, this.machine),
     );
-    const expired = holders.filter((holder) => isRemoved(holder) || hasExpired(holder, check.id));
+    const expired = holders.filter((holder) => hasExpired(holder, check.id));
     const live = exclude(holders, expired);
     const displaced = findDisplacedHolders({ address, check }, live, this.machine);
     return async () => {
@@ -327,9 +305,7 @@ export class Agent {
   async deregisterService(serviceId: string): Promise<void> {
     await this.waitForBarrier();
     const matches = await this.#removeSuperseded(serviceId);
-    const subject = `service ID "${serviceId}"`;
-    const instance =
-      this.#select(matches, subject) ?? this.#select(await this.#listRemoved(serviceId), subject);
+    const instance = this.#select(matches, `service ID "${serviceId}"`);
     if (instance === undefined) await this.requireAbsentElsewhere('service', serviceId);
     else await this.deregister(instance);
   }

@@ -36,10 +36,10 @@ import {
 const TIMEOUT_MS_DEFAULT = 10_000;
 /** Consul raises a shorter `DeregisterCriticalServiceAfter` to this, and its clients rely on that. */
 const DEREGISTER_AFTER_MS_MIN = 60_000;
-/** Without it, every crashed program with a random service ID would stay listed forever. */
-const TTL_DEREGISTER_AFTER_MS_DEFAULT = 3_600_000;
 /** The IDs under which Consul's API lists maintenance mode. */
 const RESERVED_CHECK_ID = /^(?:_node_maintenance$|_service_maintenance:)/;
+
+type DefinedCheck = CheckSpec & { readonly definition: CheckDefinition };
 
 const USE_OTHER_KIND = 'use a TTL, HTTP, TCP or GRPC check, or `rollcall register --check`';
 const otherKind = (type: v.GenericSchema) => unsupported(type, USE_OTHER_KIND);
@@ -108,7 +108,7 @@ export function toCheckSpec(
   check: Parsed<typeof COMMON_CHECK_FIELDS>,
   kind: CheckSpec['kind'],
   definition: Omit<CheckDefinition, 'protocolData'>,
-): CheckSpec {
+): DefinedCheck {
   if (RESERVED_CHECK_ID.test(check.CheckID))
     throw invalidArgument(
       `CheckID "${check.CheckID}" is reserved for maintenance mode: choose another ID`,
@@ -133,7 +133,7 @@ export function toDistinctChecks(checks: readonly CheckSpec[]): readonly CheckSp
 }
 
 /** Converts a check whose `CheckID` and `Name` are set. */
-export function parseCheck(check: CheckFields, context: ProbeContext): CheckSpec {
+export function parseCheck(check: CheckFields, context: ProbeContext): DefinedCheck {
   if (![0, CHECK_OUTPUT_BYTES_MAX].includes(check.OutputMaxSize))
     throw invalidArgument(
       `OutputMaxSize must be ${CHECK_OUTPUT_BYTES_MAX} or unset, not ${check.OutputMaxSize}`,
@@ -149,7 +149,7 @@ export function parseCheck(check: CheckFields, context: ProbeContext): CheckSpec
   if (!hasTarget)
     return toCheckSpec(check, 'ttl', {
       ttlMs: requirePeriod('TTL', check.TTL, CONSUL_CHECK_TTL_MS_MIN),
-      deregisterAfterMs: deregisterAfterMs || TTL_DEREGISTER_AFTER_MS_DEFAULT,
+      deregisterAfterMs,
     });
   const probe = { ...parseSchedule(check), target: parseTarget(check, context) };
   return toCheckSpec(check, probe.target.kind, {

@@ -31,11 +31,11 @@ export function listManagedNodes(
   { identities, root }: Client,
 ): QueryResult {
   const nodes: TreeNode[] = [];
-  for (const path of tree.findManaged(root, filter)) {
+  for (const path of tree.extensions.findManaged(root, filter)) {
     if (after !== '' && comparePaths(path, qualifyPath(root, after)) <= 0) continue;
     if (!isVisible(tree, path, identities)) continue;
     if (nodes.length === PAGE_NODES_MAX) return { type: 'nodes', nodes, more: true };
-    nodes.push({ ...(tree.get(path) ?? tree.getRemovedNode(path))!, path: toClientPath(path) });
+    nodes.push({ ...tree.get(path)!, path: toClientPath(path) });
     if (filter.firstOnly) break;
   }
   return { type: 'nodes', nodes, more: false };

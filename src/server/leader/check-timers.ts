@@ -136,6 +136,10 @@ export class CheckTimers {
   confirmExpiry({ timer, dueAt }: DueCheck): CheckExpiry | undefined {
     const { path, checkId, revision } = timer.check;
     if (this.#find(path, checkId) !== timer) return undefined;
+    // The suspect timeout is part of the deregistration timeout, and may have been raised.
+    const isSameWrite = (check: TimedCheck) =>
+      check.checkId === checkId && check.revision === revision;
+    timer.check = this.#deps.getChecks(path).find(isSameWrite) ?? timer.check;
     if (this.#getDeregistrationDeadline(timer) <= dueAt)
       timer.isDeferred = this.#deps.isServedAsSuspect(path);
     const isDue = this.#getDeadline(timer) <= dueAt;

@@ -31,8 +31,6 @@ export interface ProbedInstance {
   /** The qualified path of the instance's node. */
   readonly path: string;
   readonly incarnation: number;
-  /** True if the instance was removed by a timeout. It is probed for as long as it may return. */
-  readonly isRemoved?: boolean;
   readonly extension: InstanceExtension & { readonly owner: InstanceOwner };
 }
 
@@ -49,11 +47,8 @@ export interface ProbeRunnerDeps {
   getMembers(): readonly string[] | undefined;
   /** Runs one probe with its timeout. Rejects if it has no result, or if `signal` aborts. */
   probe(probe: Probe, instance: ProbedInstance, signal: AbortSignal): Promise<ProbeResult>;
-  /**
-   * Reports a result to the cluster, and resolves with `unknown` if it does not have the check. Never
-   * rejects: the next probe reports again.
-   */
-  report(instance: ProbedInstance, report: ProbeReport): Promise<'unknown' | undefined>;
+  /** Reports a result to the cluster. Never rejects: the next probe reports again. */
+  report(instance: ProbedInstance, report: ProbeReport): Promise<void>;
 }
 
 interface Entry {
@@ -145,14 +140,7 @@ export class ProbeRunner {
       const isFinal = streak.record(result) || isConfirming || result.status === getCheck().status;
       const kind = result.isForbidden ? 'forbidden' : isFinal ? 'final' : 'provisional';
       const source = { member: this.#deps.selfName, liveMembers: this.#members, kind } as const;
-      const { instance } = entry;
-      const response = await this.#deps.report(instance, {
-        checkId,
-        result: pickResult(result),
-        source,
-      });
-      if (response === 'unknown' && instance.isRemoved && !signal.aborted)
-        this.delete(instance.path);
+      await this.#deps.report(entry.instance, { checkId, result: pickResult(result), source });
     };
     entry.running.set(checkId, { probe, controller });
     const schedule = { time: this.#deps.time, getIntervalMs: () => probe.intervalMs };

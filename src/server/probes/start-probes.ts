@@ -10,7 +10,6 @@ import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { CheckResult, Probe } from '../../model/health-check.js';
-import { isRemoved } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
@@ -67,7 +66,6 @@ function toProbedInstance({ path, stat, extension }: TreeNode): ProbedInstance |
   return {
     path,
     incarnation: stat.incarnation,
-    isRemoved: isRemoved(stat),
     extension: { ...extension, owner: extension.owner },
   };
 }
@@ -104,12 +102,9 @@ function createRunnerDeps(context: MemberTaskContext, sendProbe: SendProbe): Pro
       try {
         await managedInstances.report({ ...instance, ...report, incarnation }, result, caller);
       } catch (error) {
-        if (isRollcallError(error, 'NO_NODE') || isRollcallError(error, 'REPLACED'))
-          return 'unknown';
-        // There may be no leader.
+        // There may be no leader, or the instance may have left.
         if (!isRollcallError(error)) onFault(error);
       }
-      return undefined;
     },
   };
 }

@@ -4,7 +4,6 @@
  */
 import type { Cancel } from '../../lib/environment.js';
 import type { TreeEvent } from '../../model/event.js';
-import { isRemoved } from '../../model/instance-extension.js';
 import type { TreeNode } from '../../model/node.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { ManagedInstanceObserver } from '../member-api.js';
@@ -32,7 +31,7 @@ export class ManagedInstanceFeed {
       const isManaged = event.type !== 'deleted' && event.extension?.owner !== undefined;
       if (isManaged) this.#paths.add(path);
       else if (this.#paths.size === 0 || !this.#paths.delete(path)) continue;
-      const node = isManaged ? event : this.#tree.getRemovedNode(path);
+      const node = isManaged ? event : undefined;
       for (const observer of this.#observers) observer.update(path, node);
     }
   }
@@ -44,7 +43,7 @@ export class ManagedInstanceFeed {
 
   #readAll(): readonly TreeNode[] {
     const nodes = [...this.#tree.managedNodes()];
-    this.#paths = new Set(nodes.filter(({ stat }) => !isRemoved(stat)).map(({ path }) => path));
+    this.#paths = new Set(nodes.map(({ path }) => path));
     return nodes;
   }
 }

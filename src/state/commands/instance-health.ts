@@ -38,7 +38,6 @@ import {
   isProbeResult,
   withHostMaintenance,
 } from './managed-instances.js';
-import { applyReturn, removeCriticalInstance } from './removed-instances.js';
 import { changeHealth } from './suspect-instances.js';
 
 export function applyPutCheck(body: PutCheck, context: ApplyContext): Outcome {
@@ -66,8 +65,6 @@ export function applyRemoveCheck(body: RemoveCheck, context: ApplyContext): Outc
 
 export function applyReportCheck(body: ReportCheck, context: ApplyContext): Outcome {
   const { checkId } = body;
-  const removed = context.state.suspects.getRemoved(instancePath(body.service, body.id));
-  if (removed !== undefined) return applyReturn(removed, body, context);
   return changeExtension(body, context, (extension, { path }) => {
     const check = findCheck(extension, checkId);
     if (check === undefined) return rejectUnknownCheck(path, checkId);
@@ -176,8 +173,10 @@ export function applyExpireCheck(body: ExpireCheck, context: ApplyContext): Done
   }
   const timedChecks = context.state.extensions.timedChecksAt(path);
   const criticalMs = timedChecks.find((timed) => timed.checkId === checkId)!.deregisterAfterMs;
-  if (check.status === 'critical' && criticalMs > 0 && !isListed(node))
-    removeCriticalInstance(node, { check, criticalMs }, context);
+  if (check.status !== 'critical' || criticalMs === 0 || isListed(node)) return DONE;
+  const reason = `check "${checkId}" was critical for ${criticalMs / 1000} s`;
+  context.author = { actor: '', reason };
+  context.delete(node, 'expiry');
   return DONE;
 }
 

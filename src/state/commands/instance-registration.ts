@@ -34,7 +34,6 @@ import {
   isCriticalManaged,
   isReregistration,
 } from './managed-instances.js';
-import { deregisterRemoved } from './removed-instances.js';
 import { checkCreatePath, checkCreateUnder, ensureService } from './service-nodes.js';
 import { changeHealth, getOwnData } from './suspect-instances.js';
 
@@ -173,7 +172,7 @@ function buildUpdatedExtension(
 export function applyDeregister(body: Deregister, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
   const node = context.state.nodes.get(path);
-  if (node === undefined) return deregisterRemoved(body, context);
+  if (node === undefined) return rejected('NO_NODE', path);
   const isAnyIncarnation = body.incarnation === NO_INDEX;
   if (!isAnyIncarnation && node.stat.incarnation !== body.incarnation)
     return rejected('REPLACED', path);

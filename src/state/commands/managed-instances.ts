@@ -39,9 +39,7 @@ export function isManagedBySender(path: string, context: ApplyContext): boolean 
 /** Returns whether a member reports the result of a probe that it ran. */
 export function isProbeResult(body: HealthCommand, context: ApplyContext): boolean {
   if (body.kind !== 'reportCheck' || context.userIdentities !== undefined) return false;
-  const { extensions, suspects } = context.state;
-  const path = instancePath(body.service, body.id);
-  const extension = extensions.get(path) ?? suspects.getRemoved(path)?.extension;
+  const extension = context.state.extensions.get(instancePath(body.service, body.id));
   return (
     context.envelope.identities.length === 1 && !!extension?.definitions.get(body.checkId)?.probe
   );

@@ -24,7 +24,7 @@ import { asRevision, asSessionId } from '../../model/id-types.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { DELETE } from '../../model/node.js';
-import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
+import { comparePaths, parentPath } from '../../model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { isBlocked } from '../instance-overrides.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
@@ -141,7 +141,7 @@ function wasHealthy({ data }: NodeRecord, extension: InstanceExtension | undefin
  * Starts tracking a timed-out instance as a suspect (possibly still alive), and returns its JSON
  * with the suspect flag added. Returns undefined if the instance does not qualify.
  */
-export function beginSuspect(
+function beginSuspect(
   node: NodeRecord,
   { source, timeoutMs }: Pick<SuspectRow, 'source' | 'timeoutMs'>,
   context: ApplyContext,
@@ -152,14 +152,14 @@ export function beginSuspect(
   const extension = state.extensions.get(path);
   const { identities = [] } = extension?.owner ?? state.ownerOf(node) ?? {};
   // The node of an instance whose probe timed out stays, and so does its extension.
-  const saved = { path, data, ...(source !== 'probe' && extension && { extension }) };
+  const saved = { path, data, ...(source === 'session' && extension && { extension }) };
   if (!isInstance(node) || !state.suspects.hasCapacity(saved)) return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
   // A session keeps its instances when it attaches again with the successor of a leaked token.
   const authenticated = asRevision(Math.max(claimRevision, state.ownerOf(node)?.lastRevision ?? 0));
   if (!isStillAuthorized({ path, identities, revision: authenticated }, context)) return undefined;
-  const markedData = markAsSuspect(data, source === 'session' ? source : 'probe');
+  const markedData = markAsSuspect(data, source);
   if (markedData === undefined) return undefined;
   const acl = access.entries;
   const row = { ...saved, source, revision, time, timeoutMs, claimRevision, acl, identities };
@@ -172,7 +172,7 @@ export function beginSuspect(
  * its token was revoked or expired must not become a suspect. `revision` is one at which the
  * owner's token was valid.
  */
-export function isStillAuthorized(
+function isStillAuthorized(
   { path, identities, revision }: Pick<SuspectRow, 'path' | 'identities' | 'revision'>,
   { state: { rbac }, time }: ApplyContext,
 ): boolean {
@@ -201,7 +201,7 @@ function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const { path, source, acl, identities } = row;
   const { nodes, overrides } = context.state;
   const node = nodes.get(path);
-  const data = source === 'removed' ? undefined : markAsSuspect(row.data, source);
+  const data = markAsSuspect(row.data, source);
   if (data === undefined || !isStillAuthorized(row, context)) return false;
   if (node !== undefined) {
     if (source === 'probe') context.setData(node, data, 'loss');
@@ -268,11 +268,7 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   if (row?.source === 'probe' && type === 'changed' && isListed(event)) return;
   suspects.remove(path);
   if (type === 'deleted' || event.cause === 'loss') return;
-  const service = lastPathSegment(parentPath(path)!);
   for (const other of suspects.findByAddress(event)) {
-    const history = other.extension?.endpointHistory;
-    // A removed instance cannot come back by itself, so another service of its process must not end it.
-    if (other.source === 'removed' && history?.sharedWith.includes(service)) continue;
     // This suspect is DOWN, and only its row can keep it so when its agent registers it again.
     if (other.source === 'session' && other.extension?.health.annotations?.addressReused) continue;
     endSuspect(other, context);

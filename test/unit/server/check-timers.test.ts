@@ -6,6 +6,7 @@ import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import type { CheckStatus, Probe } from '../../../src/model/health-check.js';
 import { asIndex, asRevision, asTerm } from '../../../src/model/id-types.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
 import { ReadIndexRounds } from '../../../src/server/clients/read-scheduler.js';
@@ -26,6 +27,8 @@ import { OTHER, SELF } from './support.js';
 
 const TICK_MS = 100;
 const DEREGISTER_MS = 5_000;
+/** A check that has timed out has the suspect timeout in addition (HC6). */
+const EXTENDED_MS = DEREGISTER_MS + SUSPECT_TIMEOUT_MS_DEFAULT;
 
 /** A leader whose quorum rounds and commits the test can delay. */
 class Leader {
@@ -242,7 +245,7 @@ describe('faults of the leader', () => {
     leader.advance(60_000, 60_000);
     leader.expectAfter(TTL_MS - 2 * TICK_MS, 'a', 'timed out');
     leader.advance(60_000, 60_000);
-    leader.expectAfter(DEREGISTER_MS - 2 * TICK_MS, 'a', 'gone');
+    leader.expectAfter(EXTENDED_MS - 2 * TICK_MS, 'a', 'gone');
   });
 
   it('a member that becomes the leader again restarts its timers (HC2)', () => {
@@ -298,26 +301,26 @@ describe('deregistration of a critical instance (HC5)', () => {
     leader.write(critical);
     leader.heartbeat('a', 'critical');
     leader.expectAfter(TTL_MS, 'a', 'timed out');
-    leader.expectAfter(DEREGISTER_MS - TTL_MS - 1_000, 'a', 'gone');
+    leader.expectAfter(EXTENDED_MS - TTL_MS - 1_000, 'a', 'gone');
     expect(leader.duties.checkExpiries).toEqual({ timeout: 1, deregister: 1 });
   });
 
   it('a result that is not critical restarts the count', () => {
     const leader = leaderWith(registration);
-    leader.advance(TTL_MS + DEREGISTER_MS - TICK_MS);
+    leader.advance(TTL_MS + EXTENDED_MS - TICK_MS);
     leader.write(reportCheck('a', { status: 'warning' }));
     leader.advance(TTL_MS);
-    leader.expectAfter(DEREGISTER_MS, 'a', 'gone');
+    leader.expectAfter(EXTENDED_MS, 'a', 'gone');
   });
 
   it('a new registration restarts the count', () => {
     const leader = leaderWith(registration);
-    leader.advance(TTL_MS + DEREGISTER_MS - TICK_MS);
+    leader.advance(TTL_MS + EXTENDED_MS - TICK_MS);
     leader.write(registration);
-    leader.expectAfter(DEREGISTER_MS, 'a', 'gone');
+    leader.expectAfter(EXTENDED_MS, 'a', 'gone');
   });
 
-  it('instances that are served as suspects are deregistered only when the suspects end', () => {
+  it('instances that are served as suspects are deregistered only after the suspects have ended', () => {
     const ids = ['a', 'b', 'c'];
     const fields = { [SUSPECT_TIMEOUT_FIELD]: '20000' };
     const data = encodeSettings({ policy: '', minimumHealthy: 0, fields });
@@ -328,7 +331,7 @@ describe('deregistration of a critical instance (HC5)', () => {
     leader.advance(TTL_MS + 20_000 - TICK_MS);
     expect(listServed(leader.driver.tree, ids)).toEqual(ids);
     expect(leader.duties.checkExpiries.deregister).toBe(0);
-    leader.advance(4 * TICK_MS);
+    leader.advance(DEREGISTER_MS + 4 * TICK_MS);
     expect(ids.map((id) => leader.describe(id))).toEqual(['gone', 'gone', 'gone']);
   });
 });

@@ -11,7 +11,6 @@ const MANAGED = {
 const treeOf = (...paths: string[]) =>
   ({
     managedNodes: () => paths.map((path) => ({ ...MANAGED, path })),
-    getRemovedNode: (path: string) => (path === '/removed' ? { ...MANAGED, path } : undefined),
   }) as unknown as Tree;
 const event = (type: TreeEvent['type'], path: string, fields = {}) =>
   ({ ...fields, type, path }) as TreeEvent;
@@ -40,10 +39,4 @@ test('an observer is notified of no other nodes, except one that replaces a mana
   feed.publish([event('created', '/a', MANAGED), event('created', '/other')]);
   feed.publish([event('changed', '/a'), event('changed', '/a'), event('deleted', '/other')]);
   expect(calls).toEqual(['replace ', 'set /a', 'delete /a']);
-});
-
-test('an observer keeps an instance that was removed by a timeout and may return', () => {
-  const { feed, calls } = observe(treeOf('/removed'));
-  feed.publish([event('deleted', '/removed', MANAGED)]);
-  expect(calls).toEqual(['replace /removed', 'set /removed']);
 });

@@ -43,32 +43,31 @@ test('an instance with a TTL check expires unless the check is passed in time', 
   expect(await passing()).toEqual([]);
 });
 
-test.each<[string | undefined, number]>([
-  ['5m', 300_000],
-  [undefined, 3_600_000],
-])(
-  'an expired instance stays critical until DeregisterCriticalServiceAfter (%s), and can return only within the suspect timeout',
-  async (DeregisterCriticalServiceAfter, afterMs) => {
-    const { time, consul, register } = await start();
-    const getHealth = async () => (await consul.request('/v1/health/service/web')).body;
-    await register({ Check: { TTL: '10s', Status: 'passing', DeregisterCriticalServiceAfter } });
-    await time.advance(afterMs);
-    expect(await getHealth()).toMatchObject([
-      { Checks: [{ CheckID: 'serfHealth' }, { Status: 'critical' }] },
-    ]);
-    await time.advance(15_000);
-    expect(await getHealth()).toEqual([]);
-    const pass = async () => (await consul.put('agent/check/pass/service:web')).status;
-    expect(await pass()).toBe(200);
-    expect(await getHealth()).toMatchObject([
-      { Checks: [{ CheckID: 'serfHealth' }, { Status: 'passing' }] },
-    ]);
-    await time.advance(afterMs + 15_000 + SUSPECT_TIMEOUT_MS_DEFAULT);
-    expect([await pass(), await getHealth()]).toEqual([500, []]);
-  },
-);
+test('an expired instance is deregistered after DeregisterCriticalServiceAfter and the suspect timeout, and does not return', async () => {
+  const { time, consul, register } = await start();
+  const getHealth = async () => (await consul.request('/v1/health/service/web')).body;
+  await register({
+    Check: { TTL: '10s', Status: 'passing', DeregisterCriticalServiceAfter: '2m' },
+  });
+  await time.advance(120_000 + SUSPECT_TIMEOUT_MS_DEFAULT);
+  expect(await getHealth()).toMatchObject([
+    { Checks: [{ CheckID: 'serfHealth' }, { Status: 'critical' }] },
+  ]);
+  await time.advance(15_000);
+  expect(await getHealth()).toEqual([]);
+  expect((await consul.put('agent/check/pass/service:web')).status).toBe(500);
+  expect(await getHealth()).toEqual([]);
+});
 
-test('a probed instance that was removed by a timeout returns, unless its client has deregistered it', async () => {
+test('without DeregisterCriticalServiceAfter, a heartbeat is accepted after more than an hour', async () => {
+  const { time, consul, register } = await start();
+  await register({ Check: { TTL: '10s', Status: 'passing' } });
+  await time.advance(3_700_000 + SUSPECT_TIMEOUT_MS_DEFAULT);
+  expect((await consul.put('agent/check/pass/service:web')).status).toBe(200);
+  expect((await consul.request('/v1/health/service/web?passing')).body).toHaveLength(1);
+});
+
+test('a probed instance that hangs beyond DeregisterCriticalServiceAfter recovers within the suspect timeout', async () => {
   let isHanging = true;
   const server = createServer((_, response) => isHanging || response.end()).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -85,7 +84,8 @@ test('a probed instance that was removed by a timeout returns, unless its client
   await register({ ID: 'b', Port: 2, Check });
   const hasTimedOut = async () => (await list()).map(({ checks }) => checks![0]!.timedOut);
   await expect.poll(hasTimedOut, { timeout: WAIT_TIMEOUT_MS }).toEqual([true, true]);
-  await advanceUntil(list).toEqual([]);
+  await time.advance(90_000);
+  expect(await list()).toMatchObject([{ state: 'DOWN' }, { state: 'DOWN' }]);
   expect((await consul.put('agent/service/deregister/b')).status).toBe(200);
   isHanging = false;
   await advanceUntil(list).toMatchObject([{ port: 1, state: 'UP' }]);

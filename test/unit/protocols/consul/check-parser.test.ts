@@ -51,7 +51,7 @@ test('a gRPC check keeps its service name, TLS settings, timeout and thresholds'
 });
 
 test.each([
-  [{ TTL: '5s' }, 3_600_000],
+  [{ TTL: '5s' }, 0],
   [{ TTL: '5s', DeregisterCriticalServiceAfter: '90m' }, 5_400_000],
   [{ TTL: '5s', DeregisterCriticalServiceAfter: '5s' }, 60_000],
   [{ TCP: 'db:1', Interval }, 0],
