@@ -34,10 +34,6 @@ export function explainHealth(instance: Instance, now: number): string[] {
 }
 
 function explainAnnotations({ service, annotations = {} }: Instance): string[] {
-  if (annotations.addressReused)
-    return [
-      'It stopped responding, and another service has since registered at its address and port, so its probes no longer count. If it still runs there, register it again.',
-    ];
   return annotations.failOpen
     ? [
         `It is served all the same, because too few instances of ${service} are healthy (--fail-open).`,

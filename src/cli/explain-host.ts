@@ -3,9 +3,12 @@
 import type { Client, Host, Instance } from '../client/index.js';
 import { describeAgentProblems } from '../format/hosts.js';
 import { describeAge, describeUntil } from '../format/units.js';
+import { groupBy } from '../lib/collections/group-by.js';
 import { isProbe } from '../model/health-check.js';
 import { getAgentDownTime, toHostKey } from '../model/hosts.js';
+import { hasPort } from '../model/instance.js';
 import { describeAuthor } from './instance-actions.js';
+import { describeInstanceName } from './option-parsers.js';
 
 /** Returns the host whose drain covers the instance. */
 export async function fetchDrainedHost(
@@ -77,27 +80,37 @@ export function getAgentHint(host: Host | undefined, lossTime: number): string |
   return `check that ${host.name} is running and can reach the cluster, and start its agent, which registers its services again`;
 }
 
-/** Returns the other services at the address and port of an instance that has probes. */
+/** Returns the other instances at the address and port of an instance that has probes. */
 export async function fetchEndpointSharers(client: Client, instance: Instance): Promise<string[]> {
   if (!instance.checks?.some(isProbe)) return [];
   const { instances = [] } = (await fetchHost(client, instance.address)) ?? {};
-  const others = instances.filter(
-    ({ service, address, port }) =>
-      service !== instance.service &&
-      port === instance.port &&
-      toHostKey(address) === toHostKey(instance.address),
-  );
-  return [...new Set(others.map(({ service }) => service))];
+  const name = describeInstanceName(instance);
+  const names = findSharedEndpoints(instances).map((group) => group.map(describeInstanceName));
+  return names.find((group) => group.includes(name))?.filter((other) => other !== name) ?? [];
 }
 
-/** Maximum number of services to name. A gateway can have hundreds. */
+/**
+ * Returns the groups of instances that have one address and port, if one of them has probes. A probe
+ * cannot tell which process responds, so a dead instance can pass on its successor.
+ */
+export function findSharedEndpoints(instances: readonly Instance[]): (readonly Instance[])[] {
+  const toKey = ({ address, port }: Instance) => `${toHostKey(address)} ${port}`;
+  return [...groupBy(instances.filter(hasPort), toKey).values()].filter(
+    (group) => group.length > 1 && group.some(({ checks }) => checks?.some(isProbe)),
+  );
+}
+
+/** Maximum number of instances to name. A gateway can have hundreds. */
 const SHARERS_MAX = 10;
 
-export function describeEndpointSharers(services: readonly string[] = []): string[] {
-  if (services.length === 0) return [];
-  const names = services.slice(0, SHARERS_MAX).join(', ');
-  const more = services.length > SHARERS_MAX ? ` and ${services.length - SHARERS_MAX} more` : '';
+export function listSharers(names: readonly string[]): string {
+  const more = names.length > SHARERS_MAX ? ` and ${names.length - SHARERS_MAX} more` : '';
+  return names.slice(0, SHARERS_MAX).join(', ') + more;
+}
+
+export function describeEndpointSharers(names: readonly string[] = []): string[] {
+  if (names.length === 0) return [];
   return [
-    `Other services are registered at its address and port: ${names}${more}. Its probes pass whichever process responds there.`,
+    `Other instances are registered at its address and port: ${listSharers(names)}. Its probes pass whichever process responds there.`,
   ];
 }

@@ -209,7 +209,7 @@ function getEventDetails(event: TimelineEvent): object {
 
 export function toRegionsJson({ local, links, time }: api.Regions): object {
   const toImportJson = (row: api.ServiceImport) => ({
-    ...pick(row, 'service', 'state', 'error', 'copies', 'conflicts'),
+    ...pick(row, 'service', 'state', 'error', 'copies'),
     ageMs: getUnconfirmedMs([row], time) ?? 0,
     failedOverTime: row.selectedSince === 0 ? null : toIsoTime(row.selectedSince),
   });

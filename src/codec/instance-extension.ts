@@ -207,7 +207,6 @@ interface StoredExtension {
   readonly annotations?: InstanceAnnotations | undefined;
   readonly protocolData: ProtocolData | undefined;
   readonly owner: InstanceOwner | undefined;
-  readonly endpointHistory: EndpointHistory | undefined;
 }
 
 interface StoredCheck {
@@ -237,29 +236,19 @@ const STORED_EXTENSION = structCodec<StoredExtension>({
   annotations: ANNOTATIONS,
   protocolData: PROTOCOL_DATA,
   owner: optional(structCodec<InstanceOwner>({ host: HOST, identities: IDENTITIES })),
-  endpointHistory: optional(
-    structCodec<EndpointHistory>({
-      endpoint: ANY_TEXT,
-      registeredAt: COUNT,
-      hasPassed: FLAG,
-      uncertainUntil: COUNT,
-      sharedWith: listOf(ANY_TEXT),
-      isReused: FLAG,
-    }),
-  ),
 });
 
 export const EXTENSION: Field<InstanceExtension> = {
-  write: (writer, { health, definitions, writes, protocolData, owner, endpointHistory }) => {
+  write: (writer, { health, definitions, writes, protocolData, owner }) => {
     const checks = health.checks.map((check) => ({
       check,
       definition: definitions.get(check.id),
       lastWrite: writes?.get(check.id) ?? { revision: health.revision, hasResult: true },
     }));
-    STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner, endpointHistory });
+    STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner });
   },
   read: (reader) => {
-    const { checks, annotations, protocolData, owner, endpointHistory, ...health } =
+    const { checks, annotations, protocolData, owner, ...health } =
       STORED_EXTENSION.read(reader);
     const definitions = new Map<string, CheckDefinition>();
     for (const { check, definition } of checks)
@@ -274,7 +263,6 @@ export const EXTENSION: Field<InstanceExtension> = {
       writes: new Map(checks.map(({ check, lastWrite }) => [check.id, lastWrite])),
       ...(protocolData && { protocolData }),
       ...(owner && { owner }),
-      ...(endpointHistory && { endpointHistory }),
     };
   },
 };

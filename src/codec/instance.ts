@@ -251,8 +251,7 @@ export function deriveState(
   ignoresTimeouts = false,
 ): InstanceState {
   if (ownState !== 'UP' || health === undefined) return ownState;
-  if (health.maintenance.length > 0 || health.annotations?.addressReused) return 'DOWN';
-  if (health.annotations?.addressConflict) return 'DOWN';
+  if (health.maintenance.length > 0) return 'DOWN';
   if (health.annotations?.failOpen) return 'UP';
   if (hasCriticalHostCheck(health)) return 'DOWN';
   const isFailing = health.checks.some(

@@ -114,7 +114,6 @@ export const REGION_ROW_CODECS = {
     structCodec<Omit<ImportRow, 'table' | ImportKey>>({
       ...STATUS,
       copies: COUNT,
-      conflicts: COUNT,
       selectedSince: COUNT,
     }),
   ],

@@ -21,8 +21,6 @@ export function listFailingChecks({ checks = [] }: Health): HealthCheck[] {
 export function describeHealthFailures(health: Health): string[] {
   const join = (label: string, text: string) => (text === '' ? label : `${label}: ${text}`);
   return [
-    ...(health.annotations?.addressReused ? ['another service has its address and port'] : []),
-    ...(health.annotations?.addressConflict ? ['a local instance has its address and port'] : []),
     ...(health.maintenance ?? []).map(({ scope, reason }) =>
       join(scope === 'host' ? 'host maintenance' : 'maintenance', toOneLine(reason)),
     ),

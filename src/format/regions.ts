@@ -52,24 +52,15 @@ function getImportHint({ region, endpoints }: RegionLink, group: readonly Servic
 
 /** Lists what is wrong with a link. Services that have the same error share an issue. */
 export function findLinkIssues(link: RegionLink, now: number): LinkIssue[] {
-  const { region, imports } = link;
-  const failing = imports.filter(({ state, error }) => state !== 'current' || error !== '');
-  const issues = [...groupBy(failing, ({ state, error }) => `${state} ${error}`).values()].map(
-    (group) => {
-      const { error, unconfirmedSince: since } = group[0]!;
-      return {
-        message: `the import of ${describeServiceNames(group)} is ${describeLinkState({ imports: group }, now)}${error && `: ${error}`}`,
-        hint: getImportHint(link, group),
-        since,
-      };
-    },
-  );
-  const conflicting = imports.filter(({ conflicts }) => conflicts > 0);
-  if (conflicting.length === 0) return issues;
-  const total = conflicting.reduce((sum, { conflicts }) => sum + conflicts, 0);
-  const message = `a local instance or suspect has the address and port of ${count(total, 'copy', 'copies')} of ${describeServiceNames(conflicting)}, so no call is sent there`;
-  const hint = `addresses must be unique across regions; see \`rollcall instances ${conflicting[0]!.service} --region ${region}\``;
-  return [...issues, { message, hint, since: 0 }];
+  const failing = link.imports.filter(({ state, error }) => state !== 'current' || error !== '');
+  return [...groupBy(failing, ({ state, error }) => `${state} ${error}`).values()].map((group) => {
+    const { error, unconfirmedSince: since } = group[0]!;
+    return {
+      message: `the import of ${describeServiceNames(group)} is ${describeLinkState({ imports: group }, now)}${error && `: ${error}`}`,
+      hint: getImportHint(link, group),
+      since,
+    };
+  });
 }
 
 /** Says by which rule a region was selected, and gives the counts that the rule compared. */

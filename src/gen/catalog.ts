@@ -209,7 +209,6 @@ export interface Instance {
   /**
    * What the cluster has decided about the instance. No client can set these:
    * - failOpen: "true" while the instance is served in spite of its critical checks.
-   * - addressReused: "true" while it is DOWN because another service has its address and port.
    * - host: the name of the host whose agent advertises the instance's `host` or address.
    * - hostAddress: the address of that host's agent, if the instance has another.
    * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
@@ -219,7 +218,6 @@ export interface Instance {
    * service has the setting singlePrimary=off, and every instance with the tag is then a primary.
    * - failover: the region to which the service has failed over. Only its copies receive traffic.
    * - staleSince: when a stale copy was last confirmed, in Unix milliseconds.
-   * - addressConflict: "true" while a copy is DOWN because a local instance has its address and port.
    */
   readonly annotations: Readonly<Record<string, string>>;
   /**
@@ -850,10 +848,7 @@ export interface Suspect {
    * `create_revision` and `ordinal` are 0 while it is not listed in the catalog.
    */
   readonly instance: Instance | undefined;
-  /**
-   * "session" if the instance's session or lease timed out, and "probe" if a check did. "removed" if
-   * it was then deregistered for a check that stayed critical, and returns if that gets a response.
-   */
+  /** "session" if the instance's session or lease timed out, and "probe" if a check did. */
   readonly source: string;
   /** True if this timed-out instance is included in the instance lists returned to clients. */
   readonly served: boolean;
@@ -1093,8 +1088,6 @@ export interface ServiceImport {
   /** The remote cluster epoch that the copies are from. */
   readonly clusterEpoch: string;
   readonly copies: number;
-  /** The copies that are DOWN because a local instance or suspect has their address and port. */
-  readonly conflicts: number;
   /** When the service failed over to this region, in Unix milliseconds, or 0 if it has not. */
   readonly selectedSince: number;
   /** The revision of the last update. */

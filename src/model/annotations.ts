@@ -21,11 +21,6 @@ export type InstanceAnnotations = {
    */
   readonly failOpen?: 'true';
   /**
-   * Set if the instance's server stopped responding, and another service has since registered at its
-   * address and port. Its probes may reach that service, so it is DOWN until it registers again.
-   */
-  readonly addressReused?: 'true';
-  /**
    * Set on every instance that has the tag `role=primary`, unless the service has the setting
    * `singlePrimary=off`. Only the instance with `current` has the role `primary`.
    */
@@ -38,8 +33,6 @@ export type InstanceAnnotations = {
   readonly failover?: string;
   /** When a stale copy was last confirmed, in Unix milliseconds. It counts as a suspect. */
   readonly staleSince?: string;
-  /** Set on a copy that is DOWN because a local instance or suspect has its address and port. */
-  readonly addressConflict?: 'true';
 };
 
 export type AnnotationName = keyof InstanceAnnotations;

@@ -43,22 +43,6 @@ export interface CheckWrite {
   readonly hasResult: boolean;
 }
 
-/** What an instance's checks have shown about the process at its address and port. */
-export interface EndpointHistory {
-  /** The address and port. The history starts anew if they or `registeredAt` change. */
-  readonly endpoint: string;
-  readonly registeredAt: number;
-  readonly hasPassed: boolean;
-  /**
-   * Until this time, in Unix milliseconds, the process may be another one than the one that passed
-   * the checks. 0 if they have never been without a response since.
-   */
-  readonly uncertainUntil: number;
-  /** The other services that the instance's process is taken to serve. */
-  readonly sharedWith: readonly string[];
-  readonly isReused: boolean;
-}
-
 export interface InstanceExtension {
   /** The only part that is sent to all clients. */
   readonly health: InstanceHealth;
@@ -69,8 +53,6 @@ export interface InstanceExtension {
   readonly protocolData?: ProtocolData;
   /** Set only on a managed instance. */
   readonly owner?: InstanceOwner;
-  /** Set only inside a member, on an instance with probes or managed checks. */
-  readonly endpointHistory?: EndpointHistory;
 }
 
 /** The part of a registration that is stored in the extension. */

@@ -77,8 +77,6 @@ export interface ImportStatus {
 export interface ServiceImport extends ImportStatus {
   readonly service: string;
   readonly copies: number;
-  /** The copies that are DOWN because a local instance or suspect has their address and port. */
-  readonly conflicts: number;
   /** When the service failed over to this region, in Unix milliseconds, or 0 if it has not. */
   readonly selectedSince: number;
   /** The revision of the last update. It fences the next one. */

@@ -11,7 +11,7 @@ import { EXTENSION } from '../codec/instance-extension.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import { encodeWith } from '../codec/struct-codec.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
-import { type CheckDefinition, type HealthCheck, isProbe } from '../model/health-check.js';
+import type { CheckDefinition, HealthCheck } from '../model/health-check.js';
 import type { Revision } from '../model/id-types.js';
 import type { InstanceExtension, ManagedFilter } from '../model/instance-extension.js';
 import { CHECK_OUTPUT_BYTES_MAX } from '../model/limits.js';
@@ -70,13 +70,6 @@ function getDeregisterAfterMs(
   return deregisterAfterMs + getSuspectTimeoutMs(decodeSettings(service.data)?.fields ?? {});
 }
 
-/** Returns whether the instance has or needs a history (`annotations/address-reuse.ts`). */
-export function needsEndpointHistory(extension: InstanceExtension): boolean {
-  const { endpointHistory, definitions, health } = extension;
-  const mayOutliveProcess = health.checks.some((check) => isProbe(check) || check.kind === 'ttl');
-  return endpointHistory !== undefined || definitions.size > 0 || mayOutliveProcess;
-}
-
 export class ExtensionTable {
   readonly #tracker: DirtyTracker;
   readonly #nodes: NodeTable;
@@ -84,7 +77,6 @@ export class ExtensionTable {
   readonly #index = new ManagedIndex();
   readonly #bytesByNamespace = new UsageCounter();
   #bytes = 0;
-  #historyCount = 0;
 
   constructor(tracker: DirtyTracker, nodes: NodeTable) {
     this.#tracker = tracker;
@@ -93,10 +85,6 @@ export class ExtensionTable {
 
   records(): Iterable<ExtensionRecord> {
     return this.#byPath.values();
-  }
-
-  get hasEndpointHistories(): boolean {
-    return this.#historyCount > 0;
   }
 
   get(path: string): InstanceExtension | undefined {
@@ -172,7 +160,6 @@ export class ExtensionTable {
     const bytes = delta * getChargedBytes(row.extension);
     this.#bytes += bytes;
     this.#bytesByNamespace.add(extractNamespaceRoot(row.path), bytes);
-    if (needsEndpointHistory(row.extension)) this.#historyCount += delta;
     this.#index.account(row, delta);
   }
 }

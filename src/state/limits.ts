@@ -133,8 +133,6 @@ export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
  */
 export const CHECKPOINT_SLICE_BYTES_MAX = 1024 * 1024;
 
-/** An address and port with this many other services is a gateway, and never counts as reused. */
-export const ENDPOINT_SERVICES_MAX = 8;
 /** Maximum number of lock sessions. It leaves half of SESSIONS_MAX to clients that register. */
 export const LOCK_SESSIONS_MAX = 100_000;
 /** Maximum number of keys that a lock session holds. One log entry releases them all. */

@@ -85,9 +85,6 @@ function previewRegistration(body: Register, context: ApplyContext): ManagedPrev
   // The instance is about to be removed for its old token, unless it gets a new incarnation.
   const { state, time } = context;
   if (isRevokedInstance(path, state, { policy: state.rbac, time })) return CHANGED;
-  // The registration shows that the process at the address is the owner's again.
-  const history = extensions.get(path)!.endpointHistory;
-  if (history && (history.uncertainUntil > 0 || history.isReused)) return CHANGED;
   // The node of a served suspect has a marker that the owner did not write.
   const { data } = suspects.get(path) ?? nodes.get(path)!;
   const [stored, requested] = [

@@ -17,7 +17,7 @@ import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
 import { hasPort, type Instance } from '../model/instance.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
 import { qualifyPath } from '../model/namespace.js';
-import { lastPathSegment, parentPath } from '../model/path.js';
+import { lastPathSegment, parentPath, ROOT } from '../model/path.js';
 import { type HostAnnotations, resolveHost } from './hosts/host-resolution.js';
 import { readStatField } from './node-row-allocator.js';
 import { isInstance, iterateInstances, type NodeRecord } from './node-table.js';
@@ -206,13 +206,16 @@ export class ServiceMembers {
   }
 
   /**
-   * Visits every instance of a namespace. Yields its claim if it was written after `time` and has
+   * Visits every instance of all namespaces. Yields its claim if it was written after `time` and has
    * not timed out, and otherwise undefined. The iterator stays valid while the state changes, but
    * may miss the instances that are added meanwhile.
    */
-  *claimsSince(root: string, time: number): Iterable<AddressClaim | undefined> {
+  *claimsSince(time: number): Iterable<AddressClaim | undefined> {
     const { nodes, suspects } = this.#state;
-    for (const service of copyChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))))
+    const services = [ROOT, ...nodes.roots.map(({ path }) => path)].flatMap((root) =>
+      copyChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))),
+    );
+    for (const service of services)
       for (const node of copyChildren(service)) {
         const isClaim =
           isInstance(node) &&

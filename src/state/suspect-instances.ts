@@ -64,17 +64,12 @@ export class SuspectTable {
   }
 
   /**
-   * Returns the timed-out instances (suspects) that have the same namespace, address and port as
+   * Returns the timed-out instances (suspects) of all namespaces that have the same address and port as
    * this node, sorted by path.
    */
   findByAddress(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
     const rows = [...(this.#byAddress.get(addressKey(node)) ?? [])].map(({ row }) => row);
     return rows.sort((a, b) => comparePaths(a.path, b.path));
-  }
-
-  /** Returns whether a suspect has this `addressKey`. */
-  hasAddress(key: string): boolean {
-    return this.#byAddress.has(key);
   }
 
   /**
@@ -130,15 +125,15 @@ export class SuspectTable {
 }
 
 /**
- * Returns an index key that is equal for instances with the same address and port in the same
- * namespace. An instance without a port shares its key with no other.
+ * Returns an index key that is equal for instances with the same address and port, whatever their
+ * namespaces. An instance without a port shares its key with no other.
  */
 export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
   const hostPort = decodeHostPort(data);
   if (hostPort === undefined) return '';
   if (!hasPort(hostPort)) return path;
   const address = toStoredAddress(hostPort.address);
-  return `${extractNamespaceRoot(path)} ${formatEndpoint({ ...hostPort, address })}`;
+  return formatEndpoint({ ...hostPort, address });
 }
 
 /**

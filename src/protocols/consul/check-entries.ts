@@ -220,8 +220,6 @@ function toSyntheticCheck(instance: Instance): ConsulCheck {
 /** Returns why the instance receives no traffic or is a suspect, or else an empty string. */
 function explainRouting(instance: Instance): string {
   const { state, override, suspect, restored, annotations } = instance;
-  if (state === 'DOWN' && annotations?.addressReused)
-    return 'DOWN: another service has its address and port; register it again if it still runs';
   if (state === 'DOWN' && hasCriticalHostCheck(instance))
     return 'DOWN: a check of its node is critical';
   if (state !== 'UP') return override?.reason ? `${state}: ${override.reason}` : state;

@@ -1,11 +1,9 @@
 /**
  * Finds the registrations that took a suspect's address and port between its last heartbeat and its
- * timeout; the state machine handles later ones. That requires a scan of the whole namespace, so a
+ * timeout; the state machine handles later ones. That requires a scan of all namespaces, so a
  * scan is incremental and serves all suspects that were queued when it began.
  */
 import type { SuspectRow } from '../../codec/auxiliary-table-rows.js';
-import { groupBy } from '../../lib/collections/group-by.js';
-import { extractNamespaceRoot } from '../../model/namespace.js';
 import type { AddressClaim, SuspectInfo } from '../../state/service-instance-reader.js';
 import type { State } from '../../state/state-machine.js';
 import { addressKey } from '../../state/suspect-instances.js';
@@ -46,25 +44,23 @@ export class AddressClaimScanner {
   }
 
   *#scanQueued(): Generator<number> {
-    const byRoot = groupBy([...this.#queued.keys()], ({ path }) => extractNamespaceRoot(path));
-    for (const [root, rows] of byRoot) {
-      const startTime = rows.reduce(
-        (earliestTime, row) => Math.min(earliestTime, this.#queued.get(row)!.sinceTime),
-        Number.POSITIVE_INFINITY,
-      );
-      const claims = yield* this.#collectClaims(root, startTime);
-      for (const row of rows) {
-        yield claims.size > 0 ? VISITS_PER_PARSE : 1;
-        const claimsAtAddress = claims.size > 0 ? claims.get(addressKey(row)) : undefined;
-        this.#onScanned(this.#queued.get(row)!.suspect, claimsAtAddress ?? []);
-        this.#queued.delete(row);
-      }
+    const queued = [...this.#queued];
+    const startTime = queued.reduce(
+      (earliestTime, [, { sinceTime }]) => Math.min(earliestTime, sinceTime),
+      Number.POSITIVE_INFINITY,
+    );
+    const claims = yield* this.#collectClaims(startTime);
+    for (const [row] of queued) {
+      yield claims.size > 0 ? VISITS_PER_PARSE : 1;
+      const claimsAtAddress = claims.size > 0 ? claims.get(addressKey(row)) : undefined;
+      this.#onScanned(this.#queued.get(row)!.suspect, claimsAtAddress ?? []);
+      this.#queued.delete(row);
     }
   }
 
-  *#collectClaims(root: string, time: number): Generator<number, Map<string, AddressClaim[]>> {
+  *#collectClaims(time: number): Generator<number, Map<string, AddressClaim[]>> {
     const claims = new Map<string, AddressClaim[]>();
-    for (const claim of this.#state.tree.members.claimsSince(root, time)) {
+    for (const claim of this.#state.tree.members.claimsSince(time)) {
       yield claim === undefined ? 1 : VISITS_PER_PARSE;
       if (claim === undefined) continue;
       if (!claims.has(claim.addressKey)) claims.set(claim.addressKey, []);

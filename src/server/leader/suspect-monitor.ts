@@ -507,7 +507,7 @@ export class SuspectMonitor {
 
   /**
    * Plans to list a suspect, or to remove it if another instance has taken over its address and
-   * port. The first time, the decision waits for a scan of the namespace.
+   * port. The first time, the decision waits for a scan of all instances.
    */
   #listUnlessReplaced(suspect: SuspectInfo): void {
     const { sessions } = this.#deps;

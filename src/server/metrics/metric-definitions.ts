@@ -235,10 +235,6 @@ const LABELLED: MetricTable = {
   region_copies: linkGauge('Instances that are imported from another region.', ({ imports }) =>
     imports.reduce((sum, { copies }) => sum + copies, 0),
   ),
-  region_address_conflicts: linkGauge(
-    'Copies that are DOWN because a local instance has their address and port.',
-    ({ imports }) => imports.reduce((sum, { conflicts }) => sum + conflicts, 0),
-  ),
   region_failover: {
     type: 'gauge',
     help: 'Always 1. One series for each service that has failed over to another region.',

@@ -6,9 +6,7 @@
 
 import { isInServicesTree } from '../../codec/instance.js';
 import type { ApplyContext } from '../apply-context.js';
-import { annotateAddressConflicts } from '../regions/address-conflicts.js';
 import { annotateFailover } from '../regions/failover.js';
-import { annotateReusedAddresses } from './address-reuse.js';
 import { annotateFailOpen } from './fail-open.js';
 import { updateHostAnnotations } from './host-annotations.js';
 import { annotateHostChecks } from './host-checks.js';
@@ -16,7 +14,6 @@ import { updatePrimaries } from './primary.js';
 
 /** The rules in order. Each sees the annotations and the events of those before it. */
 const RULES: readonly ((context: ApplyContext) => void)[] = [
-  annotateReusedAddresses,
   annotateHostChecks,
   annotateFailOpen,
   updatePrimaries,
@@ -27,8 +24,6 @@ export function updateAnnotations(context: ApplyContext): void {
   updateHostAnnotations(context);
   if (context.events.some(({ path }) => isInServicesTree(path)))
     for (const rule of RULES) rule(context);
-  // Nor does the end of an unlisted suspect, which can end a conflict.
-  annotateAddressConflicts(context);
   if (context.events.length === 0) return;
   annotateFailover(context);
   context.state.hostIndex.onEvents(context.events);

@@ -9,7 +9,6 @@ import type { RejectedOutcome } from '../../model/command-outcome.js';
 import {
   applyExtensionSpec,
   applyUnmanagedSpec,
-  EMPTY_EXTENSION,
   withMaintenance,
 } from '../../model/extension-changes.js';
 import { worstStatus } from '../../model/health-check.js';
@@ -93,13 +92,7 @@ export function buildExtension(
   const spec = body.extension;
   if (spec === undefined) return undefined;
   const path = instancePath(body.service, body.id);
-  const { extensions, suspects } = context.state;
-  const stored = extensions.get(path);
-  // An agent registers the same instance again in a new session, whether or not its server is alive.
-  const { endpointHistory } = stored ?? suspects.get(path)?.extension ?? {};
-  const previous = isReregistration(body, context)
-    ? stored
-    : endpointHistory && { ...EMPTY_EXTENSION, endpointHistory };
+  const previous = isReregistration(body, context) ? context.state.extensions.get(path) : undefined;
   if (spec.host === undefined) return applyUnmanagedSpec(previous, spec, context);
   const extension = applyExtensionSpec(previous, spec, context);
   const owner = { host: spec.host, identities: context.userIdentities ?? [] };

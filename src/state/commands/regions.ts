@@ -20,7 +20,6 @@ import {
   type UpdateImports,
 } from '../../model/regions.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
-import { hasConflict } from '../regions/address-conflicts.js';
 import { readRegionPolicy, resetSelection } from '../regions/failover.js';
 import { toServicePath } from '../regions/tables.js';
 import { ensureService } from './service-nodes.js';
@@ -31,7 +30,6 @@ const NEW_IMPORT = {
   error: '',
   clusterEpoch: '',
   copies: 0,
-  conflicts: 0,
   selectedSince: 0,
 } as const;
 
@@ -201,8 +199,7 @@ function storeImport(row: ImportRow, context: ApplyContext): void {
   const staleSince = getStaleSince(row);
   if (staleSince !== getStaleSince(state.regions.getImport(row.root, row.region, row.service)!))
     for (const node of nodes) context.annotate(node, 'staleSince', staleSince);
-  const conflicts = row.conflicts && nodes.filter((node) => hasConflict(node, state)).length;
-  state.regions.imports.set({ ...row, revision, copies: nodes.length, conflicts });
+  state.regions.imports.set({ ...row, revision, copies: nodes.length });
 }
 
 /** Marks the copies of a restored state as stale. `backupTime` is in Unix milliseconds. */

@@ -243,7 +243,7 @@ function endSuspect(row: SuspectRow, context: ApplyContext): void {
 /**
  * Stops tracking the timed-out instances (suspects) that this log entry has made obsolete: those
  * whose node or service a client replaced or deleted, and those with the same address and port as a
- * newly registered instance. It runs after every command, because plain node writes can register
+ * newly registered instance of any namespace. It runs after every command, because plain node writes can register
  * instances too.
  */
 export function endObsoleteSuspects(context: ApplyContext): void {
@@ -268,11 +268,7 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   if (row?.source === 'probe' && type === 'changed' && isListed(event)) return;
   suspects.remove(path);
   if (type === 'deleted' || event.cause === 'loss') return;
-  for (const other of suspects.findByAddress(event)) {
-    // This suspect is DOWN, and only its row can keep it so when its agent registers it again.
-    if (other.source === 'session' && other.extension?.health.annotations?.addressReused) continue;
-    endSuspect(other, context);
-  }
+  for (const other of suspects.findByAddress(event)) endSuspect(other, context);
 }
 
 function isServiceDeleted({ type, cause, path }: TreeEvent): boolean {

@@ -131,31 +131,21 @@ describe('checks', () => {
     await poll(() => listStateFiles('instances')).toEqual([]);
   });
 
-  test('an instance that was removed by a timeout returns with a heartbeat, unless it is too late or was deregistered', async () => {
+  test('a check without a response has the suspect timeout in addition, and the removal is final', async () => {
     await agent.start();
-    const remove = async () => {
-      await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
-      await agent.instances.report(BEAT, PASSING, agent.caller());
-      await agent.time.advance(HOUR_MS);
-      await poll(async () => {
-        await agent.time.advance(1_000);
-        return agent.list();
-      }).toEqual([]);
-      await poll(readStates).toEqual([]);
-    };
     const beat = () => agent.instances.report(BEAT, PASSING, agent.caller());
-    await remove();
+    await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
     await beat();
-    await poll(readStates).toEqual(['UP']);
-    await remove();
-    await agent.instances.deregister(WEB, agent.caller());
-    await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
-    await remove();
+    await agent.time.advance(HOUR_MS);
+    await poll(readStates).toEqual(['DOWN']);
+    await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT / 2);
+    expect(await agent.list()).toEqual(['web:DOWN']);
     await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT);
+    await poll(readStates).toEqual([]);
     await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
   });
 
-  test('an instance whose port another service has taken is DOWN until it registers again', async () => {
+  test('an instance that restarts with a second name at its port is UP again', async () => {
     const { target, port, server } = await startServer();
     const web = apiService('web', [probeCheck(target, { intervalMs: 1_000 })], { port });
     const waitForCheck = (status: string) =>
@@ -171,8 +161,6 @@ describe('checks', () => {
     await client.register('billing', { address: '10.0.0.1', port });
     await once(server.listen(port, '127.0.0.1'), 'listening');
     await waitForCheck('passing');
-    expect(await readStates()).toEqual(['DOWN']);
-    await agent.instances.register(web, agent.caller());
     await poll(readStates).toEqual(['UP']);
   });
 

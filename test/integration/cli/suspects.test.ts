@@ -4,8 +4,10 @@
  */
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { commandDepsStorage, getCommandDeps } from '../../../src/cli/command-deps.js';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
+import { createProgram } from '../../../src/cli/program.js';
 import { services } from '../../../src/rpc/service-definitions.js';
 import { CONTAINER_IDLE_MS } from '../../../src/server/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
@@ -24,6 +26,18 @@ beforeEach(async () => {
 afterEach(() => harness.stop());
 
 const rollcall = (line: string) => runInProcess(harness.address, line);
+
+/** `doctor` prints its report, and then fails if it has found a problem. */
+async function runDoctor(): Promise<string> {
+  let printed = '';
+  const write = (_: string, text: string) => {
+    printed += text;
+  };
+  const args = ['doctor', '--endpoints', harness.address];
+  const run = async () => (await createProgram(args)).parseAsync(args, { from: 'user' });
+  await commandDepsStorage.run({ ...getCommandDeps(), write }, run).catch(() => undefined);
+  return printed;
+}
 
 function instance(id: string, version: string) {
   return { service, id, address: '10.0.0.1', port: ++lastPort, tags: { version } };
@@ -148,8 +162,11 @@ it('`rollcall why` shows an instance that fails open as SUSPECT, and names the s
   await harness.call(Catalog.Register, { ...target, service: 'shop', port: 999 });
   await rollcall('services set web --fail-open on');
   expect(await rollcall('why web')).toContain('web/a is SUSPECT (served because of --fail-open)');
-  expect(await rollcall('why web/a')).toContain('at its address and port: mail.');
+  expect(await rollcall('why web/a')).toContain('at its address and port: mail/a.');
   expect(await rollcall('why mail/a')).not.toContain('at its address and port');
+  expect(await runDoctor()).toMatch(
+    /(web\/a, mail\/a|mail\/a, web\/a) share this address and port/,
+  );
 });
 
 describe('split, when the old version has only unlisted suspects', () => {

@@ -57,17 +57,14 @@ test('a failover and a stale link show everywhere, and copies are no local capac
     expect(await get(east, `/ui/views/${view}`)).toContain('import of web is stale');
 });
 
-test('a copy at the address of a local instance is not routed, and `doctor` reports it', async () => {
+test('a copy is routed although a local instance has its address and port', async () => {
   const { east, west } = await startPair([], []);
   await east.add('db', 'e1', { port: 80 });
   await west.add('web', 'w1', { port: 80 });
-  await poll(() => east.getImport(west)).toMatchObject({ conflicts: 1, selectedSince: 0 });
-  expect(await east.run('doctor')).toContain('has the address and port of 1 copy of web');
-  expect((await east.client.instances('db')).instances).toMatchObject([{ state: 'UP' }]);
-  await east.remove('db', 'e1');
-  expect((await east.client.instances('web')).instances).toMatchObject([
+  await poll(async () => (await east.client.instances('web')).instances).toMatchObject([
     { id: '@west:w1', state: 'UP' },
   ]);
+  expect((await east.client.instances('db')).instances).toMatchObject([{ state: 'UP' }]);
 });
 
 test('the summary of a backup does not count copies as instances', async () => {

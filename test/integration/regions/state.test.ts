@@ -26,16 +26,14 @@ test('healthy copies are preferred to local suspects, and those to stale copies'
 });
 
 test.each(['listed', 'unlisted'] as const)(
-  'a copy at the address of a suspect that is %s waits for its end',
+  'a copy at the address of a suspect that is %s is routed, and does not end the suspect',
   (listing) => {
     const driver = RegionDriver.create();
     addSuspect(driver, 'db/e1', listing);
     driver.apply(
       driver.toUpdate('west', { written: [copy('@west:w1', { address: '10.0.0.1', port: 80 })] }),
     );
-    expect(driver.endpoints()).toEqual([]);
     expect(driver.tree.members.suspects('/services/db')).toHaveLength(1);
-    driver.apply({ kind: 'dropSuspects', service: 'db', ...AUTHOR });
     expect(driver.endpoints()).toEqual(['@west:w1']);
   },
 );

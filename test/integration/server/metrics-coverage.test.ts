@@ -61,7 +61,6 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_region_link_up',
   'rollcall_region_link_age_seconds',
   'rollcall_region_copies',
-  'rollcall_region_address_conflicts',
   'rollcall_region_failover',
   'rollcall_expiry_postponed_seconds_total',
   'rollcall_handshakes_shed_total',

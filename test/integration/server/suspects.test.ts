@@ -446,14 +446,17 @@ describe('suspects under a traffic split', () => {
 
 describe('a registration at the address and port of a suspect', () => {
   it.each([
-    ['after the timeout', SETTLE_MS],
-    ['before the timeout', 300],
+    ['after the timeout', SETTLE_MS, {}],
+    ['before the timeout', 300, {}],
+    ['in another namespace, after the timeout', SETTLE_MS, { namespace: 'staging' }],
+    ['in another namespace, before the timeout', 300, { namespace: 'staging' }],
   ])(
     'a timed-out instance is removed when another service registers at its address and port %s',
-    (_, afterMs) => {
+    (_, afterMs, options) => {
       const fleet = new Fleet();
+      fleet.writeAsOperator({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
       fleet.stopHeartbeats(fleet.start('web', 'abc'), afterMs);
-      fleet.start('billing', 'abc', { address: 'web' });
+      fleet.start('billing', 'abc', { address: 'web', ...options });
       fleet.advance(SETTLE_MS);
       expect(fleet.list()).toBe('');
     },

@@ -56,7 +56,6 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
           error: '',
           clusterEpoch: 'c.1',
           copies: 2,
-          conflicts: 0,
           selectedSince: 1,
           revision: 1,
         },

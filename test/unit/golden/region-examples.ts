@@ -23,7 +23,6 @@ export const REGION_ROWS: Readonly<Record<string, StateRow>> = {
     clusterEpoch: 'c1.1',
     revision: 2,
     copies: 0,
-    conflicts: 0,
     selectedSince: 0,
   },
 };

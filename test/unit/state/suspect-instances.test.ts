@@ -312,17 +312,13 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     expect([node && decodeInstance(node)?.suspect, suspectStates(driver)]).toEqual([undefined, []]);
   });
 
-  it('a timed-out instance is retained when another instance registers at a different port, address or namespace', () => {
+  it('a timed-out instance is retained when another instance registers at a different port or address', () => {
     const { driver } = timeOutInstance(listing);
-    driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
     const results = [
       driver.executeForCode(register('web', 'b', { port: 2, isStatic: true })),
       driver.executeForCode(register('web', 'c', { address: '10.0.0.2', port: 1, isStatic: true })),
-      driver.executeForCode(register('web', 'a', { port: 1, isStatic: true }), {
-        namespace: 'staging',
-      }),
     ];
-    expect(results).toEqual(['registered', 'registered', 'registered']);
+    expect(results).toEqual(['registered', 'registered']);
     expect(suspectStates(driver)).toEqual([listing]);
   });
 

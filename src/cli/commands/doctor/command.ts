@@ -19,6 +19,7 @@ import {
 } from '../../cluster-status.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { EXIT, Exit } from '../../errors.js';
+import { findSharedEndpoints } from '../../explain-host.js';
 import { readMetrics } from '../../fetch-without-proxy.js';
 import { toEventJson, toIsoTime, toServiceSummaryJson, withIsoTime } from '../../json-output.js';
 import { isDataFormat } from '../../option-parsers.js';
@@ -88,11 +89,13 @@ const DIAGNOSE_TIMEOUT_MS = 5_000;
 
 async function collectDiagnostics(client: Client): Promise<ClusterDiagnostics> {
   const { reference: status, members } = await readClusterStatus(client);
-  const [diagnosedMembers, services] = await Promise.all([
+  const [diagnosedMembers, services, hosts] = await Promise.all([
     Promise.all(members.map((row) => diagnoseMember(client, row))),
     readServicesStatus(client, status.hasQuorum),
+    status.hasQuorum ? client.admin.hosts().catch(() => undefined) : undefined,
   ]);
-  return { status, members: diagnosedMembers, ...services, now: Date.now() };
+  const sharedEndpoints = hosts && findSharedEndpoints(hosts.flatMap(({ instances }) => instances));
+  return { status, members: diagnosedMembers, ...services, sharedEndpoints, now: Date.now() };
 }
 
 async function diagnoseMember(client: Client, row: MemberView): Promise<DiagnosedMember> {

@@ -3,7 +3,13 @@
  * a hint, then the checks that passed. Contains only pure functions.
  */
 
-import type { MemberDiagnostics, MemberStatusView, ServiceSummary } from '../../../client/index.js';
+import type {
+  Instance,
+  MemberDiagnostics,
+  MemberStatusView,
+  ServiceSummary,
+} from '../../../client/index.js';
+import { formatAddress } from '../../../format/addresses-and-ids.js';
 import { describeRolloutSummary, describeStates } from '../../../format/instance-counts.js';
 import {
   describeFailures,
@@ -24,7 +30,9 @@ import { count, describeDuration, describeSize } from '../../../format/units.js'
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
 import type { ServicesStatus } from '../../cluster-status.js';
+import { listSharers } from '../../explain-host.js';
 import { DESCRIPTORS_RESERVED } from '../../limits.js';
+import { describeInstanceName } from '../../option-parsers.js';
 import { printable } from '../../output.js';
 
 const SEVERITIES: readonly Severity[] = ['broken', 'warning'];
@@ -130,6 +138,7 @@ const CLUSTER_CHECKS = [
   checkMembers,
   checkQuorum,
   checkServices,
+  checkSharedEndpoints,
   checkRollouts,
   checkLinks,
   checkPorts,
@@ -181,6 +190,20 @@ function checkServices({ unhealthy }: ClusterDiagnostics): Finding[] {
     subject: summary.service,
     message: `${describeHealth(summary)} (${describeStates(summary)})`,
     hint: getServiceHint(summary),
+  }));
+}
+
+/** Maximum number of shared endpoints to name. */
+const SHARED_ENDPOINTS_MAX = 10;
+
+function checkSharedEndpoints({ sharedEndpoints = [] }: ClusterDiagnostics): Finding[] {
+  const others = sharedEndpoints.length - SHARED_ENDPOINTS_MAX;
+  return sharedEndpoints.slice(0, SHARED_ENDPOINTS_MAX).map((instances, i) => ({
+    check: 'services',
+    level: 'warning',
+    subject: formatAddress(instances[0]!),
+    message: `${listSharers(instances.map(describeInstanceName))} share this address and port, and a probe passes whichever process responds${i === SHARED_ENDPOINTS_MAX - 1 && others > 0 ? ` (and ${count(others, 'other endpoint')})` : ''}`,
+    hint: 'unless one process serves them all, remove those that have stopped with `rollcall deregister SERVICE/ID`',
   }));
 }
 
@@ -354,7 +377,7 @@ export type Severity = 'broken' | 'warning';
 export interface Finding {
   readonly check: Check;
   readonly level: Severity;
-  /** Name of the affected member or service, or empty for the cluster as a whole. */
+  /** Name of the affected member, service or endpoint, or empty for the cluster as a whole. */
   readonly subject: string;
   readonly message: string;
   readonly hint: string;
@@ -371,6 +394,8 @@ export interface ClusterDiagnostics extends ServicesStatus {
   /** The status reported by one member, preferably one that has a leader. */
   readonly status: MemberStatusView;
   readonly members: readonly DiagnosedMember[];
+  /** The probed instances that share an address and port. Undefined if they could not be read. */
+  readonly sharedEndpoints?: readonly (readonly Instance[])[] | undefined;
   /** Current time in milliseconds since the Unix epoch. */
   readonly now: number;
 }
