@@ -74,6 +74,7 @@ export function toInstanceSpec(
 interface RegisterOptions extends MaintenanceParams {
   readonly isStatic: boolean;
   readonly takeover: boolean;
+  readonly ifFree?: boolean;
   readonly checks?: readonly CheckReport[];
   readonly protocolData?: ProtocolData | undefined;
 }
@@ -85,11 +86,21 @@ export interface ParsedRegistration {
 
 export function toRegisterCommand(
   spec: InstanceSpec,
-  { isStatic, takeover, checks = [], protocolData, ...mode }: RegisterOptions,
+  { isStatic, takeover, ifFree, checks = [], protocolData, ...mode }: RegisterOptions,
 ): Register {
   const { service, id, address, port } = spec;
   const data = encodeInstance(spec);
-  const body = { kind: 'register', service, id, address, port, data, isStatic, takeover } as const;
+  const body: Register = {
+    kind: 'register',
+    service,
+    id,
+    address,
+    port,
+    data,
+    isStatic,
+    takeover,
+    ...(ifFree && { ifFree }),
+  };
   if (checks.length === 0 && protocolData === undefined && mode.maintenance === undefined)
     return body;
   const extension = { ...toHealthSpec(checks, mode), ...(protocolData && { protocolData }) };
@@ -118,8 +129,18 @@ export function parseRegisterRequest(
   if (checks instanceof RollcallError) return checks;
   const protocolData = message.protocolData && parseProtocolData(message.protocolData, spec);
   if (protocolData instanceof RollcallError) return protocolData;
-  const { static: isStatic, takeover, maintenance, isHostMaintenance } = message;
-  const options = { isStatic, takeover, checks, protocolData, maintenance, isHostMaintenance };
+  const { static: isStatic, takeover, ifFree, maintenance, isHostMaintenance } = message;
+  if (takeover && ifFree)
+    return invalidArgument('takeover and if_free exclude each other: set one');
+  const options = {
+    isStatic,
+    takeover,
+    ifFree,
+    checks,
+    protocolData,
+    maintenance,
+    isHostMaintenance,
+  };
   return { spec, body: toRegisterCommand(spec, options) };
 }
 

@@ -1,8 +1,8 @@
 /**
  * Stream-bound registrations: an instance stays registered for as long as its client keeps a stream
  * open, in any protocol. The member opens and touches a session on the client's behalf, and
- * re-registers in a new session if that one is lost. The registration ends when the client
- * disconnects, another registration takes over the ID, or the instance is deregistered.
+ * re-registers in a new session if that one is lost, or once a registration that took over the ID
+ * has ended. The registration ends when the client disconnects or the instance is deregistered.
  */
 
 import { createHash } from 'node:crypto';
@@ -64,8 +64,11 @@ export interface RegistrationStream {
 type CloseReason = 'left' | 'peerClosed' | 'local';
 
 interface RegistrationConfig {
-  /** The client's latest instance spec, shared by all registration attempts. */
-  readonly desired: { spec: InstanceSpec };
+  /**
+   * The client's latest instance spec, and whether another registration has taken over the ID. It is
+   * shared by all registration attempts.
+   */
+  readonly desired: { spec: InstanceSpec; isReplaced?: boolean };
   /** The client's latest check results, shared by all registration attempts. */
   readonly checks: ReportedChecks;
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
@@ -258,12 +261,14 @@ export class StreamRegistration {
     return new RegistrationAttempt(this.#context, this.#config, {
       registered: (instance, revision) => {
         this.#failures = 0;
+        this.#config.desired.isReplaced = false;
         this.#index(instance);
         this.#sendStatus(instance, revision, RegistrationStatus.REGISTERED);
       },
       replaced: (instance, revision) => {
+        this.#config.desired.isReplaced = true;
         this.#sendStatus(instance, revision, RegistrationStatus.REPLACED);
-        this.#stream.fail(new RollcallError('REPLACED', 'another registration took over the ID'));
+        this.#scheduleRetry();
       },
       lost: () => this.#scheduleRetry(),
       failed: (error) => this.#stream.fail(error),
@@ -281,7 +286,6 @@ export class StreamRegistration {
    */
   #index(instance: Instance): void {
     const key = registrationKey(this.#config.principal, instance);
-    if (key === this.#key) return;
     this.#unindex();
     this.#key = key;
     this.#byKey.set(key, this);
@@ -332,7 +336,7 @@ interface AttemptEvents {
 /**
  * One session of a stream registration: opens the session, registers the instance, watches its
  * node, and touches the session until it is lost or the registration ends. If the registration is
- * rejected, replaced or deregistered, the session is closed, because clients that keep retrying
+ * rejected or deregistered, the session is closed, because clients that keep retrying
  * would otherwise leak one session each time.
  */
 class RegistrationAttempt implements CallSink {
@@ -434,7 +438,10 @@ class RegistrationAttempt implements CallSink {
     const onUpdated = 'id' in delivery ? this.#pendingUpdates.get(delivery.id) : undefined;
     if (onUpdated !== undefined)
       return this.#onUpdateResult(delivery as SuccessDelivery, onUpdated);
-    if (rejection?.error.code === 'ID_IN_USE' && this.#remainingIds > 0) return this.#takeNextId();
+    if (rejection?.error.code === 'ID_IN_USE') {
+      if (this.#config.desired.isReplaced) return this.#onLost();
+      if (this.#remainingIds > 0) return this.#takeNextId();
+    }
     if (rejection !== undefined) return this.fail(rejection.error);
     switch (delivery.type) {
       case 'outcome':
@@ -489,9 +496,15 @@ class RegistrationAttempt implements CallSink {
     this.#submittedSpec = desired.spec;
     const checks = this.#config.checks.all;
     this.#submittedChecks = checks;
+    const ifFree = desired.isReplaced === true;
     this.#write(
       REGISTER_ID,
-      toRegisterCommand(desired.spec, { isStatic: false, takeover, checks }),
+      toRegisterCommand(desired.spec, {
+        isStatic: false,
+        takeover: takeover && !ifFree,
+        ifFree,
+        checks,
+      }),
     );
   }
 
@@ -556,7 +569,8 @@ class RegistrationAttempt implements CallSink {
     if (instance === undefined) return;
     if (instance.incarnation === this.#incarnation)
       return this.#events.registered(instance, revision);
-    this.#finish(() => this.#events.replaced(instance, revision));
+    this.#isClosed = true;
+    this.#events.replaced(instance, revision);
   }
 
   /**

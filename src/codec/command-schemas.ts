@@ -132,6 +132,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     port: field.PORT,
     isStatic: FLAG,
     takeover: FLAG,
+    ifFree: MARKER,
     data: field.data(),
     extension: EXTENSION_SPEC,
   },

@@ -112,8 +112,6 @@ export type Catalog = {
    * Do not retry the following errors, because a retry would fail again or undo a deliberate
    * decision. Each is listed as gRPC status and ErrorDetail `code`:
    * - ABORTED, DEREGISTERED: an operator or client deregistered the instance.
-   * - ABORTED, REPLACED: another registration took over the ID. A message with RegistrationStatus
-   * REPLACED is sent first.
    * - ALREADY_EXISTS, ID_IN_USE: another server holds the requested ID.
    * - PERMISSION_DENIED, DENIED: an operator has blocked the ID, or the caller may not register
    * this service.
@@ -787,6 +785,11 @@ export interface RegisterRequest {
    * Consul's data that has the instance's own ID and no node.
    */
   readonly protocolData: ProtocolData | undefined;
+  /**
+   * If true, fails with ID_IN_USE while any registration that has not timed out holds the ID, even at
+   * the same address and port. A replaced server waits for its ID with it. It excludes `takeover`.
+   */
+  readonly ifFree: boolean;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */
@@ -940,8 +943,8 @@ export const RegistrationStatus = {
   REGISTRATION_STATUS_UNSPECIFIED: 0,
   REGISTERED: 1,
   /**
-   * Another registration, returned in `instance`, took over the ID. The stream ends after this
-   * message.
+   * Another registration, returned in `instance`, took over the ID. The stream stays open, and
+   * REGISTERED follows once the ID is free again.
    */
   REPLACED: 2,
 } as const;

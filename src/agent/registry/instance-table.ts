@@ -282,21 +282,8 @@ export class InstanceTable {
       this.#applyRefusedHostChecks(entry);
       if (error === undefined) continue;
       if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
-      else if (state === 'REPLACED' && error.code === 'ID_IN_USE') this.#registerAgain(entry);
-      else if (state === 'REPLACED') this.#end(entry, 'replaced', error.message);
       else this.#onRegistrationError(entry, error);
     }
-  }
-
-  /**
-   * Replaces a registration that found its ID in use after a lost session with one that waits for
-   * the ID. The holder may be temporary, such as a clone of this host.
-   */
-  #registerAgain(entry: Entry): void {
-    void this.#changeEntry(entry, () => {
-      this.#unregister(entry);
-      this.apply(entry.record);
-    });
   }
 
   /** A session instance has one maintenance mode. That of the host takes precedence. */

@@ -3,7 +3,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { CHECK_STATUSES } from '../../model/health-check.js';
 import type { InstanceRecord } from './instance-record.js';
 
-const REMOVAL_REASONS = ['critical', 'denied', 'deregistered', 'replaced'] as const;
+const REMOVAL_REASONS = ['critical', 'denied', 'deregistered'] as const;
 export type RemovalReason = (typeof REMOVAL_REASONS)[number];
 
 export interface RegistryMetrics {

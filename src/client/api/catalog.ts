@@ -201,7 +201,7 @@ export interface Registration extends AsyncDisposable {
   readonly instance: Instance;
   /** The revision of the instance's last known change, or 0 until it is registered. */
   readonly revision: RevisionNumber;
-  /** The error that ended the registration, if its state is REPLACED, DEREGISTERED or FAILED. */
+  /** The error that ended the registration, if its state is DEREGISTERED or FAILED. */
   readonly reason: RollcallError | undefined;
   /**
    * The error that currently keeps the client from registering, renewing or updating the instance,

@@ -103,8 +103,8 @@ export type SessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
  *
  * - REGISTERING: not registered yet, or the registration may have expired. The SDK keeps trying.
  * - SUSPENDED: registered, but the cluster has not responded recently.
- * - REPLACED: another registration took over the ID. Final; the SDK does not re-register.
- * - DEREGISTERED: an operator or another client removed the instance. Also final.
+ * - REPLACED: another registration took over the ID. The SDK registers again once the ID is free.
+ * - DEREGISTERED: an operator or another client removed the instance. This is final.
  */
 export type RegistrationState =
   | 'REGISTERING'

@@ -45,7 +45,10 @@ export interface RegisterResult {
   readonly revision: number;
 }
 
-type RegisterParams = Pick<Outgoing<wire.RegisterRequest>, 'takeover' | 'static' | 'protocolData'>;
+type RegisterParams = Pick<
+  Outgoing<wire.RegisterRequest>,
+  'takeover' | 'ifFree' | 'static' | 'protocolData'
+>;
 
 interface InstanceHealthParams {
   readonly checks?: readonly CheckReport[];

@@ -50,6 +50,8 @@ export class IdClaim {
   mayBeRegistered = false;
   /** True if an ended registration of the same ID and session has left its rollback to this one. */
   hasInheritedRollback = false;
+  /** Set while another registration has taken over the ID, which this claim must not displace. */
+  replacement: RollcallError | undefined;
 
   constructor(options: ClaimOptions) {
     this.options = options;
@@ -90,11 +92,13 @@ export class IdClaim {
       try {
         const result = await this.#adoptOrRegister(connection, { ...write, spec }, getOptions);
         this.mayBeRegistered = false;
+        this.replacement = undefined;
         // An adopted instance keeps its registration time.
         this.#registeredAt = result.instance.registeredAt;
         return result;
       } catch (error) {
         if (!isRollcallError(error, 'ID_IN_USE')) throw error;
+        if (this.replacement !== undefined) throw error;
         if (remainingIds === 0) throw await withHolderDetails(connection, spec, error);
         this.takeNextId();
       }
@@ -144,12 +148,14 @@ export class IdClaim {
     options: CallOptions,
   ): Promise<WatchedRegisterResult> {
     const { takeover, static: isStatic } = this.options;
+    const ifFree = this.replacement !== undefined;
     const plan = planRegister(spec, {
       checks,
       maintenance,
       isHostMaintenance,
       protocolData,
-      takeover,
+      takeover: takeover && !ifFree,
+      ifFree,
       static: isStatic,
     });
     const previous = { mayBeRegistered: this.mayBeRegistered, spec: this.#sentSpec };

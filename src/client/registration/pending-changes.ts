@@ -144,7 +144,7 @@ export class PendingChanges {
     return isReported;
   }
 
-  /** Fails all calls, because the registration has ended. */
+  /** Fails all calls, because the registration has ended or was replaced. Their changes are kept. */
   close(error: RollcallError): void {
     for (const call of this.#calls) call.settle(withOutcome(error, 'unknown'));
   }

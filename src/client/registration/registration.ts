@@ -1,6 +1,6 @@
 /**
  * Keeps one instance registered, by reconciling toward its desired state. One loop makes the first
- * registration, the updates, and the re-registrations after a lost session. A takeover or removal
+ * registration, the updates, and the re-registrations after a lost session or a takeover. A removal
  * by another client is reported and final.
  *
  * Invariant: at most one attempt is in progress, and it carries the whole desired state as it is
@@ -77,7 +77,7 @@ export interface RegistrationDeps {
 
 /** The options of the attempts that are made until the instance has been registered. */
 type StartOptions = Pick<api.RegisterOptions, 'retry' | 'timeoutMs' | 'signal'>;
-type FinalState = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
+type FinalState = 'DEREGISTERED' | 'FAILED' | 'CLOSED';
 
 export class ServiceRegistration implements api.Registration {
   readonly service: string;
@@ -267,8 +267,8 @@ export class ServiceRegistration implements api.Registration {
    * the cluster is unreachable.
    */
   async announceDrain(waitMs?: number): Promise<void> {
-    // An instance that was never registered has no callers, and must not appear now.
-    if (this.#registered === undefined) return this.close();
+    // An instance that is not registered has no callers, and must not appear now.
+    if (this.#registered === undefined || this.state === 'REPLACED') return this.close();
     const isDisconnected = this.#deps.disconnectError.value !== undefined;
     const disconnectedTimeoutMs = Math.min(waitMs ?? DRAIN_WAIT_MS_MIN, DEREGISTER_TIMEOUT_MS);
     const timeoutMs = isDisconnected ? disconnectedTimeoutMs : DEREGISTER_TIMEOUT_MS;
@@ -277,8 +277,8 @@ export class ServiceRegistration implements api.Registration {
     } catch (error) {
       if (!isRollcallError(error)) throw error;
       // The cluster is unreachable, so skip the drain wait. The session expires on its own.
-      if (!this.#isEnded) return;
-      // The instance was deregistered in the meantime. Clients still need time to be notified of
+      if (!this.#isEnded && error.code !== 'REPLACED') return;
+      // The instance was removed in the meantime. Clients still need time to be notified of
       // that.
     }
     await sleep(this.#deps.time, waitMs ?? this.drainWaitMs);
@@ -313,6 +313,7 @@ export class ServiceRegistration implements api.Registration {
       connection === undefined ||
       this.#registered === undefined ||
       this.#claim.mayBeRegistered ||
+      this.state === 'REPLACED' ||
       connection.endError !== undefined
     )
       return;
@@ -373,7 +374,9 @@ export class ServiceRegistration implements api.Registration {
 
   /** True if the instance was registered, and has or may have been lost since. */
   get #isLost(): boolean {
-    return this.#registered !== undefined && this.state === 'REGISTERING';
+    return (
+      this.#registered !== undefined && (this.state === 'REGISTERING' || this.state === 'REPLACED')
+    );
   }
 
   get #isWritten(): boolean {
@@ -396,6 +399,7 @@ export class ServiceRegistration implements api.Registration {
     if (this.#isEnded) throw this.reason ?? clientClosedError();
     const { version } = this.#changes;
     const write = this.#changes.add(change, options);
+    if (this.#claim.replacement !== undefined) this.#changes.close(this.#claim.replacement);
     // A call that repeats the desired state keeps the backoff, and so does any call after a lost
     // session, which many clients may have lost together.
     if (this.#changes.version !== version && !this.#isLost) this.#backoffController?.abort();
@@ -490,6 +494,11 @@ export class ServiceRegistration implements api.Registration {
     const connection = isUsable ? previous : this.#deps.acquireConnection();
     this.#connection = connection;
     if (previous !== undefined && !isUsable) void this.#deps.releaseConnection(previous);
+    // An earlier attempt with an unknown outcome must not be mistaken for the successor.
+    if (this.state === 'REPLACED') {
+      await this.#claim.rollBack(connection, () => this.#findOtherClaim());
+      if (this.#isEnded || this.#isClosing) throw clientClosedError();
+    }
     const write = this.#toWrite(desired);
     const isSessionShared = connection.sessionManager.id !== undefined;
     try {
@@ -556,7 +565,7 @@ export class ServiceRegistration implements api.Registration {
   ): Promise<void> {
     const { retry } = this.#startOptions;
     const isFirst = this.#registered === undefined;
-    if (!isFirst && error.code === 'ID_IN_USE') return void this.#end('REPLACED', error);
+    if (!isFirst && error.code === 'ID_IN_USE') return this.#awaitFreeId(error);
     // A permission that the instance once had may have been revoked by mistake.
     const isRetried = isFirst
       ? retry !== undefined && isTransient(error)
@@ -584,7 +593,7 @@ export class ServiceRegistration implements api.Registration {
     const written = this.#written;
     // The next registration carries the changes, so their callers keep waiting.
     if (written === undefined || this.#isLost) return;
-    if (error.code === 'REPLACED') return void this.#end('REPLACED', error);
+    if (error.code === 'REPLACED') return this.#awaitFreeId(error);
     if (isTransient(error)) return this.#reportFailure(error, attempt);
     const fallback = toHealthFallback(desired, written, error);
     // A failure is ignored, because the next attempt carries the same results.
@@ -639,15 +648,14 @@ export class ServiceRegistration implements api.Registration {
   }
 
   /**
-   * Handles another registration taking over the instance ID. This registration ends if the ID was
+   * Handles another registration taking over the instance ID. This one waits for the ID if it was
    * explicit, or if the new one has the same address and port (a restart of this server). Otherwise
    * it re-registers under the next generated ID.
    */
   #onReplaced(reason: RollcallError, replacingInstance: Instance | undefined): void {
     const { address, port } = this.#toWrite(this.#changes.desired).spec;
     const isSameServer = replacingInstance?.address === address && replacingInstance.port === port;
-    if (isSameServer || this.#claim.alternativeIdCount === 0)
-      return void this.#end('REPLACED', reason);
+    if (isSameServer || this.#claim.alternativeIdCount === 0) return this.#awaitFreeId(reason);
     const { service, id } = this;
     this.#claim.takeNextId();
     const fields = { service, id, next: this.id };
@@ -657,6 +665,26 @@ export class ServiceRegistration implements api.Registration {
     );
     this.#publish('REGISTERING');
     this.#onLost();
+  }
+
+  /**
+   * Retries with backoff until the ID is free. The successor may be a second start by mistake, which
+   * fails to bind its port and leaves again. Changes are kept, and their calls fail at once.
+   */
+  #awaitFreeId(reason: RollcallError): void {
+    const { service, id } = this;
+    if (this.state !== 'REPLACED')
+      this.#deps.log.warn(
+        { service, id, error: reason },
+        'registration was replaced; waiting for its ID',
+      );
+    this.#stopListening();
+    this.#written = undefined;
+    this.#claim.replacement ??= reason;
+    this.#attemptError = this.#claim.replacement;
+    this.#publish('REPLACED');
+    this.#changes.close(this.#claim.replacement);
+    this.#reconcile();
   }
 
   #onWritten(registerResult: RegisterResult): void {

@@ -202,6 +202,8 @@ function checkTakeover(
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { path } = existing;
+  if (body.ifFree && context.state.ownerOf(existing)?.placeholderKind !== 'loss')
+    return rejectIdInUse(existing);
   if (!isOwnedBySender(existing, context) && !context.hasPermission(WRITE, existing))
     return rejected('DENIED', path);
   const isClaimable = existing.kind === 'persistent' || existing.kind === 'ephemeral';
@@ -226,9 +228,12 @@ function checkIdInUse(
   if (owner !== undefined && (owner === context.session || owner.detached)) return undefined;
   if (isReregistration(body, context) || isCriticalManaged(existing.path, context))
     return undefined;
-  if (hasAddress(existing, body)) return undefined;
-  const hostPort = decodeHostPort(existing.data);
-  return rejected('ID_IN_USE', hostPort === undefined ? existing.path : formatEndpoint(hostPort));
+  return hasAddress(existing, body) ? undefined : rejectIdInUse(existing);
+}
+
+function rejectIdInUse({ path, data }: NodeRecord): RejectedOutcome {
+  const hostPort = decodeHostPort(data);
+  return rejected('ID_IN_USE', hostPort === undefined ? path : formatEndpoint(hostPort));
 }
 
 /** Returns whether the node holds an instance with this address and port. */

@@ -91,7 +91,7 @@ function copiesProtocolData({ service, id, data, extension }: Register): boolean
 function displacesStatic(body: Register, context: ApplyContext): boolean {
   const path = instancePath(body.service, body.id);
   const existingNode = context.state.nodes.get(path);
-  if (existingNode === undefined || existingNode.owner !== NO_SESSION) return false;
+  if (existingNode?.owner !== NO_SESSION || body.ifFree) return false;
   if (isManagedBySender(path, context) || isCriticalManaged(path, context)) return false;
   return body.takeover || hasAddress(existingNode, body);
 }

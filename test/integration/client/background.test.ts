@@ -147,7 +147,6 @@ test('a registration that is taken over by another client logs a REPLACED warnin
     level: 'warn',
     service: 's',
     id: 'i',
-    state: 'REPLACED',
     error: errorWith('REPLACED'),
   });
   expect(processErrors).toEqual([]);

@@ -7,13 +7,13 @@ import { connect } from 'node:http2';
 import { connect as openSocket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { InstanceState } from '../../../src/gen/index.js';
+import { InstanceState, RegistrationStatus } from '../../../src/gen/index.js';
 import { codec, services } from '../../../src/rpc/service-definitions.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog, Sessions } = services;
 const DRAINING = 3;
-const REPLACED = 2;
+const { REGISTERED, REPLACED } = RegistrationStatus;
 const ENDPOINT = { address: '10.0.0.1', port: 1 };
 /** Timeouts long enough that no instance in these tests expires from missed heartbeats. */
 const LONG_TIMEOUTS = { sessionTimeoutMs: 600_000, graceMs: 600_000 };
@@ -133,14 +133,17 @@ test("an operator's forced deregistration ends the registration stream and block
   expect(await registerStream('barred', { id: 'x' }).end()).toMatchObject(denied);
 });
 
-test('a registration stream reports the instance that took over its id, then ends with a final REPLACED', async () => {
+test('a registration stream reports the instance that took over its id, and returns when that has left', async () => {
   const registration = registerStream('replaced', { id: 'x' });
   await registration.next();
   const other = registerStream('replaced', { id: 'x', port: 2, takeover: true });
   expect(await registration.next()).toMatchObject({ status: REPLACED, instance: { port: 2 } });
-  const expectedEnd = { code: status.ABORTED, detail: { code: 'REPLACED', retryable: false } };
-  expect(await registration.end()).toMatchObject(expectedEnd);
-  other.cancel();
+  await other.next();
+  await harness.call(Catalog.Deregister, { service: 'replaced', id: 'x' });
+  expect(await registration.next(({ status }) => status === REGISTERED)).toMatchObject({
+    instance: { id: 'x', port: 1 },
+  });
+  registration.cancel();
 });
 
 test('a generated instance id that is in use gets a suffix, but an explicit one fails with ID_IN_USE', async () => {

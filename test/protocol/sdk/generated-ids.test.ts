@@ -43,6 +43,19 @@ test('a restarted server gets back its generated instance id and its sequence nu
   expect(await ids()).toEqual([DEFAULT_ID, previous.id]);
 });
 
+test('a server that was started twice by mistake waits for the second one to leave, and returns', async () => {
+  const { firstClient, secondClient } = await setUp();
+  const list = async () => (await firstClient.instances('s')).instances.map(({ tags }) => tags);
+  const first = await firstClient.register('s', { ...endpointAt(A), tags: { start: '1' } });
+  const second = await secondClient.register('s', { ...endpointAt(A), tags: { start: '2' } });
+  await until(() => first.state === 'REPLACED', 'the first registration is REPLACED');
+  await expect(first.set({ weight: 5 })).rejects.toEqual(errorWith('REPLACED'));
+  expect([second.state, await list()]).toEqual(['REGISTERED', [{ start: '2' }]]);
+  await second.close();
+  await until(() => first.state === 'REGISTERED', 'the first registration returns');
+  expect(await list()).toEqual([{ start: '1' }]);
+});
+
 test('a server whose generated id is taken over by another machine re-registers with the next candidate id', async () => {
   const { firstClient, secondClient, ids } = await setUp();
   const first = await firstClient.register('s', endpointAt(A));

@@ -520,7 +520,7 @@ class CopyRegistrations {
    */
   specs(): ReadonlyMap<string, SourceInstance> {
     for (const [path, { registration }] of this.#copies)
-      if (registration.state === 'REPLACED' || registration.state === 'FAILED')
+      if (registration.state === 'CLOSED' || registration.state === 'FAILED')
         this.#copies.delete(path);
     return new Map([...this.#copies].map(([path, { spec }]) => [path, spec]));
   }
@@ -569,6 +569,7 @@ class CopyRegistrations {
     await this.#attempt(path, result, async () => {
       const registration = await this.#client.register(service, toInstanceFields(spec), options);
       this.#copies.set(path, { registration, spec });
+      void closeIfReplaced(registration);
       result[counter]++;
     });
   }
@@ -616,4 +617,10 @@ class CopyRegistrations {
       result.rejections.push(`${path}: ${error.message}`);
     }
   }
+}
+
+/** A replaced copy must not return with its old data. The next pass decides about its ID. */
+async function closeIfReplaced(registration: Registration): Promise<void> {
+  for await (const { state } of registration.states())
+    if (state === 'REPLACED') await registration.close();
 }

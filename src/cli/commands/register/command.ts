@@ -91,7 +91,10 @@ export function addRegister(program: Command): void {
     )
     .option('--session-timeout <duration>', timeoutHelp, parseDurationOption)
     .option('--grace <duration>', graceHelp, parseDurationOption)
-    .option('--takeover', 'take over the ID from its current holder, which is deregistered');
+    .option(
+      '--takeover',
+      'take over the ID from its current holder, which waits until it is free again',
+    );
   command
     .examples([
       ['web -- node server.js', 'on a free port, passed in $PORT'],
@@ -323,7 +326,8 @@ async function awaitFirstAttempt(registration: Registration): Promise<void> {
  * clients that poll the catalog notice before the server stops.
  */
 async function drain(registration: Registration): Promise<void> {
-  if (registration.revision === 0) return deregisterWithTimeout(registration);
+  if (registration.revision === 0 || registration.state === 'REPLACED')
+    return deregisterWithTimeout(registration);
   try {
     await registration.setState('DRAINING', { timeoutMs: DRAIN_MS_MAX });
   } catch (error) {
@@ -350,7 +354,7 @@ async function reportCrash(registration: Registration, output: string): Promise<
   ]);
 }
 
-const TERMINAL_STATES: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
+const TERMINAL_STATES: ReadonlySet<string> = new Set(['DEREGISTERED', 'FAILED']);
 
 /** Maximum number of distinct reasons that are logged for one interruption of a registration. */
 const LOGGED_REASONS_MAX = 16;
@@ -367,6 +371,8 @@ async function logStateChanges(registration: Registration, signal: AbortSignal):
     if (signal.aborted) break;
     if (TERMINAL_STATES.has(state)) log(describeEnd(registration));
     if (state === 'REGISTERED' && state !== previousState) log('is registered again');
+    if (state === 'REPLACED' && state !== previousState)
+      log(`is not registered until its ID is free again: ${error?.message}`);
     if (state === 'REGISTERING' && state !== previousState)
       log('may have been deregistered; retrying');
     previousState = state;

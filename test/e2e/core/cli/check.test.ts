@@ -136,15 +136,16 @@ describe('an already running server', () => {
     await waitForState('grpc', 'UP');
   });
 
-  it('`register` exits with code 1 and reports REPLACED when its instance is taken over', async () => {
+  it('`register` reports that its instance was taken over, and returns when the ID is free', async () => {
     const port = await startHttpServer((_, response) => response.end());
-    const oldRegistrar = register('taken', port, '--check', '/');
+    const first = register('taken', port, '--check', '/');
     await waitForState('taken', 'UP');
-    register('taken', await findClosedPort(), '--check', '/', '--takeover');
-    const { code, err } = await oldRegistrar.ended;
-    expect(code).toBe(1);
-    expect(err).toMatch(/taken\/a.*REPLACED/);
+    const second = register('taken', await findClosedPort(), '--check', '/', '--takeover');
+    await expect.poll(() => first.err).toMatch(/taken\/a.*until its ID is free.*REPLACED/);
     await waitForState('taken', 'STARTING');
+    second.kill('SIGTERM');
+    await waitForState('taken', 'UP');
+    expect((await client.instances('taken')).instances).toMatchObject([{ port }]);
   });
 });
 

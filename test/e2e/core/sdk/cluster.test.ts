@@ -197,10 +197,14 @@ describe('a registered server', () => {
       { ...sameIdOptions, takeover: true },
     );
     for await (const { state } of first.states()) if (state === 'REPLACED') break;
-    expect(first.signal.aborted).toBe(true);
     expect(second.instance.incarnation).toBeGreaterThan(first.instance.incarnation);
     const { instances } = await firstClient.instances(service);
     expect(instances.map(({ address }) => address)).toEqual(['10.0.0.2']);
+    await second.close();
+    for await (const { state } of first.states()) if (state === 'REGISTERED') break;
+    expect((await firstClient.instances(service)).instances).toMatchObject([
+      { id: 'the-one', address: first.instance.address },
+    ]);
   });
 
   test('the SDK does not register an instance again after it is explicitly deregistered by ID', async () => {
