@@ -162,15 +162,15 @@ groups:
           runbook: docs/operations/runbook.md#rollcallservicedown
 
       - alert: RollcallServiceNoPrimary
-        # After a restore, a primary waits up to a minute for the other restored instances.
+        # A failover or a restart leaves a service without a primary for a moment.
         expr: max by (cluster, service) (rollcall:service_health{reason="no_primary"})
         for: 90s
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.service }} has no primary"
           description: >-
-            The primary of {{ $labels.service }} is not UP, or no claim to the role was accepted.
-            A superseded or refused instance does not replace it.
+            The primary of {{ $labels.service }} is not UP, or has to be promoted after a restore.
+            Another instance with the tag does not replace it.
           hurts_users: "Yes: calls to the primary fail."
           act_now: "Yes: bring the primary back, or promote the instance with the latest data."
           first_step: "Run `rollcall why {{ $labels.service }}` to see the claims to the primary role."
@@ -265,10 +265,10 @@ groups:
         annotations:
           summary: "A second instance of {{ $labels.service }} claims to be the primary"
           description: >-
-            A superseded or refused instance of {{ $labels.service }} has the primary tag. Callers
+            A second healthy instance of {{ $labels.service }} has the primary tag. Callers
             that ask for the primary are not sent to it.
           hurts_users: "Soon: it may accept writes from callers that filter by tag."
-          act_now: "No: callers that select by role reach only the recorded primary."
+          act_now: "No: callers that select by role reach only one primary."
           first_step: "Run `rollcall why {{ $labels.service }}` to see the claims to the primary role."
           runbook: docs/operations/runbook.md#rollcallserviceprimaryconflict
 

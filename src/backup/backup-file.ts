@@ -11,6 +11,7 @@ import { isInstancePath, SERVICES_ROOT } from '../codec/instance.js';
 import { writeFileAtomic } from '../lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 import {
+  FIRST_VERSION,
   MAX_SUPPORTED_VERSION,
   newerVersionError,
   preReleaseFormatError,
@@ -46,6 +47,7 @@ export async function openBackup(file: string, onBytesRead: (bytes: number) => v
   const header = firstBlock.done === true ? undefined : decodeBackupHeader(firstBlock.value);
   if (header === undefined) throw invalidContentError(name);
   const requiredVersion = header.meta.formatVersion;
+  if (requiredVersion < FIRST_VERSION) throw preReleaseFormatError(name);
   if (requiredVersion > MAX_SUPPORTED_VERSION)
     throw newerVersionError(name, { needed: requiredVersion, known: MAX_SUPPORTED_VERSION });
   /**

@@ -40,10 +40,12 @@ export function findCapacityLoss(drain: ServiceDrain): string | undefined {
 function findLocalLoss(drain: ServiceDrain): string | undefined {
   const { service, versions, drained } = drain;
   if (!drained.some(isRoutable)) return undefined;
-  if (drained.some((instance) => isRoutable(instance) && isCurrentPrimary(instance)))
+  const primary = drained.find((instance) => isRoutable(instance) && isCurrentPrimary(instance));
+  const remaining = primary === undefined ? drain.others : [...drain.others];
+  if (primary !== undefined && !hasSuccessor(primary, [...remaining]))
     return `${service} ${PRIMARY_LOSS}`;
   const others: Instance[] = [];
-  for (const instance of drain.others) {
+  for (const instance of remaining) {
     if (alwaysReceivesTraffic(instance, versions)) return undefined;
     others.push(instance);
   }
@@ -57,6 +59,13 @@ function findLocalLoss(drain: ServiceDrain): string | undefined {
   return healthy.length === 0
     ? `only suspects of ${service} would receive traffic`
     : `all traffic of ${service} would move to instances that have weight 0 or an idle version`;
+}
+
+/** A primary that has gained the tag, or was promoted, keeps the role while it is drained. */
+function hasSuccessor({ annotations }: Instance, others: readonly Instance[]): boolean {
+  const isStandby = (other: Instance) =>
+    other.annotations?.primary === 'standby' && isHealthy(other);
+  return annotations?.primaryGained === undefined && others.some(isStandby);
 }
 
 /** Returns what avoids the losses that `findCapacityLoss` has described. */

@@ -13,9 +13,14 @@ export function getRole(instance: RoleFields): string {
   return isExcludedClaimant(instance) ? '' : PRIMARY_ROLE;
 }
 
-/** Returns whether the cluster has recorded the instance as the primary of its service. */
+/** Returns whether the cluster has made the instance the primary of its service. */
 export function isCurrentPrimary({ annotations }: RoleFields): boolean {
   return annotations?.primary === 'current';
+}
+
+/** Returns whether an operator's record excludes the claimant, even where `primary` is a tag. */
+export function isSuperseded({ annotations }: RoleFields): boolean {
+  return annotations?.primary === 'superseded';
 }
 
 /** Returns the instances that have a role, or all of them if `role` is undefined. */
@@ -41,10 +46,7 @@ export function withoutExcludedClaimants<T extends RoleFields>(
   );
 }
 
-/**
- * Returns whether an instance has the primary tag without being the primary. In a service with
- * `singlePrimary=off`, no instance has the annotation, so every claim counts.
- */
+/** Returns whether an instance has the primary tag without being the primary. */
 function isExcludedClaimant({ annotations }: RoleFields): boolean {
   return (annotations?.primary ?? 'current') !== 'current';
 }

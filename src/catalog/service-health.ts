@@ -47,11 +47,11 @@ export interface HealthInput {
   /** Instances that timed out or disconnected within the departure window and were not replaced. */
   readonly lost: number;
   readonly lastDeparture: { readonly ageMs: number; readonly isLoss: boolean } | undefined;
-  /** True if the cluster records a primary for the service, and none receives traffic. */
+  /** True if the service has a primary record or a claimant, and no primary receives traffic. */
   readonly lacksPrimary: boolean;
   /** True if the primary is served as a suspect. */
   readonly hasSuspectPrimary?: boolean;
-  /** The number of superseded and refused instances that have the primary tag, except suspects. */
+  /** The number of healthy instances that have the primary tag without being the primary. */
   readonly conflictingClaims: number;
   /** True if the leader has recorded that most active instances are gone beside idle ones. */
   readonly hasVersionShortage: boolean;

@@ -19,7 +19,6 @@ import { AUDIT_CHANGES_BYTES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
 import type { AclEntry, InstanceOverride, Override, QuotaLimits } from '../model/node.js';
 import { validateName } from '../model/path.js';
-import type { PrimaryRecord } from '../model/primary.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
 import {
@@ -37,7 +36,6 @@ import { HOST_NAME, HOST_ROW_KEY, HOST_ROW_VALUE, type HostRow } from './host-ro
 import { isInstanceOrCopyPath } from './instance.js';
 import { EXTENSION, HOST, trailing } from './instance-extension.js';
 import { KEY_VALUE, type KeyRow, LOCK_SESSION_VALUE, type LockSessionRow } from './key-locks.js';
-import { PRIMARY_RECORD } from './primary-record.js';
 import { RULE } from './rbac-rule.js';
 import {
   type ImportRow,
@@ -131,14 +129,8 @@ export interface PrimaryRow {
   readonly table: 'primary';
   /** The path of the service. */
   readonly path: string;
-  readonly record: PrimaryRecord;
-}
-
-/** The revision and the time, in Unix milliseconds, of the last restore from a backup. */
-export interface RestoreRow {
-  readonly table: 'restore';
-  readonly revision: Revision;
-  readonly time: number;
+  /** The ID of the primary, or empty if an operator has to choose one. */
+  readonly id: string;
 }
 
 /**
@@ -157,7 +149,6 @@ export type RecordRow =
   | AuditRow
   | RuleRow
   | PrimaryRow
-  | RestoreRow
   | EpochStartRow
   | SuspectRow
   | ExtensionRow
@@ -275,14 +266,11 @@ const ROW_CODECS: {
     },
     structCodec<Pick<RuleRow, 'rule'>>({ rule: RULE }),
   ],
-  primary: [PATH_KEY, structCodec<Pick<PrimaryRow, 'record'>>({ record: PRIMARY_RECORD })],
+  // A client that creates a node directly is not bound by the limits of a registration.
+  primary: [PATH_KEY, structCodec<Pick<PrimaryRow, 'id'>>({ id: text(Number.MAX_SAFE_INTEGER) })],
   epochStart: [
     { write: () => {}, read: () => ({}) },
     structCodec<Omit<EpochStartRow, 'table'>>({ time: COUNT }),
-  ],
-  restore: [
-    { write: () => {}, read: () => ({}) },
-    structCodec<Omit<RestoreRow, 'table'>>({ revision: COUNT, time: COUNT }),
   ],
   suspect: [
     PATH_KEY,

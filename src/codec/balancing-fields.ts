@@ -56,8 +56,6 @@ export const EXPECTED_FIELD = 'expected';
 export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
 /** If on, instances that fail their checks are served while too few are healthy. Default: off. */
 export const FAIL_OPEN_FIELD = 'failOpen';
-/** The switch that a sharded service turns off, so that every instance with the tag is a primary. */
-export const SINGLE_PRIMARY_FIELD = 'singlePrimary';
 /** The regions that may receive the traffic, in order of preference. Default: no failover. */
 export const REGIONS_FIELD = 'regions';
 /** The number of healthy endpoints that a region needs to be preferred. Default: 1. */
@@ -160,7 +158,6 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
   ],
   [PROXY_FIELDS.stickyCookie, validateOnOff],
   [FAIL_OPEN_FIELD, validateOnOff],
-  [SINGLE_PRIMARY_FIELD, validateOnOff],
   [
     REGIONS_FIELD,
     (value) => (isRegionList(value) ? undefined : 'a list of distinct regions, such as east,west'),
@@ -215,7 +212,6 @@ const GENERAL_FIELDS = [
   EXPECTED_FIELD,
   SUSPECT_TIMEOUT_FIELD,
   FAIL_OPEN_FIELD,
-  SINGLE_PRIMARY_FIELD,
   REGIONS_FIELD,
   REGION_MINIMUM_FIELD,
   REQUIRE_ROLLOUT_FIELD,
@@ -300,11 +296,6 @@ export function getSuspectTimeoutMs(fields: Readonly<Record<string, string>>): n
     parseNumberInRange(fields[SUSPECT_TIMEOUT_FIELD] ?? '', SUSPECT_TIMEOUT_RANGE) ??
     SUSPECT_TIMEOUT_RANGE[0]
   );
-}
-
-/** Returns whether the cluster records one primary for the service, which is the default. */
-export function isSinglePrimary(fields: Readonly<Record<string, string>>): boolean {
-  return fields[SINGLE_PRIMARY_FIELD] !== OFF;
 }
 
 /** Parses a comma-separated list of web origins, or `*`. Returns undefined if it is malformed. */

@@ -138,7 +138,6 @@ const RECORD_TABLES = {
   hostMaintenance: 13,
   host: 15,
   primary: 16,
-  restore: 17,
   epochStart: 18,
   lockSession: 19,
   key: 20,

@@ -19,7 +19,6 @@ import type { ProbeSource } from '../model/health-commands.js';
 import type { Revision } from '../model/id-types.js';
 import type {
   CheckWrite,
-  EndpointHistory,
   ExtensionSpec,
   HealthSpec,
   InstanceExtension,
@@ -248,8 +247,7 @@ export const EXTENSION: Field<InstanceExtension> = {
     STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner });
   },
   read: (reader) => {
-    const { checks, annotations, protocolData, owner, ...health } =
-      STORED_EXTENSION.read(reader);
+    const { checks, annotations, protocolData, owner, ...health } = STORED_EXTENSION.read(reader);
     const definitions = new Map<string, CheckDefinition>();
     for (const { check, definition } of checks)
       if (definition) definitions.set(check.id, definition);

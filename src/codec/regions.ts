@@ -81,7 +81,7 @@ const COPY = structCodec<Copy>({
   id: NAME,
   data: data(),
   protocolData: PROTOCOL_DATA,
-  primary: optional(oneOf('current', 'unconfirmed', 'superseded', 'refused')),
+  primary: optional(oneOf('current', 'standby', 'superseded')),
 });
 
 export const IMPORT_UPDATES = listOf(

@@ -88,14 +88,14 @@ export type Catalog = {
    */
   readonly DropSuspects: Method<DropSuspectsRequest, DropSuspectsResponse>;
   /**
-   * Makes an instance the primary of its service, and supersedes the previous primary. It fails
+   * Records an instance's ID as the primary of its service, until another one gains the tag. It fails
    * with NO_NODE if the instance is not registered, and with INVALID_ARGUMENT if it does not have
-   * the tag role=primary or its service has the setting singlePrimary=off.
+   * the tag role=primary.
    */
   readonly Promote: Method<PromoteRequest, PromoteResponse>;
   /**
-   * Removes the primary record of a service, including its superseded instances. If exactly one
-   * instance has the tag, it becomes the primary. It fails with NO_NODE if there is no record.
+   * Removes the primary record of a service, so that the tags of its instances alone decide. It
+   * fails with NO_NODE if there is no record.
    */
   readonly ResetPrimary: Method<ResetPrimaryRequest, ResetPrimaryResponse>;
   /**
@@ -212,8 +212,9 @@ export interface Instance {
    * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
    * - drainedHost: the name of the host whose drain covers the instance.
    * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
-   * otherwise "unconfirmed" (after a restore), "superseded" or "refused". It is absent if the
-   * service has the setting singlePrimary=off, and every instance with the tag is then a primary.
+   * otherwise "standby", or "superseded" if the record of Promote does not name it.
+   * - primarySince: the revision since which this registration has that tag.
+   * - primaryGained: "true" if it gained that tag while it was registered and running.
    * - failover: the region to which the service has failed over. Only its copies receive traffic.
    * - staleSince: when a stale copy was last confirmed, in Unix milliseconds.
    */

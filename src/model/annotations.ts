@@ -21,10 +21,14 @@ export type InstanceAnnotations = {
    */
   readonly failOpen?: 'true';
   /**
-   * Set on every instance that has the tag `role=primary`, unless the service has the setting
-   * `singlePrimary=off`. Only the instance with `current` has the role `primary`.
+   * Set on every instance that has the tag `role=primary`. Only the instance with `current` has the
+   * role `primary`.
    */
   readonly primary?: PrimaryStatus;
+  /** The revision since which this registration has the tag `role=primary`. */
+  readonly primarySince?: string;
+  /** Set if the instance gained that tag while it was registered and running. */
+  readonly primaryGained?: 'true';
   /**
    * The region to which the service has failed over. It is set on that region's copies, which then
    * receive the traffic, and on the local instances, which receive none. A lookup that names a

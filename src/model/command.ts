@@ -354,14 +354,14 @@ export interface DropSuspects extends ChangeAuthor {
   readonly service: string;
 }
 
-/** Makes an instance that has the primary tag the primary of its service. */
+/** Records an instance that has the primary tag as the primary of its service. */
 export interface Promote extends ChangeAuthor {
   readonly kind: 'promote';
   readonly service: string;
   readonly id: string;
 }
 
-/** Removes the primary record of a service, including its superseded instances. */
+/** Removes the primary record of a service. */
 export interface ResetPrimary extends ChangeAuthor {
   readonly kind: 'resetPrimary';
   readonly service: string;

@@ -25,7 +25,7 @@ export const HEALTH_REASONS = {
   version_shortage: 'degraded',
   /** Callers report that too many calls fail. */
   calls_failing: 'degraded',
-  /** A superseded or refused instance has the primary tag, and may accept writes. */
+  /** A healthy instance has the primary tag without being the primary, and may accept writes. */
   primary_conflict: 'degraded',
   /**
    * Suspects (timed-out instances that may still be alive) are served to clients alongside healthy

@@ -71,7 +71,7 @@ export function withPreRestoreCopies(confirmed: readonly Copy[], earlier: readon
       return {
         ...copy,
         data: markAsSuspect(copy.data, 'session')!,
-        primary: copy.primary && 'unconfirmed',
+        primary: copy.primary && 'superseded',
       };
     });
   return [...unconfirmed, ...confirmed];

@@ -2,21 +2,20 @@
 
 import { decodeLocation, decodeSpec } from '../codec/instance.js';
 import { assert } from '../lib/assert.js';
+import { groupBy } from '../lib/collections/group-by.js';
 import { NO_SESSION } from '../model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
 import { NULL_DATA } from '../model/node.js';
 import { isWithin, lastPathSegment } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
-import { hasSinglePrimary, readClaim } from './annotations/primary.js';
-import { EMPTY_RECORD, getStatus, isSameClaimant } from './annotations/primary-rules.js';
+import { decideClaims } from './annotations/primary.js';
 import { Digest } from './dirty-tracking.js';
 import { resolveHost } from './hosts/host-resolution.js';
 import { isAgentUp } from './hosts/host-table.js';
 import {
   AUDIT_ENTRIES_MAX,
   DEPARTURES_MAX,
-  EXCLUDED_CLAIMANTS_MAX,
   VALUE_HISTORY_BYTES_MAX,
   VALUE_HISTORY_OVERHEAD_BYTES,
   VALUE_HISTORY_PATH_BYTES_MAX,
@@ -257,25 +256,18 @@ function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): 
   }
 }
 
-function checkPrimaries({ nodes, extensions, primaries }: TreeState): void {
-  for (const { path, record } of [...primaries.records()].map(({ row }) => row)) {
-    const { primary, excluded, isUnconfirmed, isContested } = record;
+function checkPrimaries(state: TreeState): void {
+  const { nodes, extensions, primaries } = state;
+  for (const path of primaries.listServices())
     assert(nodes.get(extractNamespaceRoot(path)) !== undefined, 'record of a removed namespace');
-    assert(excluded.length <= EXCLUDED_CLAIMANTS_MAX, 'primary record exceeds the limit');
-    assert(!excluded.some((other) => isSameClaimant(primary, other)), 'the primary is excluded');
-    assert(primary ? !isContested : !isUnconfirmed, 'flags of a primary record disagree with it');
-  }
-  for (const node of nodes.values()) {
-    if (isCopy(node)) continue;
-    const claimant = readClaim(node);
-    const expected =
-      claimant && hasSinglePrimary(node.parent)
-        ? getStatus(primaries.get(node.parent!.path) ?? EMPTY_RECORD, claimant)
-        : undefined;
-    assert(
-      extensions.get(node.path)?.health.annotations?.primary === expected,
-      'primary annotation disagrees with the record',
-    );
+  const instances = [...nodes.values()].filter(isInstance);
+  for (const [service, members] of groupBy(instances, (node) => node.parent!.path)) {
+    const statuses = decideClaims(service, members, state);
+    for (const node of members)
+      assert(
+        extensions.get(node.path)?.health.annotations?.primary === statuses.get(node),
+        'primary annotation is outdated',
+      );
   }
 }
 

@@ -57,18 +57,8 @@ export const AUDIT_ENTRIES_MAX = 10_000;
 // Limits on the primary records of services.
 /** Maximum number of services with a primary record. Few services of a cluster are databases. */
 export const PRIMARY_RECORDS_MAX = 5_000;
-/**
- * Maximum number of superseded and refused servers in one record. A server leaves the list when it
- * returns as a replica, so only those that are never seen again accumulate.
- */
-export const EXCLUDED_CLAIMANTS_MAX = 64;
 /** Maximum length of an address in a record: that of a DNS name. */
 export const STORED_ADDRESS_LENGTH_MAX = 253;
-/**
- * How long after a restore a second claim leaves a service without a primary. It allows for hosts
- * that return late, and ends so that a stray registration cannot cause an outage months later.
- */
-export const RESTORE_CONTEST_MS = 24 * 3_600_000;
 
 // Limits on the value history, which keeps the previous values of nodes.
 /**

@@ -1,26 +1,31 @@
 /**
- * The table behind the primaries of services. A record is stored apart from its service's node, so
- * that it outlives the instances and the node itself.
+ * The primary records, which `rollcall promote` creates. A record is stored apart from its service's
+ * node, so that it outlives the instances and the node itself.
  */
 import type { PrimaryRow } from '../codec/auxiliary-table-rows.js';
-import type { PrimaryRecord } from '../model/primary.js';
+import { comparePaths } from '../model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { PRIMARY_RECORDS_MAX } from './limits.js';
 import { PathTable } from './path-keyed-table.js';
 
-/** One record for each service that has had a claim, keyed by the path of the service. */
+/** The ID of the primary, keyed by the path of the service. A restore or recovery empties it. */
 export class PrimaryTable extends PathTable<RetainedRow<PrimaryRow>> {
   constructor(tracker: DirtyTracker) {
     super(tracker, PRIMARY_RECORDS_MAX);
   }
 
-  get(path: string): PrimaryRecord | undefined {
-    return this.byPath.size === 0 ? undefined : this.byPath.get(path)?.row.record;
+  get(path: string): string | undefined {
+    return this.byPath.size === 0 ? undefined : this.byPath.get(path)?.row.id;
   }
 
-  set(path: string, record: PrimaryRecord): void {
+  set(path: string, id: string): void {
     this.removeAt(path);
-    this.tracker.markCreated(this.load({ table: 'primary', path, record }));
+    this.tracker.markCreated(this.load({ table: 'primary', path, id }));
+  }
+
+  /** Returns the sorted paths of the services that have a record. */
+  listServices(): string[] {
+    return [...this.byPath.keys()].sort(comparePaths);
   }
 
   load(row: PrimaryRow): TrackedRow {

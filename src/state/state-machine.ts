@@ -31,7 +31,7 @@ import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/id-type
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
-import { distrustPrimaries } from './annotations/primary.js';
+import { clearRecordedPrimaries } from './annotations/primary.js';
 import { updateAnnotations } from './annotations/update-annotations.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
 import { applyBody, authorizeCommand } from './commands/apply.js';
@@ -208,9 +208,11 @@ export class Tree extends TreeView {
     this.state.tracker.flush();
   }
 
-  /** A recovery may have lost the entries that passed a lock on, so no holder keeps its lock. */
+  /** A recovery may have lost the entries that passed a lock or a recorded primary role on. */
   #applyRecovery(context: EntryContext): void {
-    endAllLockSessions(new ApplyContext(this.state, INTERNAL_ENVELOPE, context));
+    const applyContext = new ApplyContext(this.state, INTERNAL_ENVELOPE, context);
+    endAllLockSessions(applyContext);
+    clearRecordedPrimaries(applyContext);
     this.#setEpochStart(0);
   }
 
@@ -228,7 +230,7 @@ export class Tree extends TreeView {
     this.advance(context.revision);
     const applyContext = endAllSessions(this.state, context);
     this.#setEpochStart(0);
-    distrustPrimaries(applyContext);
+    clearRecordedPrimaries(applyContext);
     distrustCopies(applyContext, backupTime);
     updateAnnotations(applyContext);
     this.state.tracker.flush();

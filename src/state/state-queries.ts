@@ -520,7 +520,11 @@ export class TreeView {
     return this.state.valueHistory.changes(request);
   }
 
-  /** Returns whether a service has had a claim to the primary role since its last reset. */
+  /** Returns the sorted paths of the services of all namespaces that have a primary record. */
+  listPrimaryRecords(): string[] {
+    return this.state.primaries.listServices();
+  }
+
   hasPrimaryRecord(service: string): boolean {
     return this.state.primaries.get(servicePath(service)) !== undefined;
   }

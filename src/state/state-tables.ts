@@ -4,7 +4,7 @@
  */
 
 import { encodeAuthor } from '../codec/author.js';
-import type { EpochStartRow, RestoreRow } from '../codec/auxiliary-table-rows.js';
+import type { EpochStartRow } from '../codec/auxiliary-table-rows.js';
 import { ByteWriter } from '../codec/byte-buffer.js';
 import type { OriginRow, VersionRow } from '../codec/checkpoint-row.js';
 import { isInstancePath } from '../codec/instance.js';
@@ -114,8 +114,6 @@ export class TreeState {
   readonly hosts = new HostTable(this.tracker);
   readonly hostIndex = new HostIndex(this.nodes);
   readonly primaries = new PrimaryTable(this.tracker);
-  /** The last restore from a backup, which may have missed the promotion of any primary. */
-  readonly lastRestore = new SingleRowTable<RestoreRow>(this.tracker, 'R');
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
   readonly lockSessions = new LockSessionTable(this.tracker);
   readonly keys = new KeyTable(this.tracker, this.lockSessions);
@@ -132,7 +130,6 @@ export class TreeState {
     past: this.valueHistory,
     rule: this.rbac,
     primary: this.primaries,
-    restore: this.lastRestore,
     epochStart: this.epochStart,
     suspect: this.suspects,
     extension: this.extensions,

@@ -64,13 +64,14 @@ export function generateMemberId(random: Random): MemberId {
 /**
  * Reads the identity file. Returns `undefined` for an empty data directory. Rejects with CORRUPT if
  * the file is damaged, because an identity cannot be guessed. Rejects with OLDER_VERSION if the
- * file has no version, which means that it predates the first release.
+ * directory predates the first release.
  */
 export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
   const storedJson = await readStoredJson(disk, IDENTITY_FILE);
   if (storedJson.type === 'missing') return undefined;
   const value = storedJson.type === 'value' ? storedJson.value : undefined;
-  if (getCountField(value, 'boot') !== undefined && getField(value, 'version') === undefined)
+  const version = getCountField(value, 'version') ?? 0;
+  if (getCountField(value, 'boot') !== undefined && version < FIRST_VERSION)
     throw preReleaseFormatError('the data directory');
   const identity = parseIdentity(value);
   if (identity !== undefined) return identity;

@@ -1,11 +1,10 @@
 /**
- * `rollcall promote`: decides which of the instances with the primary tag is the primary, or resets
+ * `rollcall promote`: records which of the instances with the primary tag is the primary, or removes
  * a service's record. It changes where callers are sent, and does not reconfigure any server.
  */
 
 import { isRoutable } from '../../catalog/routing.js';
 import type { Client, Instance } from '../../client/index.js';
-import { isSinglePrimary, SINGLE_PRIMARY_FIELD } from '../../codec/balancing-fields.js';
 import { isRollcallError } from '../../model/errors.js';
 import { hasPrimaryTag } from '../../model/primary.js';
 import { LOCAL_ONLY } from '../../model/regions.js';
@@ -25,11 +24,11 @@ type PromoteOptions = Flags & { readonly reset?: true };
 
 export function addPromote(program: Command): void {
   program
-    .child('promote', 'make an instance that has the tag role=primary the primary')
+    .child('promote', 'record an instance that has the tag role=primary as the primary')
     .argument('<service/id>', 'the instance; with --reset, the service', (text: string) =>
       text.includes('/') ? parseInstanceName(text) : parseName(text),
     )
-    .option('--reset', "remove the service's record of its primary and its superseded instances")
+    .option('--reset', "remove the service's record, so that the tags alone decide")
     .option('--reason <text>', REASON_HELP)
     .dryRun()
     .quickAction((client, target: InstanceName | string, options: PromoteOptions) => {
@@ -44,7 +43,7 @@ export function addPromote(program: Command): void {
     .examples([
       ['db/b --reason "a lost its disk"', 'callers of the primary go to db/b'],
       ['db/b --dry-run', 'show which primary it would supersede'],
-      ['db --reset', 'for a service that has been rebuilt, or no longer has a primary'],
+      ['db --reset', 'any healthy instance with the tag can be the primary again'],
     ]);
 }
 
@@ -56,8 +55,10 @@ async function promote(client: Client, name: InstanceName, options: PromoteOptio
     const instance = instances.find((other) => other.id === id)!;
     const previous = instances.find((other) => isPrimary(other) && other.id !== id);
     const suffix = previous ? `, and supersede ${describeInstanceName(previous)}` : '';
-    const result = isPrimary(instance) ? 'is already' : 'would become';
-    printText(`${title} ${result} the primary${suffix}`);
+    const result = isPrimary(instance)
+      ? 'is already the primary, and would be recorded as such'
+      : 'would become the primary';
+    printText(`${title} ${result}${suffix}`);
     if (!isRoutable(instance))
       printText(`Callers would have no primary while ${title} is ${instance.state}.`);
     return;
@@ -71,24 +72,16 @@ async function promote(client: Client, name: InstanceName, options: PromoteOptio
 async function readPromotable(client: Client, name: InstanceName): Promise<readonly Instance[]> {
   const { service, id } = name;
   const title = describeInstanceName(name);
-  const [{ instances }, { settings }] = await Promise.all([
-    client.instances(service, LOCAL_ONLY),
-    client.admin.service(service),
-  ]);
+  const { instances } = await client.instances(service, LOCAL_ONLY);
   const instance = instances.find((other) => other.id === id);
   if (instance === undefined) {
     await checkInstancesKnown(client, [name]);
     throw new Failure(`${title} is not registered`, `see \`rollcall why ${title}\``);
   }
-  if (!isSinglePrimary(settings.fields))
-    throw new Failure(
-      `${service} has ${SINGLE_PRIMARY_FIELD}=off, so every instance with the tag is a primary`,
-      `run \`rollcall services set ${service} --unset ${SINGLE_PRIMARY_FIELD}\` first`,
-    );
   if (!hasPrimaryTag(instance.tags))
     throw new Failure(
       `${title} does not have the tag role=primary`,
-      'make its server accept writes, and then give it the tag, which also promotes it',
+      'make its server accept writes, and then give it the tag',
     );
   return instances;
 }

@@ -145,6 +145,7 @@ export function describeRecovery(
     ...lines,
     `done: generation ${clusterEpoch.generation} of the cluster is in ${targetDir}, with ${name} as its only member`,
     ...describePreviousData(before),
+    ...describePromoted(recovery.promotedServices),
     `start ${name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${address ?? 'its peer address'}`,
   ];
@@ -228,17 +229,27 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
     printText(line);
 }
 
-function describeSessionless(paths: readonly string[]): string[] {
-  if (paths.length === 0) return [];
+function listServiceNames(paths: readonly string[]): string {
   const names = paths.map((path) => {
     const namespace = toNamespaceName(extractNamespaceRoot(path));
     return `${lastPathSegment(path)}${namespace === '' ? '' : ` (namespace ${namespace})`}`;
   });
+  return names.join(', ');
+}
+
+function describePromoted(paths: readonly string[]): string[] {
+  if (paths.length === 0) return [];
   return [
-    `these services have Consul or static registrations, which do not reconnect: ${names.join(', ')}`,
+    `these services have no primary until you run \`rollcall promote SERVICE/ID\`: ${listServiceNames(paths)}`,
+  ];
+}
+
+function describeSessionless(paths: readonly string[]): string[] {
+  if (paths.length === 0) return [];
+  return [
+    `these services have Consul or static registrations, which do not reconnect: ${listServiceNames(paths)}`,
     'register again their instances that started after the backup, and those of any newer such service; ' +
-      'an instance from the backup is a suspect until a check gets a response, and one without checks stays until you deregister it',
-    'a service whose primary is a Consul or static registration has no primary until you run `rollcall promote SERVICE/ID`',
+      'an instance from the backup is a suspect until a check gets a response, and one that has ended stays until you deregister it',
   ];
 }
 
@@ -258,6 +269,7 @@ export function describeRestored(
       : 'it is a separate cluster: members of the original cluster are not affected',
     'instances that had a session stay registered for one minute after startup, and reclaim their registrations when they reconnect',
     ...describeSessionless(restoreResult.sessionlessServices),
+    ...describePromoted(restoreResult.promotedServices),
     `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${self.peerAddress}`,
   ];

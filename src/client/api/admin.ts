@@ -191,14 +191,14 @@ export interface Admin {
     options?: CallOptions & AuditInfo,
   ): Promise<{ readonly revision: RevisionNumber; readonly instances: number }>;
   /**
-   * Makes an instance the primary of its service, and supersedes the previous primary. Fails with
+   * Records an instance's ID as the primary of its service, until another one gains the tag. Fails with
    * NO_NODE if the instance is not registered, and with INVALID_ARGUMENT if it does not have the tag
-   * `role=primary` or the service has the setting `singlePrimary=off`.
+   * `role=primary`.
    */
   promote(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /**
-   * Removes the primary record of a service, including its superseded instances. If exactly one
-   * instance has the tag, it becomes the primary. Fails with NO_NODE if there is no record.
+   * Removes the primary record of a service, so that the tags of its instances alone
+   * decide. Fails with NO_NODE if there is no record.
    */
   resetPrimary(service: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** Lists the operator overrides of all services, or only those of `options.service`. */

@@ -385,7 +385,7 @@ export interface PickOptions {
   readonly key?: string | undefined;
   /**
    * Restricts the pick to instances whose `role` tag has this value. For `primary`, only the instance
-   * that the cluster has recorded as the primary qualifies, whereas `tags` ignores that record.
+   * that the cluster has chosen as the primary qualifies, whereas `tags` selects every claimant.
    */
   readonly role?: string | undefined;
   /** Restricts the pick to instances that have all of these tags. */

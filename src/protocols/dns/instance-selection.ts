@@ -1,6 +1,6 @@
 /** Selects the instances for a DNS response and computes their weights. Has no side effects. */
 import { withoutFailover } from '../../catalog/region-view.js';
-import { selectByRole } from '../../catalog/roles.js';
+import { isSuperseded, selectByRole } from '../../catalog/roles.js';
 import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js';
 import { type IpAddress, parseIp } from '../../lib/net/address.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
@@ -29,6 +29,12 @@ const HOST_NAME = /^(?=.{1,253}$)[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/;
 /** The weight format for A and AAAA records, which carry no weights. */
 export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
 
+interface SelectionOptions extends WeightFormat {
+  readonly versions?: VersionPolicy | undefined;
+  /** True under `.consul`, where "primary" is a tag unless `rollcall promote` has recorded one. */
+  readonly isConsulName?: boolean | undefined;
+}
+
 /**
  * Returns the endpoints that a name resolves to, with effective weights, in registration order.
  * `selector` is the label before the service name: empty, "first", "primary" or a tag.
@@ -36,9 +42,10 @@ export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
 export function selectEndpoints(
   instances: readonly Instance[],
   selector: string,
-  { versions, ...format }: WeightFormat & { readonly versions?: VersionPolicy | undefined } = {},
+  { versions, isConsulName, ...format }: SelectionOptions = {},
 ): readonly Instance[] {
-  return effectiveEndpoints(filterBySelector(instances, selector, versions), versions, format);
+  const selected = filterBySelector(instances, selector, { versions, isConsulName });
+  return effectiveEndpoints(selected, versions, format);
 }
 
 /** Returns whether the selector stands for one instance, and so never fails over to another region. */
@@ -54,12 +61,13 @@ export function isSingleWriter(selector: string): boolean {
 function filterBySelector(
   listed: readonly Instance[],
   selector: string,
-  versions: VersionPolicy | undefined,
+  { versions, isConsulName }: SelectionOptions,
 ): readonly Instance[] {
   const instances = isSingleWriter(selector) ? withoutFailover(listed) : listed;
   if (selector === '') return instances;
-  if (selector === PRIMARY_ROLE) return selectByRole(instances, PRIMARY_ROLE);
+  if (selector === PRIMARY_ROLE && !isConsulName) return selectByRole(instances, PRIMARY_ROLE);
   const tagged = instances.filter((instance) => hasTag(instance, selector));
+  if (selector === PRIMARY_ROLE) return tagged.filter((instance) => !isSuperseded(instance));
   if (selector !== 'first') return tagged;
   if (tagged.length > 0) return tagged.filter(isHealthy);
   return effectiveEndpoints(instances, versions, UNWEIGHTED).filter(isHealthy).slice(0, 1);

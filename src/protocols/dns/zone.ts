@@ -182,6 +182,7 @@ export class Zone {
       const format = {
         versions: parseVersionPolicy(settings),
         listsWorkers: context.zone === CONSUL_ZONE,
+        isConsulName: context.zone === CONSUL_ZONE,
         ...(type !== TYPE.SRV && UNWEIGHTED),
       };
       const content = this.#instanceContent(selectEndpoints(instances, selector, format), context);

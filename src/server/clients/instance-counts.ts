@@ -7,14 +7,19 @@
 import { isRoutable } from '../../catalog/routing.js';
 import type { HealthInput } from '../../catalog/service-health.js';
 import { getStateSince } from '../../catalog/state-since.js';
-import { getExpectedCount, isSinglePrimary } from '../../codec/balancing-fields.js';
+import { getExpectedCount } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Departure } from '../../model/audit-records.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/id-types.js';
-import { type DisplayState, getDisplayState, type Instance } from '../../model/instance.js';
+import {
+  type DisplayState,
+  getDisplayState,
+  type Instance,
+  isHealthy,
+} from '../../model/instance.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { HealthReason } from '../../model/service-health.js';
 import type { ServiceHistory } from '../../model/service-history.js';
@@ -163,19 +168,21 @@ class ServiceCounts implements StateCounts {
   cursor: string | undefined = '';
   readonly #entries = new Map<string, InstanceEntry>();
   #expected = 0;
-  #isSinglePrimary = true;
   #hasVersionShortage = false;
-  readonly #claims: Record<ClaimKind, number> = { served: 0, suspect: 0, conflicting: 0 };
+  readonly #claims: Record<ClaimKind, number> = {
+    served: 0,
+    suspect: 0,
+    unrouted: 0,
+    conflicting: 0,
+  };
   #losses: InstanceLosses | undefined;
 
-  /** A conflicting claim without a record occurs when the table of records is full. */
   primaryInput(
     hasRecord: boolean,
   ): Pick<HealthInput, 'lacksPrimary' | 'hasSuspectPrimary' | 'conflictingClaims'> {
-    const { served, suspect, conflicting } = this.#claims;
-    const needsPrimary = this.#isSinglePrimary && (hasRecord || conflicting > 0);
+    const { served, suspect, unrouted, conflicting } = this.#claims;
     return {
-      lacksPrimary: needsPrimary && served + suspect === 0,
+      lacksPrimary: (hasRecord || unrouted > 0) && served + suspect === 0,
       hasSuspectPrimary: suspect > 0,
       conflictingClaims: conflicting,
     };
@@ -195,7 +202,6 @@ class ServiceCounts implements StateCounts {
   setSettings(data: Uint8Array, time: number): void {
     const fields = decodeSettings(data)?.fields ?? {};
     const expected = getExpectedCount(fields);
-    this.#isSinglePrimary = isSinglePrimary(fields);
     this.#hasVersionShortage = SHORTAGE_FIELD in fields;
     if (expected !== this.#expected) {
       this.since = time;
@@ -246,7 +252,7 @@ class ServiceCounts implements StateCounts {
 }
 
 /** The claims to the primary role that affect a service's health. */
-type ClaimKind = 'served' | 'suspect' | 'conflicting';
+type ClaimKind = 'served' | 'suspect' | 'unrouted' | 'conflicting';
 
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
@@ -287,7 +293,7 @@ function toInstanceEntry(
 
 function getClaimKind(instance: Instance): ClaimKind | undefined {
   const status = instance.annotations?.primary;
-  if (status === 'current' && isRoutable(instance)) return instance.suspect ? 'suspect' : 'served';
-  const isConflicting = status === 'superseded' || status === 'refused';
-  return isConflicting && !instance.suspect ? 'conflicting' : undefined;
+  if (status !== 'current') return status && isHealthy(instance) ? 'conflicting' : undefined;
+  if (!isRoutable(instance)) return 'unrouted';
+  return instance.suspect ? 'suspect' : 'served';
 }

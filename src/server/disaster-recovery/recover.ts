@@ -56,6 +56,8 @@ export interface Recovery {
    */
   readonly responding: readonly ConfiguredMember[];
   readonly clusterEpoch: ClusterEpoch;
+  /** The paths of the services that have no primary until an operator promotes one. */
+  readonly promotedServices: readonly string[];
   /**
    * The path to which the previous content of the new data directory was moved, if there was any.
    */
@@ -114,6 +116,7 @@ async function recover(
     selected: selectedSurvivor.summary,
     responding,
     clusterEpoch,
+    promotedServices: state.tree.listPrimaryRecords(),
   };
   if (isDryRun) return recovery;
   const stagedDir = join(scratchDir, 'staged');

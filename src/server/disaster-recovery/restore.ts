@@ -77,11 +77,14 @@ export function restoreBackup(options: RestoreOptions) {
     const stored = { meta: head.meta, rows: affectedRows.collectFrom(rows) };
     /** The paths of the services whose instances do not register again by themselves. */
     let sessionlessServices: readonly string[] = [];
+    /** The paths of the services that have no primary until an operator promotes one. */
+    let promotedServices: readonly string[] = [];
     await initializeEpoch(stagedDir, { clusterEpoch, self }, stored, async (store) => {
       const context = { revision: index, term: snapshot.term, time: Math.max(time, nowMs) };
       const tree = affectedRows.load(snapshot.index);
       const digestBefore = tree.digest();
       sessionlessServices = tree.applyRestore(context, head.takenMs);
+      promotedServices = tree.listPrimaryRecords();
       const singleMemberConfig = toSingleMemberConfiguration(
         snapshot.configuration,
         self,
@@ -103,7 +106,7 @@ export function restoreBackup(options: RestoreOptions) {
     });
     /** The path to which the previous content of the data directory was moved, if there was any. */
     const before = await commit(stagedDir, nowMs);
-    return { head, clusterEpoch, self, before, sessionlessServices };
+    return { head, clusterEpoch, self, before, sessionlessServices, promotedServices };
   });
 }
 

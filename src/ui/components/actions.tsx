@@ -206,8 +206,8 @@ export function confirmPromote({ name }: ServiceRow, { id }: InstanceRow): void 
     title: `Promote ${name}/${id} in ${clusterName()}?`,
     body: (
       <p>
-        Callers of the primary go to this instance, and any other primary is superseded. Make sure
-        that it has the latest data.
+        Callers of the primary go only to this instance ID, until another one is promoted or gains
+        the tag. Make sure that it has the latest data.
       </p>
     ),
     needsReason: () => true,

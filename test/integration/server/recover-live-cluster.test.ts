@@ -63,7 +63,7 @@ async function startLiveMember(
     authenticator,
   });
   onTestFinished(() => transport.close());
-  const existingCluster = { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 10 };
+  const existingCluster = { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 11 };
   await transport.bootstrap({ initialMembers: [], existingCluster });
 }
 

@@ -1,12 +1,21 @@
 /** Runs generated operations through the state machine, and checks the primary against the rules. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { selectByRole } from '../../../src/catalog/roles.js';
 import { reload } from '../../support/state/managed.js';
 import { PRIMARY, PrimaryDriver, REPLICA } from '../../support/state/primary.js';
 
 const operation = fc.record({
-  kind: fc.constantFrom('start', 'start', 'start', 'update', 'update', 'stop', 'expire', 'promote'),
+  kind: fc.constantFrom(
+    'start',
+    'start',
+    'start',
+    'update',
+    'update',
+    'stop',
+    'expire',
+    'promote',
+    'reset',
+  ),
   id: fc.constantFrom('a', 'b', 'c'),
   hasTag: fc.boolean(),
   state: fc.constantFrom('UP', 'UP', 'DOWN', 'STARTING'),
@@ -14,38 +23,36 @@ const operation = fc.record({
 type Operation = typeof operation extends fc.Arbitrary<infer Value> ? Value : never;
 type Server = Pick<Operation, 'hasTag' | 'state'> & { readonly isSuspect?: true };
 
-/** The rules of the guide, for servers that keep their ids and addresses. */
+/** The rules of the guide. */
 class Model {
   readonly servers = new Map<string, Server>();
-  readonly #excluded = new Map<string, string>();
-  #primary = '';
+  record: string | undefined;
+  /** The instances with the tag, by how long their registration has had it. */
+  readonly #claims = new Map<string, { readonly hasGained: boolean }>();
 
   write(id: string, server: Server, isUpdate: boolean): void {
     const previous = isUpdate ? this.servers.get(id) : undefined;
-    const primary = this.servers.get(this.#primary);
-    const runsWithoutTag = (other?: Server) =>
-      other !== undefined && !other.hasTag && other.state !== 'STARTING' && !other.isSuspect;
     this.servers.set(id, server);
-    if (runsWithoutTag(server)) {
-      this.#excluded.delete(id);
-      if (this.#primary === id) this.#primary = '';
-    }
-    if (!server.hasTag || this.#primary === id) return;
-    const hasFailed = primary === undefined || primary.isSuspect || primary.state === 'DOWN';
-    if (runsWithoutTag(previous) || (hasFailed && !this.#excluded.has(id))) this.promote(id);
-    else if (!this.#excluded.has(id)) this.#excluded.set(id, 'refused');
-  }
-
-  promote(id: string): void {
-    if (this.#primary !== '') this.#excluded.set(this.#primary, 'superseded');
-    this.#excluded.delete(id);
-    this.#primary = id;
+    if (server.hasTag && previous?.hasTag) return;
+    this.#claims.delete(id);
+    if (!server.hasTag) return;
+    const hasGained =
+      previous !== undefined && ![previous.state, server.state].includes('STARTING');
+    this.#claims.set(id, { hasGained });
+    if (hasGained) this.record &&= id;
   }
 
   get claims(): string {
-    return [...this.servers]
-      .filter(([, { hasTag }]) => hasTag)
-      .map(([id]) => `${id} ${id === this.#primary ? 'current' : this.#excluded.get(id)}`)
+    const ids = [...this.#claims.keys()].filter((id) => this.servers.has(id));
+    const live = ids.filter((id) => !this.servers.get(id)!.isSuspect);
+    const primary =
+      this.record ??
+      live.findLast((id) => this.#claims.get(id)!.hasGained) ??
+      live.find((id) => this.servers.get(id)!.state === 'UP') ??
+      ids[0];
+    const otherStatus = this.record === undefined ? 'standby' : 'superseded';
+    return ids
+      .map((id) => `${id} ${id === primary ? 'current' : otherStatus}`)
       .sort()
       .join(', ');
   }
@@ -61,11 +68,14 @@ function applyToBoth({ kind, id, hasTag, state }: Operation, db: PrimaryDriver, 
     db.stop(id);
     model.servers.delete(id);
   } else if (kind === 'expire' && isLive) {
-    db.expire(id, state === 'UP' ? 'listed' : 'unlisted').relist();
+    db.expire(id);
     model.servers.set(id, { ...server, isSuspect: true });
   } else if (kind === 'promote' && server?.hasTag) {
     db.promote(id);
-    model.promote(id);
+    model.record = id;
+  } else if (kind === 'reset' && model.record !== undefined) {
+    db.reset();
+    model.record = undefined;
   }
 }
 
@@ -85,28 +95,22 @@ test('the annotations follow the rules after every operation', () => {
   fc.assert(property, { numRuns: 80 });
 });
 
-test('with shared ids and addresses, restores and settings, there is at most one primary', () => {
+test('with shared ids and addresses, restores and drains, one claimant is the primary', () => {
   const disruption = fc.record({
-    kind: fc.constantFrom('start', 'start', 'start', 'stop', 'restore', 'toggle'),
+    kind: fc.constantFrom('start', 'start', 'start', 'stop', 'restore', 'drain'),
     id: fc.constantFrom('a-1', 'b-1', 'b-2'),
     address: fc.constantFrom('x', 'y'),
     port: fc.constantFrom(1, 2),
     hasTag: fc.boolean(),
   });
   const property = fc.property(fc.array(disruption, { maxLength: 15, size: 'max' }), (steps) => {
-    // The driver checks after every entry that the annotations agree with the record.
+    // The driver checks after every entry that the annotations are those of a decision from scratch.
     const db = new PrimaryDriver();
-    let isOff = false;
     for (const { kind, id, hasTag, ...endpoint } of steps) {
       if (kind === 'start') db.start(id, { ...endpoint, ...(hasTag ? PRIMARY : REPLICA) });
       else if (kind === 'restore') db.restore();
-      else if (kind === 'toggle') {
-        isOff = !isOff;
-        db.setSinglePrimary(isOff ? 'off' : 'on');
-      } else if (db.instances.some((instance) => instance.id === id)) db.stop(id);
-      const tagged = db.instances.filter(({ tags }) => tags.role === 'primary');
-      if (isOff) expect(selectByRole(db.instances, 'primary')).toEqual(tagged);
-      else expect(db.claims).not.toMatch(/current.*current/);
+      else if (db.instances.some((instance) => instance.id === id)) db[kind](id);
+      if (db.claims !== '') expect(db.claims.match(/current/g)).toHaveLength(1);
     }
   });
   fc.assert(property, { numRuns: 60 });

@@ -20,7 +20,12 @@ const listenerAddress = (listener: number) => harness.member.protocolServers[lis
 
 beforeAll(async () => {
   harness = await Harness.start({
-    extraListeners: [startConsulServer, startEurekaServer, startHttpServer, startDnsServer],
+    extraListeners: [
+      startConsulServer,
+      startEurekaServer,
+      startHttpServer,
+      (context) => startDnsServer({ ...context, enabledProtocols: ['dns', 'consul'] }),
+    ],
   });
   client = connect(harness.address);
   await untilServing(listenerAddress(DNS));
@@ -124,27 +129,26 @@ test.each(Object.keys(WRITERS))(
   },
 );
 
-test('the CLI shows a refused claim and a missing primary, and `promote` resolves them', async () => {
+test('the CLI shows a second claim and a missing primary, and `promote` resolves them', async () => {
   const first = await register('db', 'a', 'primary');
   await register('db', 'b', 'primary');
-  expect(await rollcall('instances db')).toMatch(/PRIMARY\n.* current\n.* refused\n/);
+  expect(await rollcall('instances db')).toMatch(/PRIMARY\n.* current\n.* standby\n/);
   expect(await rollcall('promote db/b --dry-run')).toBe(
     'db/b would become the primary, and supersede db/a\n',
   );
-  expect(await rollcall('promote db/a --dry-run')).toBe('db/a is already the primary\n');
+  expect(await rollcall('promote db/a --dry-run')).toContain('db/a is already the primary');
   expect(await rollcall('why db')).not.toContain('no primary');
+  await rollcall('promote db/a');
   await first.setState('DOWN');
   expect(await rollcall('promote db/a --dry-run')).toContain('no primary while db/a is DOWN');
   expect(await findPrimaries('db')).toEqual([]);
   expect(await getHealth('db')).toBe('no_primary');
-  expect(await rollcall('why db/b')).toEqual(mentioning('was refused', 'rollcall promote db/b'));
+  expect(await rollcall('why db/b')).toEqual(
+    mentioning('does not name it', 'rollcall promote db/b'),
+  );
 
   expect(await rollcall('promote db/b --reason failover')).toEqual(
-    mentioning(
-      'db/b promoted',
-      'db/b is the primary',
-      'db/a has the primary tag, but was superseded',
-    ),
+    mentioning('db/b promoted', 'db/b is the primary', 'db/a has the primary tag, but the record'),
   );
   expect(await findPrimaries('db')).toEqual([address]);
   expect(await rollcall('events audit')).toMatch(/promote +db\/b .* failover/);
@@ -155,13 +159,14 @@ test('the CLI shows a refused claim and a missing primary, and `promote` resolve
     events
       .filter(({ service, type }) => type === 'primary' && service === 'db')
       .map(({ id, status }) => `${id} ${status}`),
-  ).toEqual(['a current', 'b refused', 'a superseded', 'b current']);
+  ).toEqual(['a current', 'b standby', 'b superseded', 'a superseded', 'b current']);
   expect(await rollcall('promote db/a')).toEqual(mentioning('no primary while db/a is DOWN'));
 });
 
-test('`why` says that a service has no primary after it has left', async () => {
+test('`why` says that a service has no primary after the promoted one has left', async () => {
   const primary = await register('left', 'a', 'primary');
   await register('left', 'b', 'replica');
+  await rollcall('promote left/a');
   await primary.close();
   expect(await rollcall('why left')).toEqual(
     mentioning('left/a left', 'left has no primary', 'rollcall promote left/ID'),
@@ -170,6 +175,7 @@ test('`why` says that a service has no primary after it has left', async () => {
 
 test('a service that no longer has a primary is unhealthy until its record is reset', async () => {
   const registration = await register('plain', 'a', 'primary');
+  await rollcall('promote plain/a');
   await registration.set({ tags: {} });
   expect(await getHealth('plain')).toBe('no_primary');
   await expect(rollcall('promote plain/a')).rejects.toThrow('does not have the tag');
@@ -178,15 +184,21 @@ test('a service that no longer has a primary is unhealthy until its record is re
   await expect(rollcall('promote plain --reset')).rejects.toThrow('no primary record');
 });
 
-test('every instance with the tag is a primary of a sharded service, and REST promotes one afterwards', async () => {
-  await register('shards', 'a', 'primary');
-  await register('shards', 'b', 'primary');
-  await rollcall('services set shards --field singlePrimary=off');
-  expect(await findPrimaries('shards')).toEqual(['10.0.0.1', address]);
-  expect(await getHealth('shards')).toBe('ok');
-  await rollcall('services set shards --unset singlePrimary');
-  await send(REST, 'PUT', '/api/v1/services/shards/primary', { id: 'b' });
-  expect(await findPrimaries('shards')).toEqual([address]);
-  await send(REST, 'DELETE', '/api/v1/services/shards/primary');
-  expect(await findPrimaries('shards')).toEqual([]);
+test('under .consul, primary is a tag until REST promotes an instance, and again after a reset', async () => {
+  const query = createDnsClient(listenerAddress(DNS));
+  const findTagged = async () => (await query('primary.pool.service.consul', 'A')).answers!.length;
+  await register('pool', 'a', 'primary');
+  await register('pool', 'b', 'primary');
+  expect([await findPrimaries('pool'), await findTagged()]).toEqual([['10.0.0.1'], 2]);
+  await send(REST, 'PUT', '/api/v1/services/pool/primary', { id: 'b' });
+  expect([await findPrimaries('pool'), await findTagged()]).toEqual([[address], 1]);
+  await send(REST, 'DELETE', '/api/v1/services/pool/primary');
+  expect([await findPrimaries('pool'), await findTagged()]).toEqual([['10.0.0.1'], 2]);
+});
+
+test('the only healthy claimant is the primary after a rolling update that starts it first', async () => {
+  const old = await register('surge', 'a', 'primary');
+  await register('surge', 'b', 'primary');
+  await old.setState('DRAINING');
+  expect([await findPrimaries('surge'), await getHealth('surge')]).toEqual([[address], 'ok']);
 });

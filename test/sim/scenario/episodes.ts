@@ -105,6 +105,17 @@ function reuseAddress(plan: Plan): void {
   );
 }
 
+/** A server restarts, and a later release registers it under a second name. */
+function addSecondName(plan: Plan): void {
+  const { server } = drawServer(plan);
+  plan.add(0, { do: 'crash', server, forMs: plan.random.pick(BRIEF_MS) });
+  plan.add(LATER_MS, { do: 'add-name', server, forMs: plan.random.pick(LONG_MS) });
+}
+
+function startTwice(plan: Plan): void {
+  plan.add(0, { do: 'start-twice', server: drawServer(plan).server });
+}
+
 function failDependency({ random, services, add }: Plan): void {
   const service = random.pick(services);
   if (random.below(3) === 0) add(0, { do: 'set', service, settings: { failOpen: true } });
@@ -210,6 +221,15 @@ function failOver(plan: Plan): void {
     add(forMs + LATER_MS, { do: 'tag', server: old.server, role: 'replica' });
 }
 
+/** The primary's successor has a new ID, and starts shortly before or after the old one ends. */
+function replacePrimary(plan: Plan): void {
+  const { random, database } = plan;
+  const old = plan.listServers(database ?? '').findLast(({ role }) => role === 'primary');
+  if (database === undefined || old === undefined) return;
+  plan.addServer(random.pick([0, 3_000]), database, { role: 'primary' });
+  plan.add(2_000, { do: random.pick(['stop', 'crash'] as const), server: old.server });
+}
+
 /** A second server starts with the tag by mistake, and the operator resolves the conflict. */
 function claimTwice(plan: Plan): void {
   if (plan.database === undefined) return;
@@ -257,6 +277,8 @@ export const EPISODES: readonly (readonly [episode: (plan: Plan) => void, weight
   [crash, 3],
   [hangOrFail, 3],
   [reuseAddress, 3],
+  [addSecondName, 1],
+  [startTwice, 2],
   [failDependency, 3],
   [changeSettings, 2],
   [reboot, 2],
@@ -268,6 +290,7 @@ export const EPISODES: readonly (readonly [episode: (plan: Plan) => void, weight
   [cutRoutes, 4],
   [failMembers, 2],
   [failOver, 4],
+  [replacePrimary, 2],
   [claimTwice, 1],
   [backUpAndRestore, 2],
   [rotateToken, 2],

@@ -24,16 +24,21 @@ const BURST_WINDOW_MS = 60_000;
 /** Exception: no session or check can show that the server does not respond. */
 export function isFaultHidden(server: Server): boolean {
   const isPassing = getPeriod(server).condition === 'passing';
-  return server.reuse === 'unnoticed' || (isPassing && respondToCall(server) !== 'ok');
+  const isServedRegardless = server.reuse !== undefined && server.service.settings.failOpen;
+  return (
+    server.reuse === 'unnoticed' ||
+    isServedRegardless ||
+    (isPassing && respondToCall(server) !== 'ok')
+  );
 }
 
-/** Exception: the server may be a suspect or is probed, and its successor is still registering. */
+/** Exception: the server may be a suspect, and its successor is still registering. */
 export function awaitsSuccessor(truth: Truth, server: Server): boolean {
   const successor = truth.findListener(getEndpoint(server));
   if (successor === undefined || successor.service === server.service) return false;
   const hasTimedOut = server.history.slice(-2).some(({ condition }) => condition === 'silent');
   const isRegistering = truth.nowMs() < successor.history[0]!.sinceMs + NOTICE_MS;
-  return (hasTimedOut || TRAITS[server.kind].isProbed === true) && isRegistering;
+  return hasTimedOut && isRegistering;
 }
 
 /** Exception: the operator has asked to serve more than the healthy instances. */
@@ -54,13 +59,6 @@ export function isServedAsRestored({ isRestored, service }: Server, eligible: nu
   const isUnconfirmed = (other: Server) =>
     other.isRestored || (other.kind === 'consul-long-ttl' && isFaultHidden(other));
   return isRestored && service.servers.filter(isUnconfirmed).length > eligible;
-}
-
-/** Exception: an instance of the backup has not reported yet, and may bring a competing claim. */
-export function awaitsRestoredInstance(truth: Truth, service: Service): boolean {
-  const isAbsent = (server: Server) =>
-    server.kind === 'consul-long-ttl' && (server.isRestored || isFaultHidden(server));
-  return truth.getPrimary(service).isRestored && service.servers.some(isAbsent);
 }
 
 /** Exception: the server has timed out, and is not among the suspects that are the last resort. */
@@ -108,7 +106,9 @@ function isSuspect(truth: Truth, server: Server): boolean {
   const isRecent = truth.nowMs() < sinceMs + server.service.settings.suspectTimeoutMs;
   const hadQuorum = sinceMs > truth.quorumChangedAtMs + SETTLE_MS;
   const isUndrained = truth.drains.isUndrainedSince(server, sinceMs - SETTLE_MS);
-  const isRegistered = !server.isLeaving && server.reuse === undefined && !awaitsFirstCheck(server);
+  // Any registration at its address and port ends a suspect.
+  const hasSuccessor = server.reuse !== undefined || server.sharedAtMs > sinceMs - SETTLE_MS;
+  const isRegistered = !server.isLeaving && !hasSuccessor && !awaitsFirstCheck(server);
   // A ZooKeeper session outlives its connection, but a closed connection never creates a suspect.
   const hasDisconnected = server.kind === 'zookeeper' && hasExited;
   return (

@@ -20,7 +20,7 @@ import { followsFailover } from './region-invariants.js';
 import { CALLER_HOSTS, type Region } from './scenario.js';
 import { serveConsul } from './system/consul.js';
 import type { System } from './system/system.js';
-import { getEndpoint, getName, type Service } from './truth/servers.js';
+import { getEndpoint, getName, type Server, type Service } from './truth/servers.js';
 
 /** The path is relative to the repository, which is the working directory of all test tools. */
 const ALERT_RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
@@ -172,9 +172,16 @@ function findUnreportedOutage(system: System, reports: Reports): string | undefi
     if (endpoints.some((endpoint) => truth.respond(endpoint, 'call') === 'ok')) continue;
     if (endpoints.length > 0 && (!observation.isComplete || service.servers.some(isFaultHidden)))
       continue;
+    // Without a record, nothing remains of a primary whose registration has ended.
+    const isForgotten = (server: Server) =>
+      caller.role === 'primary' &&
+      truth.getPrimary(service).record !== 'present' &&
+      !isEstablished(truth, server) &&
+      !truth.hasBeen(server, 'failing');
     const isWanted = service.servers.some(
       (server) =>
         !server.isLeaving &&
+        !isForgotten(server) &&
         server.role === (caller.role ?? server.role) &&
         hasBeenHealthy(truth, server),
     );

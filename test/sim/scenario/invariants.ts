@@ -1,10 +1,9 @@
 /**
- * The invariants that judge calls: A to D, and the part of E that concerns routing. Each rule
+ * The invariants that judge calls: A to D, J, and the part of E that concerns routing. Each rule
  * compares one observation of a caller with the ground truth. To add one, append it to `CALL_RULES`.
  */
 
 import {
-  awaitsRestoredInstance,
   awaitsSuccessor,
   hasExpiredAsCritical,
   hasNamesake,
@@ -17,6 +16,7 @@ import {
   wasHealthy,
 } from './exceptions.js';
 import type { CallerSpec } from './scenario.js';
+import { type Entry, hasEntryEnded, listHealthyEntries } from './truth/lease-registry.js';
 import {
   getEndpoint,
   getName,
@@ -26,11 +26,11 @@ import {
   type Service,
   TRAITS,
 } from './truth/servers.js';
-import { PROPAGATION_MS, SETTLE_MS } from './truth/timing.js';
+import { SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
 import type { Versions } from './truth/versions.js';
 
-export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F' | 'G' | 'H' | 'I';
+export type Invariant = 'A' | 'B' | 'C' | 'D' | 'E' | 'F' | 'G' | 'H' | 'I' | 'J';
 
 export interface Violation {
   readonly invariant: Invariant;
@@ -94,11 +94,12 @@ const CALL_RULES: readonly CallRule[] = [
   { invariant: 'C', rule: 'missing-instance', after: 'service', check: findMissingInstance },
   { invariant: 'C', rule: 'no-quorum', after: 'nothing', check: findLossWithoutQuorum },
   { invariant: 'D', rule: 'two-primaries', after: 'nothing', check: findSecondPrimary },
-  { invariant: 'D', rule: 'superseded', after: 'cluster', check: findSupersededPrimary },
   { invariant: 'D', rule: 'displaced', after: 'cluster', check: findDisplacedPrimary },
   { invariant: 'E', rule: 'drain-ignored', after: 'cluster', check: findDrainedTarget },
   { invariant: 'E', rule: 'fail-open', after: 'service', check: findClosedFailOpen },
   { invariant: 'E', rule: 'idle-version', after: 'cluster', check: findIdleTarget },
+  { invariant: 'J', rule: 'withheld-instance', after: 'service', check: findWithheldInstance },
+  { invariant: 'J', rule: 'withheld-role', after: 'service', check: findWithheldRole },
 ];
 
 export function checkObservation(truth: Truth, observation: Observation): Violation[] {
@@ -170,10 +171,11 @@ export function matchesTags({ version, role }: Server, caller: CallerSpec): bool
 function toCall(truth: Truth, observation: Observation): Call {
   const { caller, endpoints } = observation;
   const service = truth.getService(caller.service);
+  const primary = truth.getPrimary(service).server;
+  const mayBePrimary = (server: Server) =>
+    primary === undefined ? !mayBeDesignated(truth, service) : server === primary;
   const matches = (server: Server) =>
-    caller.role === 'primary'
-      ? server === truth.getPrimary(service).server
-      : matchesTags(server, caller);
+    matchesTags(server, caller) && (caller.role !== 'primary' || mayBePrimary(server));
   const candidates = service.servers.filter(
     (server) => matches(server) && isCandidate(truth, server),
   );
@@ -186,6 +188,14 @@ function toCall(truth: Truth, observation: Observation): Call {
     candidates,
     eligible: candidates.filter(isHealthy),
   };
+}
+
+/** Returns whether an operator's record or an owner's gain of the tag may hold the primary role back. */
+function mayBeDesignated(truth: Truth, service: Service): boolean {
+  const { record, challengers } = truth.getPrimary(service);
+  const mayHoldRole = (server: Server) =>
+    !hasEntryEnded(truth, server) && !(isListed(truth, server) && isCandidate(truth, server));
+  return record !== 'absent' || [...challengers].some(mayHoldRole);
 }
 
 function describeServer(server: Server): string {
@@ -247,10 +257,9 @@ function findOtherService({ truth, service, endpoints, targets }: Call): string 
 }
 
 function findLostService(call: Call): string | undefined {
-  const { truth, service, caller, endpoints } = call;
+  const { endpoints } = call;
   const [server] = call.eligible;
   if (endpoints.length > 0 || server === undefined) return undefined;
-  if (caller.role === 'primary' && awaitsRestoredInstance(truth, service)) return undefined;
   return `finds no instance, although ${describeServer(server)} responds`;
 }
 
@@ -307,20 +316,10 @@ function findSecondPrimary({ caller, targets }: Call): string | undefined {
   return `calls both ${getName(targets[0]!)} and ${getName(targets[1]!)}`;
 }
 
-function findSupersededPrimary({ truth, service, caller, targets }: Call): string | undefined {
-  if (caller.role !== 'primary') return undefined;
-  const { superseded } = truth.getPrimary(service);
-  const target = targets.find(
-    (server) =>
-      truth.nowMs() >= (superseded.get(server) ?? Number.POSITIVE_INFINITY) + PROPAGATION_MS,
-  );
-  return target && `calls ${describeServer(target)}, which was superseded`;
-}
-
 function findDisplacedPrimary({ truth, service, caller, targets }: Call): string | undefined {
-  const { server: primary, superseded } = truth.getPrimary(service);
+  const primary = truth.getPrimary(service).server;
   if (caller.role !== 'primary' || primary === undefined) return undefined;
-  const target = targets.find((server) => server !== primary && !superseded.has(server));
+  const target = targets.find((server) => server !== primary);
   return target && `calls ${describeServer(target)}, although ${getName(primary)} is the primary`;
 }
 
@@ -336,4 +335,33 @@ function findClosedFailOpen(call: Call): string | undefined {
     (other) => getPeriod(other).condition === 'gone' && wasHealthy(other),
   );
   return target && `calls ${describeServer(target)}, although ${getName(server)} responds`;
+}
+
+/**
+ * Returns the healthy entries of a plain lease registry that match the caller's filter, except those
+ * that a drain in force excludes.
+ */
+function listOwedEntries({ truth, service, caller }: Call): Entry[] {
+  const isOwed = (server: Server) =>
+    matchesTags(server, caller) && truth.drains.getServerState(server) === 'undrained';
+  return listHealthyEntries(truth, service).filter((entry) => entry.every(isOwed));
+}
+
+/** A weight of 0 and a version policy are settings, which exclude an instance beside another one. */
+function findWithheldInstance(call: Call): string | undefined {
+  const { caller, versions, targets, isComplete } = call;
+  if (caller.role === 'primary' || (targets.length > 0 && !isComplete)) return undefined;
+  const isExcluded = (server: Server) =>
+    targets.length > 0 && (server.weight === 0 || !versions.isIn(server, 'active'));
+  const entry = listOwedEntries(call).find(
+    (servers) => !servers.some((server) => targets.includes(server) || isExcluded(server)),
+  );
+  return entry && `does not find ${describeServer(entry[0]!)}, which a lease registry lists`;
+}
+
+function findWithheldRole(call: Call): string | undefined {
+  const { truth, service, caller, endpoints } = call;
+  if (caller.role !== 'primary' || endpoints.length > 0) return undefined;
+  const [entry] = mayBeDesignated(truth, service) ? [] : listOwedEntries(call);
+  return entry && `finds no primary, although a lease registry lists ${describeServer(entry[0]!)}`;
 }

@@ -84,6 +84,10 @@ export interface OperationArguments {
   /** All checks of the service fail or time out, while its servers still respond to calls. */
   dependency: { service: string; fault: 'failing' | 'slow'; forMs: number };
   tag: { server: string; role: Role };
+  /** Starts a running server a second time by mistake. */
+  'start-twice': { server: string };
+  /** Registers a running server under another service name too. */
+  'add-name': { server: string; forMs: number };
   reboot: { host: string; forMs: number };
   'stop-agent': { host: string; signal: 'TERM' | 'KILL'; forMs: number };
   /** Boots a copy of a host's disk at a new address. The copy is powered off after `forMs`. */

@@ -1,6 +1,6 @@
 /**
  * Runs a scenario: production members, agents, servers, callers and commands in virtual time,
- * beside a ground truth. It checks that calls reach a server that can respond (invariants A to I in
+ * beside a ground truth. It checks that calls reach a server that can respond (invariants A to J in
  * docs/internals/guarantees.md).
  */
 import '../../../src/client/registration/periodic-checks.js';

@@ -4,6 +4,7 @@
  */
 import { encodeBackupHeader, encodeRows } from '../../../src/codec/checkpoint.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
 import { asClusterId, asMemberId, asTerm } from '../../../src/model/id-types.js';
 import type { CheckpointRow } from '../../../src/model/raft-log.js';
 import { create, Driver, register } from '../state/driver.js';
@@ -36,7 +37,7 @@ export function createSampleState(): Driver {
 
 export async function* generateBackupBlocks(
   { tree, time }: Driver,
-  formatVersion = 1,
+  formatVersion = FIRST_VERSION,
 ): AsyncGenerator<Uint8Array> {
   const dirty = tree.takeDirty();
   const rows = dirty

@@ -1,10 +1,8 @@
 /** Drives the instances of the service `db` through the state machine, to test its primary. */
 import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { spec } from '../builders/instance.js';
 import { Driver, register, rev } from './driver.js';
 
@@ -75,20 +73,10 @@ export class PrimaryDriver extends Driver {
     return this.#run({ kind: 'resetPrimary', ...AUTHOR });
   }
 
-  setSinglePrimary(singlePrimary: 'on' | 'off'): this {
-    const data = encodeSettings({ ...NO_SETTINGS, fields: { singlePrimary } });
-    return this.#run({ kind: 'setSettings', ...AUTHOR, data, version: -1 });
-  }
-
   restore(): this {
     const revision = rev(this.tree.revision + 1);
     this.tree.applyRestore({ revision, term: asTerm(this.term), time: this.time });
     if (this.checksInvariants) this.tree.checkTree();
-    return this;
-  }
-
-  wait(ms: number): this {
-    this.time += ms;
     return this;
   }
 

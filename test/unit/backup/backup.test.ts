@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { verifyBackup, writeBackup } from '../../../src/backup/backup-file.js';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { redact } from '../../support/assertions/redact.js';
 import { createSampleState, generateBackupBlocks } from '../../support/builders/backup.js';
@@ -95,10 +95,13 @@ test.each([
   expect(redact(error.message, { folder: dir, length: intact.length })).toMatchSnapshot();
 });
 
-test('a backup of a newer cluster version is rejected with NEWER_VERSION', async () => {
-  const newer = join(dir, 'newer');
-  await writeBackup(newer, generateBackupBlocks(createSampleState(), MAX_SUPPORTED_VERSION + 1));
-  await expect(verifyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
+test.each([
+  [MAX_SUPPORTED_VERSION + 1, 'NEWER_VERSION'],
+  [FIRST_VERSION - 1, 'OLDER_VERSION'],
+])('a backup of cluster version %i is rejected with %s', async (version, code) => {
+  const file = join(dir, code);
+  await writeBackup(file, generateBackupBlocks(createSampleState(), version));
+  await expect(verifyBackup(file)).rejects.toMatchObject({ code });
 });
 
 test('a backup that fails midway leaves no partial file, and keeps an existing file at the same path', async () => {

@@ -291,7 +291,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     reason: '',
     changes: 'policy: p2c → random',
   },
-  'the cluster version': { table: 'version', version: 11, isAuto: false },
+  'the cluster version': { table: 'version', version: 12, isAuto: false },
   'a cluster version that rises by itself': { table: 'version', version: 12, isAuto: true },
   'a role': {
     table: 'rule',
@@ -399,16 +399,8 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   'a primary record': {
     table: 'primary',
     path: '/services/db',
-    record: {
-      primary: { id: 'vm-2-80', address: '10.0.0.2', port: 80 },
-      excluded: [{ id: 'vm-1-80', address: '10.0.0.1', port: 80, status: 'superseded' }],
-      isIncomplete: false,
-      isContested: false,
-      isUnconfirmed: true,
-      promotionRevision: toRevision(60),
-    },
+    id: 'vm-2-80',
   },
-  'the last restore': { table: 'restore', revision: toRevision(70), time: 1_790_000_000_000 },
   'the start of the epoch': { table: 'epochStart', time: 1_790_000_060_000 },
   'a lock session': {
     table: 'lockSession',
@@ -484,7 +476,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     guards: [],
     operations: [create('/a'), { kind: 'raise', path: '/a', version: 3, createCount: 70_000 }],
   },
-  'a raise of the cluster version': { kind: 'raiseVersion', version: 11 },
+  'a raise of the cluster version': { kind: 'raiseVersion', version: 12 },
   'an upgrade by an operator': {
     kind: 'upgrade',
     version: 12,

@@ -67,7 +67,7 @@ test('a call to a dead server is excused if nothing can reveal that it is dead',
   expect(check([a])).toEqual([]);
 });
 
-test('a call to the successor at an address violates B, if a check has failed in between', () => {
+test('a call to the successor at an address violates B, if the cluster can tell', () => {
   const { truth, a, add, change, check } = setUp();
   change(crash(a));
   add('billing', 'x', a.port).isRunning = true;
@@ -97,13 +97,16 @@ test('a version that awaits its rollout must get no calls until it is the last o
   change(crash(a));
   change(crash(b));
   expect(check([c])).toEqual([]);
-  expect(check([])).toEqual(['no-instance']);
+  expect(check([])).toEqual(['no-instance', 'withheld-instance']);
 });
 
-test('an empty or incomplete list of healthy servers violates C', () => {
+test('an empty or incomplete list of healthy servers violates C and J', () => {
   const { a, b, check } = setUp();
-  expect(check([])).toEqual(['no-instance']);
-  expect(check([a, b], {}, { isComplete: true })).toEqual(['missing-instance']);
+  expect(check([])).toEqual(['no-instance', 'withheld-instance']);
+  expect(check([a, b], {}, { isComplete: true })).toEqual([
+    'missing-instance',
+    'withheld-instance',
+  ]);
 });
 
 test('three servers that time out together must be served, but two need not', () => {
@@ -126,14 +129,29 @@ test('an empty list during a loss of the quorum violates C', () => {
   expect(check([], {}, { reachesQuorum: false })).toEqual(['no-quorum']);
 });
 
-test('two primaries, a superseded one and a displaced one violate D', () => {
+test('two primaries and a displaced one violate D', () => {
   const { truth, a, b, c, change, check } = setUp();
   for (const server of [a, b, c]) server.role = 'primary';
-  change(() => truth.getPrimary(a.service).replace(a, b, truth.nowMs()));
+  change(() => Object.assign(truth.getPrimary(a.service), { server: b }));
   const filter = { role: 'primary' } as const;
   expect(check([b], filter)).toEqual([]);
-  expect(check([a, b], filter)).toEqual(['two-primaries', 'superseded']);
+  expect(check([a, b], filter)).toEqual(['two-primaries', 'displaced']);
   expect(check([c], filter)).toEqual(['displaced']);
+});
+
+test('no primary beside a healthy claimant violates J, unless a gain or a record holds the role', () => {
+  const { truth, a, b, change, check } = setUp();
+  const [primary, filter] = [truth.getPrimary(a.service), { role: 'primary' } as const];
+  for (const server of [a, b]) server.role = 'primary';
+  change(crash(a));
+  expect(check([], filter)).toContain('withheld-role');
+  primary.record = 'present';
+  expect(check([], filter)).toEqual([]);
+  primary.record = 'absent';
+  primary.challengers.add(a);
+  expect(check([], filter)).toEqual([]);
+  a.acknowledged = 'deregistration';
+  expect(check([], filter)).toContain('withheld-role');
 });
 
 test('a call to a drained server violates A and E, until the drain expires', () => {

@@ -1,12 +1,9 @@
 /** Tests how the state machine decides the claims to a service's primary role. */
 import { describe, expect, test } from 'vitest';
-import { mayHavePrimaryTag } from '../../../src/codec/primary-record.js';
+import { mayHavePrimaryTag } from '../../../src/codec/primary-tag.js';
+import { asTerm } from '../../../src/model/id-types.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import {
-  EXCLUDED_CLAIMANTS_MAX,
-  PRIMARY_RECORDS_MAX,
-  RESTORE_CONTEST_MS,
-} from '../../../src/state/limits.js';
+import { PRIMARY_RECORDS_MAX } from '../../../src/state/limits.js';
 import { bytes, create, register, remove, rev, set } from '../../support/state/driver.js';
 import { expireCheck, managed, reload, report, ttlCheck } from '../../support/state/managed.js';
 import {
@@ -29,77 +26,66 @@ function registerManaged(id: string, fields: object, status: 'passing' | 'critic
 }
 
 const startPair = () => new PrimaryDriver().start('a', PRIMARY).start('b', REPLICA);
-const failOver = () => startPair().expire('a', 'unlisted').update('b', PRIMARY);
 
 // biome-ignore format: one case per line
 test.each<Case>([
-  ['a replica gains the tag', (db) => db.update('b', PRIMARY), 'a superseded, b current'],
-  ['a replica gains the valueless tag', (db) => db.update('b', { tags: { Primary: '' } }), 'a superseded, b current'],
+  ['a replica gains the tag', (db) => db.update('b', PRIMARY), 'a standby, b current'],
+  ['a replica gains the valueless tag', (db) => db.update('b', { tags: { Primary: '' } }), 'a standby, b current'],
   ['a replica has the valueless tag beside its role', (db) => db.update('b', { tags: { primary: '', role: 'replica' } }), 'a current'],
-  ['a replica that is DOWN gains the tag', (db) => db.update('b', DOWN), 'a superseded, b current'],
-  ['a replica replaces its registration with one that has the tag', (db) => db.registerAgain('b', PRIMARY), 'a superseded, b current'],
-  ['a replica restarts with the tag', (db) => db.start('b', PRIMARY), 'a current, b refused'],
-  ['it is demoted and restarts from its old configuration', (db) => db.update('a', REPLICA).update('b', PRIMARY).start('a', PRIMARY), 'a refused, b current'],
-  ['a clone of the replica takes over its id with the tag', (db) => db.start('b', at('c')), 'a current, b refused'],
-  ['a replica returns from a timeout with the tag', (db) => db.expire('b').start('b', PRIMARY), 'a current, b refused'],
-  ['an instance registers with the tag', (db) => db.start('c', PRIMARY), 'a current, c refused'],
-  ['an instance adds the tag as it starts', (db) => db.start('c', STARTING).update('c', PRIMARY), 'a current, c refused'],
-  ['it is drained and another registers', (db) => db.drain('a').start('c', PRIMARY), 'a current, c refused'],
-  ['it is STARTING and another registers', (db) => db.start('a', STARTING).start('c', PRIMARY).update('a', PRIMARY), 'a current, c refused'],
-  ['it is DOWN and another registers', (db) => db.update('a', DOWN).start('c', PRIMARY), 'a superseded, c current'],
-  ['it is DOWN under a drain and another registers', (db) => db.update('a', DOWN).drain('a').start('c', PRIMARY), 'a superseded, c current'],
-  ['it is a suspect and another registers', (db) => db.expire('a').start('c', DOWN), 'a superseded, c current'],
-  ['it is gone and another registers', (db) => db.stop('a').start('c', PRIMARY), 'c current'],
+  ['a replica that is DOWN gains the tag', (db) => db.update('b', DOWN), 'a standby, b current'],
+  ['a replica replaces its registration with one that has the tag', (db) => db.registerAgain('b', PRIMARY), 'a standby, b current'],
+  ['a replica restarts with the tag', (db) => db.start('b', PRIMARY), 'a current, b standby'],
+  ['it is demoted and restarts from its old configuration', (db) => db.update('a', REPLICA).update('b', PRIMARY).start('a', PRIMARY), 'a standby, b current'],
+  ['a clone of the replica takes over its id with the tag', (db) => db.start('b', at('c')), 'a current, b standby'],
+  ['a replica returns from a timeout with the tag', (db) => db.expire('b').start('b', PRIMARY), 'a current, b standby'],
+  ['an instance adds the tag as it starts', (db) => db.start('c', STARTING).update('c', PRIMARY), 'a current, c standby'],
+  ['a replica adds the tag while it is STARTING', (db) => db.update('b', { ...PRIMARY, ...STARTING }), 'a current, b standby'],
+  ['its successor starts', (db) => db.start('c', PRIMARY), 'a current, c standby'],
+  ['its successor starts, and it registers again', (db) => db.start('c', PRIMARY).registerAgain('a', PRIMARY), 'a current, c standby'],
+  ['its successor starts, and it stops', (db) => db.start('c', PRIMARY).stop('a'), 'c current'],
+  ['its successor starts, and it is drained', (db) => db.start('c', PRIMARY).drain('a'), 'a standby, c current'],
+  ['its successor starts, and it fails', (db) => db.start('c', PRIMARY).update('a', DOWN), 'a standby, c current'],
+  ['its successor starts, and it drops the tag', (db) => db.start('c', PRIMARY).update('a', REPLICA), 'c current'],
+  ['its successor starts, and it times out', (db) => db.start('c', PRIMARY).expire('a'), 'a standby, c current'],
+  ['it returns from a timeout beside its successor', (db) => db.expire('a').start('c', PRIMARY).start('a', PRIMARY), 'a standby, c current'],
+  ['it fails over and back', (db) => db.stop('a').start('c', PRIMARY).stop('c').start('a', PRIMARY), 'a current'],
+  ['it returns to an earlier address', (db) => db.stop('a').start('a', at('c')).stop('a').start('a', PRIMARY), 'a current'],
   ['it is listed again as a suspect', (db) => db.expire('a', 'unlisted').relist(), 'a current'],
-  ['it returns from a timeout', (db) => db.expire('a', 'unlisted').start('a', PRIMARY), 'a current'],
-  ['it changes its address', (db) => db.update('a', at('c')), 'a current'],
-  ['it restarts twice at a new address', (db) => db.stop('a').start('a', at('c')).stop('a').start('a', at('d')), 'a current'],
-  ['it restarts under a new id', (db) => db.start('c', at('a')), 'a current, c refused'],
-  ['it restarts under a new id, and the old one times out', (db) => db.start('c', at('a')).expire('a'), 'a superseded, c current'],
-  ['it restarts under a new id, and the old one is removed', (db) => db.start('c', at('a')).stop('a'), 'c current'],
-  ['it has a second id for a while', (db) => db.start('c', at('a')).stop('c'), 'a current'],
-  ['it has a second id and is replaced', (db) => db.start('c', at('a')).update('b', PRIMARY).stop('a').stop('b').start('c', at('a')), 'c superseded'],
-  ['a clone takes over its id', (db) => db.start('a', at('c')), 'a refused'],
-  ['it takes its id back from a clone', (db) => db.start('a', at('c')).start('a', PRIMARY), 'a current'],
-  ['a refused clone changes its address', (db) => db.start('a', at('c')).update('a', at('d')), 'a refused'],
-  ['it fails after a claim was refused', (db) => db.start('c', PRIMARY).stop('a').update('c', PRIMARY).start('c', PRIMARY), 'c refused'],
-  ['it drops the tag after a claim was refused', (db) => db.start('c', PRIMARY).update('a', REPLICA), 'c refused'],
-  ['a refused instance drops and gains the tag', (db) => db.start('c', PRIMARY).update('c', REPLICA).update('c', PRIMARY), 'a superseded, c current'],
-  ['a refused instance is promoted', (db) => db.start('c', PRIMARY).promote('c'), 'a superseded, c current'],
+  ['a standby drops and gains the tag', (db) => db.start('c', PRIMARY).update('c', REPLICA).update('c', PRIMARY), 'a standby, c current'],
+  ['a standby is promoted', (db) => db.start('c', PRIMARY).promote('c'), 'a superseded, c current'],
 ])('with the primary a, when %s', (_, run, claims) => {
   expect(run(startPair()).claims).toBe(claims);
 });
 
 // biome-ignore format: one case per line
-test.each<Case>([
-  ['is listed as a suspect', (db) => db.relist(), 'a superseded'],
-  ['returns unchanged', (db) => db.start('a', PRIMARY), 'a superseded'],
-  ['returns, times out and returns', (db) => db.start('a', PRIMARY).expire('a').start('a', PRIMARY), 'a superseded'],
-  ['returns at another address', (db) => db.start('a', at('c')), 'a superseded'],
-  ["returns at its successor's address", (db) => db.start('a', at('b')), 'a superseded'],
-  ['returns under another id', (db) => db.start('c', at('a')), 'c superseded'],
-  ['starts without the tag and then applies it', (db) => db.start('a', STARTING).update('a', PRIMARY), 'a superseded'],
-  ['returns after a replica has used its address', (db) => db.start('c', { ...REPLICA, address: 'a' }).stop('c').start('a', PRIMARY), 'a superseded'],
-  ['returns after a replica has used its id', (db) => db.start('a', { ...REPLICA, address: 'c' }).stop('a').start('a', PRIMARY), 'a superseded'],
-  ['has been seen as a replica', (db) => db.start('a', REPLICA).stop('a').start('a', PRIMARY), 'a current'],
-  ['is promoted', (db) => db.start('a', PRIMARY).promote('a'), 'a current'],
-  ['is the only claimant at a reset', (db) => db.start('a', PRIMARY).reset(), 'a current'],
-])('when the new primary is gone and the old one %s', (_, run, claims) => {
-  expect(run(failOver().stop('b')).claims).toBe(claims);
+test.each<[...Case, promoted: string]>([
+  ['runs', (db) => db, 'a standby, b current', 'a superseded, b current'],
+  ['is DOWN', (db) => db.update('b', DOWN), 'a standby, b current', 'a superseded, b current'],
+  ['is drained', (db) => db.drain('b'), 'a standby, b current', 'a superseded, b current'],
+  ['registers again', (db) => db.registerAgain('b', PRIMARY), 'a standby, b current', 'a superseded, b current'],
+  ['is a suspect', (db) => db.expire('b'), 'a current, b standby', 'a superseded, b current'],
+  ['has left', (db) => db.stop('b'), 'a current', 'a superseded'],
+  ['has restarted', (db) => db.start('b', PRIMARY), 'a current, b standby', 'a superseded, b current'],
+  ['has restarted under a new id', (db) => db.stop('b').start('c', at('b')), 'a current, c standby', 'a superseded, c superseded'],
+  ['has dropped the tag', (db) => db.update('b', REPLICA), 'a current', 'a superseded'],
+])('when the old primary has returned and the new one %s', (_, run, claims, promoted) => {
+  const failOver = (db: PrimaryDriver) =>
+    db.expire('a', 'unlisted').update('b', PRIMARY).start('a', PRIMARY);
+  expect(run(failOver(startPair())).claims).toBe(claims);
+  expect(run(failOver(startPair().promote('a'))).claims).toBe(promoted);
 });
 
-test('an old primary whose generated id changes with its port stays superseded', () => {
-  const db = new PrimaryDriver().start('h1-1', at('h1', 1));
-  db.stop('h1-1').start('h1-2', at('h1', 2)).stop('h1-2').start('h1-3', at('h1', 3));
-  expect(db.claims).toBe('h1-3 current');
-  db.stop('h1-3').start('h2-1', at('h2', 1)).stop('h2-1').start('h1-4', at('h1', 4));
-  expect(db.claims).toBe('h1-4 superseded');
+test('a hundred deploys leave the last instance as the primary, and no record', () => {
+  const db = new PrimaryDriver().start('s0', PRIMARY);
+  for (let i = 1; i <= 100; i++)
+    expect(db.start(`s${i}`, PRIMARY).stop(`s${i - 1}`).claims).toBe(`s${i} current`);
+  expect(db.tree.listPrimaryRecords()).toEqual([]);
 });
 
 test("the record outlives the service's node and a checkpoint", () => {
-  const db = failOver().stop('b');
+  const db = startPair().promote('a').stop('a').stop('b');
   expect(db.executeForCode(remove('/services/db'))).toBe('deleted');
-  expect(new PrimaryDriver(reload(db.tree)).start('a', PRIMARY).claims).toBe('a superseded');
+  expect(new PrimaryDriver(reload(db.tree)).start('b', PRIMARY).claims).toBe('b superseded');
 });
 
 test('one revision carries both sides of a failover, and each event has its annotation', () => {
@@ -109,7 +95,7 @@ test('one revision carries both sides of a failover, and each event has its anno
     events.map(({ type, path, extension }) => [type, path, extension?.health.annotations?.primary]),
   ).toEqual([
     ['changed', '/services/db/b', 'current'],
-    ['healthChanged', '/services/db/a', 'superseded'],
+    ['healthChanged', '/services/db/a', 'standby'],
   ]);
 });
 
@@ -120,10 +106,10 @@ test('a transaction that creates an instance and then adds the tag is a registra
     { ...set('/services/db/c'), data: encodeServer('c', PRIMARY) },
   ];
   db.execute({ kind: 'transact', guards: [], operations });
-  expect(db.claims).toBe('a current, c refused');
+  expect(db.claims).toBe('a current, c standby');
 });
 
-test('a managed instance gains the tag by registering again, and a critical check makes it replaceable', () => {
+test('a managed instance gains the tag by registering again, and keeps the role while its check is critical', () => {
   const db = new PrimaryDriver();
   const put = (id: string, fields: object, status: 'passing' | 'critical' = 'passing') => {
     db.execute(registerManaged(id, fields, status));
@@ -131,9 +117,9 @@ test('a managed instance gains the tag by registering again, and a critical chec
   };
   put('a', PRIMARY);
   put('b', REPLICA, 'critical');
-  expect(put('b', PRIMARY)).toBe('a superseded, b current');
-  expect(put('a', PRIMARY)).toBe('a superseded, b current');
-  expect(put('c', PRIMARY)).toBe('a superseded, b superseded, c current');
+  expect(put('b', PRIMARY)).toBe('a standby, b current');
+  expect(put('a', PRIMARY)).toBe('a standby, b current');
+  expect(put('c', PRIMARY)).toBe('a standby, b current, c standby');
 });
 
 test('a managed replica that returns with the tag after its TTL has expired does not gain it', () => {
@@ -144,15 +130,15 @@ test('a managed replica that returns with the tag after its TTL has expired does
   put('b', PRIMARY);
   db.execute(expireCheck(db, 'c'));
   put('a', PRIMARY);
-  expect(db.tree.get('/services/web/a')!.extension!.health.annotations?.primary).toBe('refused');
+  expect(db.tree.get('/services/web/a')!.extension!.health.annotations?.primary).toBe('standby');
 });
 
-test('the second id of a managed primary takes the role once the first is critical', () => {
+test('a healthy claimant takes the role once the first is critical', () => {
   const db = new PrimaryDriver();
   db.execute(registerManaged('a', PRIMARY));
   db.execute(registerManaged('c', at('a')));
   db.execute({ ...report('ttl', 'critical'), service: 'db' });
-  expect(db.claims).toBe('a superseded, c current');
+  expect(db.claims).toBe('a standby, c current');
 });
 
 test('a primary that is served only because its service fails open is replaceable', () => {
@@ -161,9 +147,8 @@ test('a primary that is served only because its service fails open is replaceabl
   db.execute({ kind: 'setSettings', ...AUTHOR, data, version: -1 });
   db.execute(registerManaged('a', PRIMARY, 'critical'));
   expect(db.instances).toMatchObject([{ state: 'UP', annotations: { primary: 'current' } }]);
-  db.execute(registerManaged('b', PRIMARY, 'critical'));
-  expect(db.instances).toMatchObject([{ state: 'UP' }, { state: 'UP' }]);
-  expect(db.claims).toBe('a superseded, b current');
+  db.execute(registerManaged('b', PRIMARY));
+  expect(db.claims).toBe('a standby, b current');
 });
 
 test.each([
@@ -174,7 +159,7 @@ test.each([
 ])('the tags %s are a claim', (tags) => {
   const db = startPair();
   db.execute(set('/services/db/b', `{"address":"b","port":1,"tags":${tags}}`));
-  expect(db.claims).toBe('a superseded, b current');
+  expect(db.claims).toBe('a standby, b current');
 });
 
 test('the byte search finds every spelling of the tag at every offset', () => {
@@ -204,145 +189,81 @@ test('an address that is not valid Unicode has the same status after a checkpoin
   expect(db.claims).toBe('a current');
 });
 
-test('the claim of a node whose name is longer than any id can be loaded from a checkpoint', () => {
-  const db = new PrimaryDriver().start('b', REPLICA);
-  db.execute(create(`/services/db/${'a'.repeat(1_100)}`, { data: encodeServer('a', PRIMARY) }));
+test('the record of a node whose name is longer than any id can be loaded from a checkpoint', () => {
+  const db = new PrimaryDriver().start('b', PRIMARY).promote('b');
+  const path = `/services/db/${'a'.repeat(1_100)}`;
+  db.execute(create(path, { data: encodeServer('a', REPLICA) }));
+  db.execute({ ...set(path), data: encodeServer('a', PRIMARY) });
+  expect(db.claims).toContain('b superseded');
   expect(reload(db.tree).digest()).toBe(db.tree.digest());
 });
 
 describe('after a restore', () => {
   // biome-ignore format: one case per line
-  test.each<Case>([
-    ['no instance has returned', (db) => db, 'a unconfirmed'],
-    ['only the replica has returned', (db) => db.start('b', REPLICA), 'a unconfirmed'],
-    ['only the primary has returned', (db) => db.start('a', PRIMARY), 'a unconfirmed'],
-    ['both have returned', (db) => db.start('a', PRIMARY).start('b', REPLICA), 'a current'],
-    ['the replica has expired', (db) => db.start('a', PRIMARY).stop('b'), 'a current'],
-    ['the replica returns with the tag first', (db) => db.start('b', PRIMARY).start('a', PRIMARY), 'a refused, b refused'],
-    ['the replica returns with the tag last', (db) => db.start('a', PRIMARY).start('b', PRIMARY), 'a refused, b refused'],
-    ['a claim arrives late', (db) => db.start('a', PRIMARY).stop('b').start('b', PRIMARY), 'a refused, b refused'],
-    ['a third claim follows two', (db) => db.start('b', PRIMARY).start('c', PRIMARY), 'a refused, b refused, c refused'],
-    ['one of two claims is promoted', (db) => db.start('b', PRIMARY).promote('b').start('a', PRIMARY), 'a refused, b current'],
-    ['the restored primary is promoted', (db) => db.promote('a').start('b', PRIMARY), 'a current, b refused'],
-    ['a claim arrives a day later', (db) => db.start('a', PRIMARY).stop('b').wait(RESTORE_CONTEST_MS).start('b', PRIMARY), 'a current, b refused'],
-  ])('when %s', (_, run, claims) => {
+  test.each<[...Case, promoted: string]>([
+    ['no instance has returned', (db) => db, 'a current', 'a superseded'],
+    ['the primary has returned', (db) => db.start('a', PRIMARY), 'a current', 'a superseded'],
+    ['the replica has returned with the tag', (db) => db.start('b', PRIMARY), 'a standby, b current', 'a superseded, b superseded'],
+    ['the replica gains the tag', (db) => db.start('b', REPLICA).update('b', PRIMARY), 'a standby, b current', 'a superseded, b current'],
+    ['the primary is promoted', (db) => db.promote('a').start('b', PRIMARY), 'a current, b superseded', 'a current, b superseded'],
+  ])('when %s', (_, run, claims, promoted) => {
     expect(run(startPair().restore()).claims).toBe(claims);
+    expect(run(startPair().promote('a').restore()).claims).toBe(promoted);
   });
 
-  test('two claims compete in a service that the backup does not have', () => {
-    const db = new PrimaryDriver().restore().start('a', PRIMARY);
-    expect(db.claims).toBe('a current');
-    expect(db.start('b', PRIMARY).claims).toBe('a refused, b refused');
-  });
-
-  test('a passing check does not confirm a managed primary, but its registration does', () => {
+  test('a gain from the backup counts only once its instance has responded', () => {
     const db = new PrimaryDriver();
-    db.execute(registerManaged('a', PRIMARY));
-    db.restore().execute({ ...report('ttl', 'passing'), service: 'db' });
-    expect([db.instances[0]!.suspect, db.claims]).toEqual([undefined, 'a unconfirmed']);
-    db.execute(registerManaged('a', PRIMARY));
-    expect(db.claims).toBe('a current');
-  });
-
-  test('a static primary needs a promotion, and a static claim competes with it', () => {
-    const db = new PrimaryDriver();
-    const add = (id: string) =>
-      db.execute(register('db', id, { data: encodeServer(id, PRIMARY), isStatic: true }));
-    add('a');
-    expect(db.restore().claims).toBe('a unconfirmed');
-    db.promote('a');
-    add('b');
-    expect(db.restore().claims).toBe('a refused, b refused');
+    for (const fields of [REPLICA, PRIMARY]) db.execute(registerManaged('a', fields));
+    expect(db.restore().start('b', PRIMARY).claims).toBe('a standby, b current');
+    db.execute({ ...report('ttl', 'passing'), service: 'db' });
+    expect(db.claims).toBe('a current, b standby');
   });
 });
 
-describe('the setting singlePrimary', () => {
-  // biome-ignore format: one case per line
-  test.each<Case>([
-    ['nothing has changed', (db) => db, 'a current'],
-    ['a second instance has the tag', (db) => db.update('b', PRIMARY), 'a refused, b refused'],
-    ['the tag has moved', (db) => db.update('a', REPLICA).update('b', PRIMARY), 'b current'],
-    ['no instance has the tag', (db) => db.stop('a'), ''],
-  ])('removes the annotations, and decides again if %s', (_, run, claims) => {
-    const db = run(startPair().setSinglePrimary('off'));
-    expect(db.claims).toBe('');
-    expect(db.setSinglePrimary('on').claims).toBe(claims);
-  });
-
-  test('does not make the cluster forget a superseded instance', () => {
-    const db = failOver().start('a', PRIMARY).setSinglePrimary('off').setSinglePrimary('on');
-    expect(db.claims).toBe('a superseded, b current');
-  });
-
-  test('does not keep a primary that was absent when it was turned on', () => {
-    const db = startPair().setSinglePrimary('off').stop('a').setSinglePrimary('on');
-    expect(db.start('a', PRIMARY).claims).toBe('a refused');
-  });
+test('a recovery empties the recorded ID', () => {
+  const { tree } = startPair().promote('a');
+  const change = { action: 'recover', subject: '', actor: '', reason: '' } as const;
+  const context = { revision: rev(1_000), term: asTerm(1), time: 0 };
+  tree.reconfigure({ voters: [], learners: [], change }, context);
+  expect(new PrimaryDriver(reload(tree)).claims).toBe('a superseded');
+  expect(tree.listPrimaryRecords()).toEqual(['/services/db']);
 });
 
 describe('operator commands', () => {
-  test('promote rejects an absent instance, one without the tag, and a sharded service', () => {
+  test('promote rejects an absent instance and one without the tag', () => {
     const db = startPair();
     const promote = (id: string) => db.executeForCode({ kind: 'promote', ...AUTHOR, id });
-    expect([promote('c'), promote('b'), promote('a')]).toEqual([
-      'NO_NODE',
-      'INVALID_ARGUMENT',
-      'done',
-    ]);
-    db.setSinglePrimary('off');
-    expect(promote('a')).toBe('INVALID_ARGUMENT');
+    expect(['c', 'b', 'a'].map(promote)).toEqual(['NO_NODE', 'INVALID_ARGUMENT', 'done']);
   });
 
-  test('a reset with two claims leaves no primary, and one without claims leaves no record', () => {
-    const db = startPair().update('b', PRIMARY).reset();
-    expect(db.claims).toBe('a refused, b refused');
-    db.stop('a').stop('b').reset();
+  test('a reset lets the claims decide, and needs a record', () => {
+    const db = startPair().start('c', PRIMARY).promote('c').reset();
+    expect(db.claims).toBe('a current, c standby');
     expect(db.executeForCode({ kind: 'resetPrimary', ...AUTHOR })).toBe('NO_NODE');
   });
 
   test('each namespace has its own record, which is removed with it', () => {
     const db = startPair();
-    const namespace = { name: 'team', actor: '', reason: '' };
-    const data = encodeServer('c', PRIMARY);
+    const [namespace, sender] = [{ name: 'team', actor: '', reason: '' }, { namespace: 'team' }];
     db.execute({ kind: 'createNamespace', ...namespace });
-    db.execute(register('db', 'c', { data, isStatic: true }), { namespace: 'team' });
-    const { extension } = db.tree.get(`${toNamespaceRoot('team')}/services/db/c`)!;
-    expect([db.claims, extension?.health.annotations?.primary]).toEqual(['a current', 'current']);
-    // The invariants include that no record outlives its namespace.
-    expect(db.executeForCode({ kind: 'removeNamespace', ...namespace, recursive: true })).toBe(
-      'done',
-    );
-  });
-});
-
-describe('limits', () => {
-  test('a record that has dropped a superseded instance accepts no claim by registration', () => {
-    const db = new PrimaryDriver();
-    db.checksInvariants = false;
-    for (let i = 0; i <= EXCLUDED_CLAIMANTS_MAX + 1; i++) db.start(`s${i}`, PRIMARY).stop(`s${i}`);
-    db.checksInvariants = true;
-    expect(db.start('s0', PRIMARY).claims).toBe('s0 refused');
-    expect(db.start('b', REPLICA).update('b', PRIMARY).claims).toBe('b current, s0 refused');
+    db.execute(register('db', 'c', { data: encodeServer('c', PRIMARY), isStatic: true }), sender);
+    db.execute({ kind: 'promote', ...AUTHOR, id: 'c' }, sender);
+    expect(db.claims).toBe('a current');
+    expect(db.tree.listPrimaryRecords()).toEqual([`${toNamespaceRoot('team')}/services/db`]);
+    db.execute({ kind: 'removeNamespace', ...namespace, recursive: true });
+    expect(db.tree.listPrimaryRecords()).toEqual([]);
   });
 
-  test('a server that restarts at ever new addresses stays the primary, and displaces no other entry', () => {
-    const db = failOver();
-    db.checksInvariants = false;
-    for (let i = 0; i <= EXCLUDED_CLAIMANTS_MAX + 1; i++) db.stop('b').start('b', at(`ip${i}`));
-    db.checksInvariants = true;
-    expect(db.claims).toBe('b current');
-    expect(db.stop('b').start('a', PRIMARY).claims).toBe('a superseded');
-  });
-
-  test('a service for whose record the table has no capacity has no primary', () => {
+  test('promote is rejected while the table of records is full, and the claim still holds', () => {
     const db = new PrimaryDriver();
     db.checksInvariants = false;
     const data = encodeServer('a', PRIMARY);
-    for (let i = 0; i < PRIMARY_RECORDS_MAX; i++)
+    for (let i = 0; i < PRIMARY_RECORDS_MAX; i++) {
       db.execute(register(`s${i}`, 'a', { data, isStatic: true }));
-    expect(db.start('a', PRIMARY).claims).toBe('a refused');
+      db.execute({ kind: 'promote', ...AUTHOR, service: `s${i}`, id: 'a' });
+    }
+    expect(db.start('a', PRIMARY).claims).toBe('a current');
     expect(() => db.promote('a')).toThrow('TOO_LARGE');
-    db.execute({ kind: 'deregister', ...AUTHOR, service: 's0', id: 'a', incarnation: rev(0) });
     db.execute({ kind: 'resetPrimary', ...AUTHOR, service: 's0' });
     expect(db.promote('a').claims).toBe('a current');
   });

@@ -23,7 +23,7 @@ const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),
   clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
   initialConfiguration: INITIAL_MEMBERS,
-  version: 10,
+  version: 11,
   boot: 1,
 };
 
@@ -38,18 +38,21 @@ describe('the member identity file', () => {
     expect(await readIdentity(disk)).toEqual(IDENTITY);
   });
 
-  it('a pre-release identity file is rejected with OLDER_VERSION and left unchanged', async () => {
-    const disk = new MemoryDisk();
-    await writeIdentity(disk, IDENTITY);
-    const stored = await readStoredJson(disk, 'identity.json');
-    await writeStoredJson(disk, 'identity.json', {
-      ...('value' in stored && (stored.value as object)),
-      version: undefined,
-    });
-    const before = disk.contents('identity.json').slice();
-    await expect(readIdentity(disk)).rejects.toMatchObject({ code: 'OLDER_VERSION' });
-    expect(disk.contents('identity.json')).toEqual(before);
-  });
+  it.each([undefined, 10])(
+    'a pre-release identity file of version %s is rejected with OLDER_VERSION and left unchanged',
+    async (version) => {
+      const disk = new MemoryDisk();
+      await writeIdentity(disk, IDENTITY);
+      const stored = await readStoredJson(disk, 'identity.json');
+      await writeStoredJson(disk, 'identity.json', {
+        ...('value' in stored && (stored.value as object)),
+        version,
+      });
+      const before = disk.contents('identity.json').slice();
+      await expect(readIdentity(disk)).rejects.toMatchObject({ code: 'OLDER_VERSION' });
+      expect(disk.contents('identity.json')).toEqual(before);
+    },
+  );
 
   it('a new member ID consists of 64 random bits', () => {
     expect(generateMemberId({ below: (bound) => bound - 1 })).toBe('f'.repeat(16));

@@ -97,11 +97,9 @@ export class SuspectHistory {
       path: instance.path,
       side: split && getSide(instance, split),
     });
-    // A removed instance is never served. `CheckExpiryChecker` checks its return.
     const remembered = this.#tree.members.suspects(service);
-    const suspects = remembered.flatMap((suspect) => {
+    const suspects = remembered.map((suspect) => {
       const { revision, source, timeoutMs, data } = suspect.row;
-      if (source === 'removed') return [];
       if (revision === commit.revision) this.#timeoutCommits.set(revision, commit);
       const timeoutCommit = this.#timeoutCommits.get(revision)!;
       const { isListed, state } = suspect;

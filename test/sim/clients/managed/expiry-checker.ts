@@ -4,6 +4,7 @@
  */
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import type { TreeEvent } from '../../../../src/model/event.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
 import type { AppliedEntry } from '../../checkers/history.js';
 import { TRUTH_TAP } from '../../checkers/steps.js';
 import { RATE_ERROR } from '../../clock.js';
@@ -81,7 +82,8 @@ export class CheckExpiryChecker implements StepCheck {
   }
 
   #checkRemoval(record: ServerRecord, removal: Change, earlier: readonly Change[]): void {
-    const { path, deregisterAfterMs, leavingMs = Infinity } = record;
+    const { path, leavingMs = Infinity } = record;
+    const deregisterAfterMs = getDeregisterAfterMs(record, removal);
     const { problem, world } = this.#cluster;
     if (removal.action !== 'deregister') {
       if (leavingMs > removal.atMs)
@@ -108,18 +110,14 @@ export class CheckExpiryChecker implements StepCheck {
   }
 
   #checkPresence({ path, acknowledged, leftMs }: ServerRecord, changes: readonly Change[]): void {
-    const { problem, world } = this.#cluster;
+    const { problem } = this.#cluster;
     const last = changes.at(-1);
     if (acknowledged.length > 0 && changes.length === 0)
       problem(`C1: the acknowledged registration of ${path} is not in the log`);
     if (leftMs !== undefined && (last?.type !== 'deleted' || last.atMs > leftMs))
       problem(`HC6: ${path} is still registered after its deregistration was acknowledged`);
-    for (const removal of changes.filter(
-      (change) => change.type === 'deleted' && change !== last,
-    )) {
-      if (removal.action === 'deregister' && removal.isTimedOut) world.count('checks: returns');
-      else problem(`HC6: ${path} came back after it was deregistered`);
-    }
+    if (changes.some((change) => change.type === 'deleted' && change !== last))
+      problem(`HC6: ${path} came back after it was deregistered`);
   }
 
   /** Checks the time from the server's last report until its check timed out. */
@@ -143,15 +141,20 @@ export class CheckExpiryChecker implements StepCheck {
   }
 
   #checkTimelyDeregistration(record: ServerRecord, changes: readonly Change[], stableMs: number) {
-    const { path, deregisterAfterMs } = record;
+    const { path } = record;
     const last = changes.at(-1);
-    if (deregisterAfterMs === 0 || last === undefined || last.type === 'deleted') return;
-    if (!last.isCritical || last.isServedAsSuspect) return;
+    if (last === undefined || last.type === 'deleted') return;
+    const deregisterAfterMs = getDeregisterAfterMs(record, last);
+    if (deregisterAfterMs === 0 || !last.isCritical || last.isServedAsSuspect) return;
     const criticalSinceMs = Math.max(stableMs, findCriticalSince(changes)!);
     const dueMs = Math.max(criticalSinceMs + withClockDrift(deregisterAfterMs), last.atMs);
     if (this.#cluster.world.nowMs() > dueMs + SLACK_MS)
       this.#cluster.problem(`HC4: ${path} stays critical for longer than ${deregisterAfterMs} ms`);
   }
+}
+
+function getDeregisterAfterMs({ deregisterAfterMs }: ServerRecord, { isTimedOut }: Change): number {
+  return deregisterAfterMs + (deregisterAfterMs > 0 && isTimedOut ? SUSPECT_TIMEOUT_MS_DEFAULT : 0);
 }
 
 function toChange(event: TreeEvent, entry: AppliedEntry): Change {

@@ -66,7 +66,7 @@ export class ManagedServer implements SimProgram {
     };
   }
 
-  /** Registers only once, so that only the return after a timeout may add the instance again. */
+  /** Registers only once, so that nothing may add the instance again. */
   start(): void {
     const { cluster, random } = this.#deps;
     const { ttlMs, deregisterAfterMs, acknowledged } = this.record;

@@ -1,10 +1,10 @@
 /** The operations on members, routes and backups. */
 import { isRollcallError } from '../../../../src/model/errors.js';
+import type { Settings } from '../scenario.js';
 import { restore, takeBackup } from '../system/backups.js';
 import type { System } from '../system/system.js';
 import { updateWanRoutes } from '../system/wan.js';
-import { getPeriod, type Service } from '../truth/servers.js';
-import { RESTORE_SETTLE_MS } from '../truth/timing.js';
+import type { Service } from '../truth/servers.js';
 import type { Truth } from '../truth/truth.js';
 import { type Definitions, formatSeconds } from './definition.js';
 
@@ -101,8 +101,8 @@ async function backUp(system: System): Promise<void> {
   const { startedCount } = operator;
   const savedTokens = [...tokens];
   const restoreDrains = truth.drains.backUp();
-  const serviceBackups = new Map(
-    [...truth.services.values()].map((service) => [service, backUpService(truth, service)]),
+  const savedSettings = new Map(
+    [...truth.services.values()].map((service) => [service, service.settings]),
   );
   const blocks = await takeBackup(member);
   if (operator.startedCount !== startedCount || !versions.every(({ isSettled }) => isSettled))
@@ -122,29 +122,14 @@ async function backUp(system: System): Promise<void> {
     truth.isAwaitingRestore = false;
     changeCluster(system);
     for (const service of truth.services.values())
-      restoreService(system, service, serviceBackups.get(service));
+      restoreService(truth, service, savedSettings.get(service));
     for (const registrant of system.registrants.values()) registrant.repeat?.();
   };
 }
 
-function backUpService(truth: Truth, service: Service) {
-  const primary = truth.getPrimary(service);
-  const superseded = new Map(primary.superseded);
-  return {
-    settings: service.settings,
-    primary: primary.server,
-    superseded,
-    hasRivals: primary.rivals.length > 0,
-  };
-}
-
-function restoreService(
-  { truth, world }: System,
-  service: Service,
-  backup: ReturnType<typeof backUpService> | undefined,
-): void {
+function restoreService(truth: Truth, service: Service, settings: Settings | undefined): void {
   const { suspectTimeoutMs } = service.settings;
-  service.settings = { minimumHealthy: 0, failOpen: false, ...backup?.settings, suspectTimeoutMs };
+  service.settings = { minimumHealthy: 0, failOpen: false, ...settings, suspectTimeoutMs };
   for (const server of service.servers) {
     server.reuse &&= 'unnoticed';
     server.isRestored =
@@ -154,25 +139,6 @@ function restoreService(
   }
   truth.changeService(service);
   const primary = truth.getPrimary(service);
-  const { server: current, superseded } = primary;
-  primary.isRestored = true;
-  if (
-    current === backup?.primary &&
-    !backup?.hasRivals &&
-    superseded.size + primary.rivals.length === 0
-  )
-    return;
-  // The backup lacks the later failovers. Only the claim of the current primary can reveal them.
-  const forgotten = [...superseded].filter(
-    ([server, atMs]) => backup?.superseded.get(server) !== atMs,
-  );
-  for (const [server] of forgotten) superseded.delete(server);
-  const isLatest = primary.beginChange();
-  const period = current && getPeriod(current);
-  world.schedule(RESTORE_SETTLE_MS, () => {
-    if (!isLatest() || period?.condition !== 'passing' || getPeriod(current!) !== period) return;
-    if (current!.role !== 'primary' || current!.isLeaving) return;
-    for (const [server, atMs] of forgotten)
-      if (server.roleChangedAtMs < atMs) superseded.set(server, atMs);
-  });
+  primary.beginChange();
+  if (primary.record === 'present') primary.record = 'possible';
 }

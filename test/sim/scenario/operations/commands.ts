@@ -158,18 +158,18 @@ async function runPromote(system: System, { server: name }: Operation<'promote'>
   const server = truth.findServer(name);
   if (server?.role !== 'primary' || !isEstablished(truth, server)) return;
   const primary = truth.getPrimary(server.service);
-  const { server: predecessor } = primary;
   const isUncontested = challenge(truth, server);
   const isLatest = primary.beginChange();
-  primary.superseded.delete(server);
+  if (primary.record === 'absent') primary.record = 'possible';
   truth.changeService(server.service);
   const result = await system.operator.run(`promote ${getCatalogName(server)} --reason test`);
   reportIfInvalid(system, result);
   // Polling callers follow a little later.
   await system.sleep(PROPAGATION_MS);
   const isUndisturbed = truth.hasBeen(server, 'passing') && isRegistered(truth, server);
-  if (result.outcome === 'ok' && isUncontested && isLatest() && isUndisturbed)
-    primary.replace(predecessor, server, truth.nowMs());
+  if (result.outcome !== 'ok' || !isUncontested || !isLatest() || !isUndisturbed) return;
+  primary.record = 'present';
+  primary.server = server;
 }
 
 function toFlags({
@@ -227,7 +227,6 @@ async function runRotate(system: System, { token, leaked }: Operation<'rotate'>)
   for (const server of truth.servers) {
     if (token !== (server.kind === 'agent-file' ? AGENT_TOKEN : server.service.name)) continue;
     if (isRevoked) server.history = server.history.slice(-1);
-    if (isRevoked && server.kind === 'agent-file') server.reuse &&= 'unnoticed';
     system.registrants.get(server)!.repeat?.();
   }
   truth.clusterChanges--;

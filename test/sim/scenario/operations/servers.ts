@@ -1,21 +1,34 @@
 /** The operations on servers and their callers. */
 
-import { hasBeenHealthy } from '../exceptions.js';
 import { describeCaller, isListed } from '../invariants.js';
-import { getServiceName, type ServerSpec } from '../scenario.js';
+import { getServiceName, type Kind, type ServerSpec } from '../scenario.js';
 import { startCaller } from '../system/callers.js';
+import { Program } from '../system/program.js';
 import { createRegistrant } from '../system/registrants.js';
-import type { System } from '../system/system.js';
-import { getEndpoint, getPeriod, type Server, TRAITS } from '../truth/servers.js';
-import { NOTICE_MS } from '../truth/timing.js';
-import { claimByRegistering, claimByTag, isEstablished } from './claims.js';
+import { getFields } from '../system/session-registrants.js';
+import { ADMIN_TOKEN, type System } from '../system/system.js';
+import { getEndpoint, getName, getPeriod, type Server, TRAITS } from '../truth/servers.js';
+import { NOTICE_MS, TIMEOUT_MS } from '../truth/timing.js';
+import { claimByTag, isEstablished } from './claims.js';
 import { type Definitions, formatSeconds } from './definition.js';
 
 /** How long a server goes on responding after it has begun to deregister. */
 const SHUTDOWN_MS = 1_500;
+const FAILED_START_MS = 1_000;
+const POLL_MS = 250;
+const HOLDING_KINDS: readonly Kind[] = ['session', 'session-check', 'stream', 'ttl', 'agent-file'];
 
 export const SERVER_OPERATIONS: Definitions<
-  'start' | 'call' | 'stop' | 'crash' | 'hang' | 'fail' | 'dependency' | 'tag'
+  | 'start'
+  | 'call'
+  | 'stop'
+  | 'crash'
+  | 'hang'
+  | 'fail'
+  | 'dependency'
+  | 'tag'
+  | 'start-twice'
+  | 'add-name'
 > = {
   start: {
     describe: ({ server, host, port, kind, version, weight, role, defect }) =>
@@ -85,6 +98,31 @@ export const SERVER_OPERATIONS: Definitions<
       system.truth.changeService(service);
     },
   },
+  'start-twice': {
+    describe: ({ server }) => `a second process registers as ${server}, fails to bind, and exits`,
+    async run(system, { server: name }) {
+      const { truth } = system;
+      const server = truth.findServer(name);
+      // Without a process that holds the registration, the last write wins in any registry.
+      if (!server?.isRunning || !HOLDING_KINDS.includes(server.kind)) return;
+      const interrupt = (): void => {
+        server.history = [{ ...getPeriod(server), sinceMs: truth.nowMs() }];
+        truth.getPrimary(server.service).interrupt(server);
+      };
+      interrupt();
+      await runBeside(system, server, { state: 'STARTING' }, FAILED_START_MS);
+      interrupt();
+    },
+  },
+  'add-name': {
+    describe: ({ server, forMs }) =>
+      `${server} is also registered under a second name for ${formatSeconds(forMs)}`,
+    async run(system, { server: name, forMs }) {
+      const server = system.truth.findServer(name);
+      if (server?.isRunning)
+        await runBeside(system, server, { service: `${server.service.name}-v2` }, forMs);
+    },
+  },
   tag: {
     describe: ({ server, role }) => `${server} changes its tag to role=${role}`,
     run(system, { server: name, role }) {
@@ -95,9 +133,8 @@ export const SERVER_OPERATIONS: Definitions<
       const wasEstablished = isEstablished(truth, server);
       server.role = role;
       server.roleChangedAtMs = truth.nowMs();
-      primary.superseded.delete(server);
       if (role === 'primary') claimByTag(system, server, wasEstablished);
-      else if (primary.server === server) primary.beginChange();
+      else primary.interrupt(server);
       truth.changeService(server.service);
       system.registrants.get(server)!.retag();
     },
@@ -115,12 +152,11 @@ export function addServer(system: System, spec: ServerSpec): void {
   );
   if (!host.isUp || isTaken) return;
   for (const other of earlier)
-    other.reuse = isReuseNoticed(system, other, spec) ? 'noticed' : 'unnoticed';
+    other.reuse = isReuseNoticed(system, other) ? 'noticed' : 'unnoticed';
   const id = spec.server.split('/')[1]!;
   const server = truth.addServer({ service, id, host, port, kind, version, weight, role, defect });
   system.registrants.set(server, createRegistrant(system, server));
   startProcess(system, server);
-  if (role === 'primary') claimByRegistering(system, server);
   if (earlier.length === 0) return;
   system.world.count(`addresses reused, ${earlier.at(-1)!.reuse}`);
   // Only the new server's registration tells the cluster that the address has changed hands.
@@ -137,16 +173,45 @@ export function addServer(system: System, spec: ServerSpec): void {
   system.world.schedule(SHUTDOWN_MS, excuse);
 }
 
-/** Returns whether the cluster has seen the server pass and then fail, or has no use for either. */
-function isReuseNoticed({ truth }: System, server: Server, successor: ServerSpec): boolean {
+/** Returns whether the server's registration ends or fails. A probe passes on the successor. */
+function isReuseNoticed({ truth }: System, server: Server): boolean {
   const { reporter, isProbed } = TRAITS[server.kind];
   if (server.reuse === 'unnoticed' || !truth.isSettled(server.service)) return false;
   if (server.acknowledged === 'deregistration') return true;
-  if (!isProbed) return reporter !== 'none';
-  // Two service files of one agent that name one port state that one process serves both.
-  if (server.kind === 'agent-file' && successor.kind === 'agent-file' && !server.isLeaving)
-    return false;
-  return hasBeenHealthy(truth, server) && truth.hasBeen(server, 'gone');
+  return isProbed ? server.hasLeft : reporter !== 'none';
+}
+
+/** Registers the server's address and port from a new process, and returns that process. */
+function registerAtSameEndpoint(
+  system: System,
+  server: Server,
+  fields: { readonly service?: string; readonly state?: 'STARTING' },
+): Program {
+  const { service, port, ...options } = { ...getFields(server), ...fields };
+  const program = new Program(system.cluster, server.host, `a copy of ${getName(server)}`);
+  const client = program.connect(system.getToken(ADMIN_TOKEN));
+  // The registration fails during an outage of the cluster.
+  client.register(service, port, { ...options, sessionTimeoutMs: TIMEOUT_MS }).catch(() => {});
+  return program;
+}
+
+/** Runs `register` in a second process on the host of a running server, and kills it after `forMs`. */
+async function runBeside(
+  system: System,
+  server: Server,
+  fields: Parameters<typeof registerAtSameEndpoint>[2],
+  forMs: number,
+) {
+  const { truth } = system;
+  const program = registerAtSameEndpoint(system, server, fields);
+  server.sharedAtMs = Number.POSITIVE_INFINITY;
+  truth.changeService(server.service);
+  const { host } = server;
+  for (const endMs = truth.nowMs() + forMs; truth.nowMs() < endMs && host.isUp; )
+    await system.sleep(POLL_MS);
+  program.exit(host.isUp ? 'exit' : 'vanish');
+  server.sharedAtMs = truth.nowMs();
+  truth.changeService(server.service);
 }
 
 /** Records that a server which begins to stop has left, if nothing disturbs its deregistration. */
@@ -173,8 +238,7 @@ function setVersion(server: Server, version: number): void {
 
 /** Records that the server is going away on purpose. */
 export function retire({ truth }: System, server: Server): void {
-  const primary = truth.getPrimary(server.service);
-  if (primary.server === server && primary.rivals.length > 0) primary.beginChange();
+  truth.getPrimary(server.service).interrupt(server);
   server.isLeaving = true;
   server.isEnabled = false;
   truth.changeService(server.service);

@@ -1,33 +1,17 @@
 /**
- * The primary of one service in the ground truth. It is known only after a claim whose outcome does
- * not depend on timing. A superseded server is known regardless of that.
+ * The primary of one service in the ground truth. It is known only after a gain of the tag or a
+ * promotion whose outcome does not depend on timing.
  */
-import type { Server, Service } from './servers.js';
+import type { Server } from './servers.js';
 
 export class Primary {
-  readonly #service: Service;
   /** Undefined if there is none, or if it is not known. */
   server: Server | undefined;
-  /** The former primaries that have kept their tag, each with the time of its replacement. */
-  readonly superseded = new Map<Server, number>();
-  /**
-   * The servers that have gained the tag or been promoted, which displaces even a healthy primary.
-   */
+  /** Whether `rollcall promote` has created a record, which outlives the primary's registration. */
+  record: 'absent' | 'possible' | 'present' = 'absent';
+  /** The servers that may have gained the tag or been promoted. They may keep the role while DOWN. */
   readonly challengers = new Set<Server>();
-  /** True from a restore until the next promotion. A second claim then leaves no primary. */
-  isRestored = false;
   #claimCount = 0;
-
-  constructor(service: Service) {
-    this.#service = service;
-  }
-
-  /** The other servers with the tag, which may take over as soon as the primary fails. */
-  get rivals(): readonly Server[] {
-    return this.#service.servers.filter(
-      (other) => other.role === 'primary' && other !== this.server && !this.superseded.has(other),
-    );
-  }
 
   /** Makes the primary unknown. Returns a function that tells whether no other claim followed. */
   beginChange(): () => boolean {
@@ -36,10 +20,8 @@ export class Primary {
     return () => claim === this.#claimCount;
   }
 
-  replace(predecessor: Server | undefined, successor: Server, nowMs: number): void {
-    if (predecessor?.role === 'primary') this.superseded.set(predecessor, nowMs);
-    this.superseded.delete(successor);
-    this.server = successor;
-    this.isRestored = false;
+  /** Call it when the server's registration may have ended, and its gain of the tag with it. */
+  interrupt(server: Server): void {
+    if (this.server === server && this.record !== 'present') this.beginChange();
   }
 }

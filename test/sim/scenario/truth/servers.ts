@@ -66,8 +66,10 @@ export interface Server {
   isFailing: boolean;
   /** The last request that the cluster has acknowledged, for kinds without a session. */
   acknowledged: 'registration' | 'deregistration' | undefined;
-  /** Set once a server of another service has taken its port: whether a check failed before. */
+  /** Set once a server of another service has taken its port: whether the cluster can tell. */
   reuse: 'noticed' | 'unnoticed' | undefined;
+  /** When its process last registered under a second name, or was started a second time. */
+  sharedAtMs: number;
   /** True if a restore may have brought it back after it had deregistered. */
   isRestored: boolean;
   /** Its conditions since the process last started, oldest first. */

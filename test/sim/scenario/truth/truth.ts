@@ -107,6 +107,7 @@ export class Truth {
       isFailing: false,
       acknowledged: undefined,
       reuse: undefined,
+      sharedAtMs: LONG_AGO_MS,
       isRestored: false,
       history: [],
     };
@@ -131,7 +132,7 @@ export class Truth {
   }
 
   getPrimary(service: Service): Primary {
-    const primary = this.#primaries.get(service) ?? new Primary(service);
+    const primary = this.#primaries.get(service) ?? new Primary();
     this.#primaries.set(service, primary);
     return primary;
   }
@@ -295,16 +296,14 @@ export class Truth {
       period.hasExited ||= respondToCall(server) === 'refused';
       if (!this.#isHeard(server)) period.contact ??= 'lost';
       else if (period.contact === 'lost') period.contact = 'regained';
-      // An agent that has lost its session registers its service files anew.
-      if (server.kind === 'agent-file' && condition === 'silent') server.reuse &&= 'unnoticed';
     }
     const primary = this.getPrimary(service);
-    const isContested = primary.server !== undefined && primary.rivals.length > 0;
-    if (
-      isContested &&
-      (!this.isClusterSettled || getPeriod(primary.server!).condition !== 'passing')
-    )
-      primary.beginChange();
+    const { server } = primary;
+    if (server === undefined) return;
+    const { condition } = getPeriod(server);
+    const staysRegistered =
+      condition === 'passing' || (condition === 'failing' && server.kind !== 'consul-probe');
+    if (!this.isClusterSettled || !staysRegistered) primary.interrupt(server);
   }
 
   #getCondition(server: Server): Condition {

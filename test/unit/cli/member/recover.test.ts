@@ -28,6 +28,7 @@ function formatRecoveryReport(
     selected: taken,
     responding,
     unreadable: [],
+    promotedServices: [],
     clusterEpoch: { generation: 2 },
   };
   const reportOptions = { targetDir: '/new', isDryRun, now: TIME };
@@ -64,11 +65,16 @@ test('the recovery report does not say that the selected member wrote without it
   expect(report).toMatch(/^possibly lost: writes after [\d:]+$/m);
 });
 
-test('the report of a restore says that a primary without a session must be promoted', () => {
-  const report = (sessionlessServices: string[]) => {
-    const result = { head: { cluster: 'c', takenMs: TIME }, self: voters[0], sessionlessServices };
+test('the report of a restore names the services whose primary must be promoted', () => {
+  const report = (promotedServices: string[]) => {
+    const result = {
+      head: { cluster: 'c', takenMs: TIME },
+      self: voters[0],
+      sessionlessServices: [],
+      promotedServices,
+    };
     return describeRestored(result as never, '/new', false).join('\n');
   };
-  expect(report(['/services/db'])).toMatch(/that had a session.*: db\n.*rollcall promote/s);
+  expect(report(['/services/db'])).toMatch(/no primary until you run `rollcall promote .*: db$/m);
   expect(report([])).not.toContain('promote');
 });

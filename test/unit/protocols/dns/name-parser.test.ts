@@ -79,22 +79,23 @@ test('the DNS label "primary" selects the recorded primary while it is served, a
     tags: { role: 'primary' },
     annotations: { primary },
   });
-  const others = { a: { ...claim('superseded'), revision: 9 }, c: claim('refused') };
+  const others = { a: { ...claim('superseded'), revision: 9 }, c: claim('standby') };
   const select = (b: object) => selectIds(withOverrides({ ...others, b }), 'primary');
   expect(selectIds(UP_INSTANCES, 'primary')).toBe('');
   expect(select(claim('current'))).toBe('b');
   expect(select({ ...claim('current'), suspect: true })).toBe('b');
   expect(select({ ...claim('current'), state: 'DOWN' })).toBe('');
-  expect(select(claim('unconfirmed'))).toBe('');
+  expect(select(claim('standby'))).toBe('');
   expect(selectIds(withOverrides(others), 'role-primary')).toBe('ac');
 });
 
-test('the DNS label "primary" selects every instance with the tag in a service without a record', () => {
-  const instances = withOverrides({
-    a: { tags: { role: 'primary' } },
-    c: { tags: { primary: '' } },
-  });
-  expect(selectIds(instances, 'primary')).toBe('ac');
+test('under .consul, the label "primary" is a tag unless a record supersedes the instance', () => {
+  const claim = (primary: PrimaryStatus) => ({ tags: { primary: '' }, annotations: { primary } });
+  const select = (a: PrimaryStatus) =>
+    selectIds(withOverrides({ a: claim(a), c: claim('current') }), 'primary', {
+      isConsulName: true,
+    });
+  expect([select('standby'), select('superseded')]).toEqual(['ac', 'c']);
 });
 
 test('a Consul tag named "first" selects all healthy instances that have it', () => {

@@ -1,27 +1,5 @@
-/** The codec of a service's primary record, and a fast search for the tag in instance data. */
-import {
-  type Claimant,
-  type ExcludedClaimant,
-  PRIMARY_ROLE,
-  type PrimaryRecord,
-} from '../model/primary.js';
-import { COUNT, FLAG, oneOf, text } from './command-field-codecs.js';
-import { listOf, optional, structCodec } from './struct-codec.js';
-
-/** A client that creates the node directly is not bound by the limits of a registration. */
-const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
-const CLAIMANT_FIELDS = { id: ANY_TEXT, address: ANY_TEXT, port: COUNT };
-
-export const PRIMARY_RECORD = structCodec<PrimaryRecord>({
-  primary: optional(structCodec<Claimant>(CLAIMANT_FIELDS)),
-  excluded: listOf(
-    structCodec<ExcludedClaimant>({ ...CLAIMANT_FIELDS, status: oneOf('superseded', 'refused') }),
-  ),
-  isIncomplete: FLAG,
-  isContested: FLAG,
-  isUnconfirmed: FLAG,
-  promotionRevision: COUNT,
-});
+/** A fast search for the primary tag in instance data. */
+import { PRIMARY_ROLE } from '../model/primary.js';
 
 const TAG_BYTES = new TextEncoder().encode(PRIMARY_ROLE);
 const LOWER_CASE_BIT = 0x20;
