@@ -439,7 +439,8 @@ class RegistrationAttempt implements CallSink {
     if (onUpdated !== undefined)
       return this.#onUpdateResult(delivery as SuccessDelivery, onUpdated);
     if (rejection?.error.code === 'ID_IN_USE') {
-      if (this.#config.desired.isReplaced) return this.#onLost();
+      // The holder may be this session, if the response to an earlier attempt was lost.
+      if (this.#config.desired.isReplaced) return this.#finish(() => this.#events.lost());
       if (this.#remainingIds > 0) return this.#takeNextId();
     }
     if (rejection !== undefined) return this.fail(rejection.error);

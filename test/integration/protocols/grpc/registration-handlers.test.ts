@@ -96,6 +96,20 @@ test('RegisterStream calls that are rejected because the instance ID is taken le
   call.cancel();
 });
 
+// A session that survived could own the node after a lost response, and the stream would wait for itself.
+test('a replaced RegisterStream call closes its session whenever it finds its ID in use', async () => {
+  const { client, registerStream, countSessions } = await setUp(1);
+  const { call } = registerStream('x', 1);
+  const list = async () => (await client.instances('held')).instances;
+  await until(async () => (await list())[0], 'the instance is registered');
+  const options = { id: 'x', takeover: true };
+  const successor = await client.register('held', { address: '10.0.0.2', port: 2 }, options);
+  await until(async () => (await countSessions()) === 0, 'the stream has no session');
+  await successor.close();
+  await until(async () => (await list())[0]?.port === 1, 'the stream has registered again');
+  call.cancel();
+});
+
 test('a client with only the register permission can use RegisterStream and is notified of drain and takeover', async () => {
   const { cluster, client, caller } = await setUp(1);
   const { access } = client.admin;
