@@ -213,7 +213,7 @@ export class InstanceTable {
         this.#changeEntry(entry, () => {
           if (isCurrent()) void this.recordResult(entry, checkId, result);
         }),
-      isServed: () => !!entry.registration?.revision && isServed(entry.registration.instance),
+      isServed: () => isServed(entry.registration),
       onCriticalTooLong: (checkId, isCurrent) =>
         void this.#changeEntry(entry, () => {
           if (isCurrent())
@@ -364,6 +364,9 @@ function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boo
   return isSameContainer && registration?.isSynced === true;
 }
 
-function isServed({ state, port, suspect }: Instance): boolean {
+function isServed(registration: Registration | undefined): boolean {
+  // The `instance` of a replaced registration is its last state before the replacement.
+  if (!registration?.revision || registration.state === 'REPLACED') return false;
+  const { state, port, suspect } = registration.instance;
   return suspect === true && isRoutable({ state, port });
 }

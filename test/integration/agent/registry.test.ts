@@ -8,9 +8,11 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'v
 import { IDENTITIES_MAX, INSTANCES_MAX } from '../../../src/agent/registry/limits.js';
 import type { LocalCheck } from '../../../src/agent/registry/service-definition.js';
 import type { Client } from '../../../src/client/index.js';
+import { FAIL_OPEN_FIELD } from '../../../src/codec/balancing-fields.js';
 import { DEFAULT_PROBE_SETTINGS } from '../../../src/health/probe-target.js';
 import type { ProbeTarget } from '../../../src/model/health-check.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
+import { NO_SETTINGS, withFields } from '../../../src/model/settings.js';
 import {
   apiService,
   fileService,
@@ -143,6 +145,20 @@ describe('checks', () => {
     await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT);
     await poll(readStates).toEqual([]);
     await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
+  });
+
+  test('a served instance that is replaced is still deregistered by its critical check', async () => {
+    await client.admin.setService('web', withFields(NO_SETTINGS, { [FAIL_OPEN_FIELD]: 'on' }));
+    await agent.start();
+    await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
+    await agent.instances.report(BEAT, PASSING, agent.caller());
+    await agent.instances.report(BEAT, { status: 'critical', output: '' }, agent.caller());
+    await poll(async () => (await read())[0]?.annotations?.failOpen).toBe('true');
+    await client.register('web', { address: '10.0.0.2', port: 2 }, { id: 'a', takeover: true });
+    await poll(async () => {
+      await agent.time.advance(1_000);
+      return agent.list();
+    }).toEqual([]);
   });
 
   test('an instance that restarts with a second name at its port is UP again', async () => {
