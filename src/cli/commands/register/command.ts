@@ -220,7 +220,8 @@ async function keepRegistered(
     const hint = `see \`rollcall why ${service}/${id}\``;
     throw new Failure(`${service}/${id} ${describeEnd(registration)}`, hint);
   }
-  if (isStatic) note(`rollcall: ${service}/${id} stays ${registration.instance.state}`);
+  if (isStatic && registration.state !== 'REPLACED')
+    note(`rollcall: ${service}/${id} stays ${registration.instance.state}`);
   else await deregisterWithTimeout(registration);
 }
 
@@ -333,7 +334,7 @@ async function drain(registration: Registration): Promise<void> {
   } catch (error) {
     logRegistration(registration, `could not be marked as DRAINING: ${(error as Error).message}`);
     // Callers of an instance that has just been deregistered still need time to be notified.
-    if (!registration.signal.aborted) return;
+    if (!registration.signal.aborted && !isRollcallError(error, 'REPLACED')) return;
   }
   await sleep(registration.drainWaitMs);
 }
