@@ -249,7 +249,7 @@ function describeSessionless(paths: readonly string[]): string[] {
   return [
     `these services have Consul or static registrations, which do not reconnect: ${listServiceNames(paths)}`,
     'register again their instances that started after the backup, and those of any newer such service; ' +
-      'an instance from the backup is a suspect until a check gets a response, and one that has ended stays until you deregister it',
+      'an instance from the backup is a suspect until a check gets a response, and one that has ended stays until you or its DeregisterCriticalServiceAfter remove it',
   ];
 }
 
