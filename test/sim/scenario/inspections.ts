@@ -191,10 +191,15 @@ function findUnreportedOutage(system: System, reports: Reports): string | undefi
   return undefined;
 }
 
+/** A drained claimant is no conflict, because not even a tag filter routes to it. */
 function findUnreportedClaim({ truth }: System, reports: Reports): string | undefined {
   for (const service of truth.services.values()) {
     const isClaiming = service.servers.filter(
-      (server) => server.role === 'primary' && isEstablished(truth, server) && isHealthy(server),
+      (server) =>
+        server.role === 'primary' &&
+        isEstablished(truth, server) &&
+        isHealthy(server) &&
+        truth.drains.getServerState(server) === 'undrained',
     );
     const silence = isClaiming.length > 1 && findSilence(service, reports);
     if (silence)
