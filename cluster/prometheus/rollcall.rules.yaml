@@ -221,7 +221,7 @@ groups:
           summary: "Few instances of {{ $labels.service }} have all its traffic, while others are idle"
           description: >-
             The active version of {{ $labels.service }} has fewer than half of the earlier number of
-            instances. Healthy instances of a retired or pending version are held back.
+            instances. Another version is idle, or serves without approval.
           hurts_users: "Yes: each remaining instance has more than twice its earlier load."
           act_now: "Yes: start instances of the active version, or give the idle version traffic."
           first_step: "Run `rollcall instances {{ $labels.service }}` to see which instances are held back."

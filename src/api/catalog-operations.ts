@@ -163,16 +163,19 @@ export const CATALOG_OPERATIONS: OperationsOf<
     'services',
     ({ after, limit }) => ({ type: 'services', after, limit }),
     ({ services, more }) => ({
-      services: services.map(({ name: service, instances, expected, counts, health, rollout }) => {
-        return {
-          service,
-          instances,
-          expected,
-          ...withMissingCount(counts, expected),
-          ...health,
-          ...(rollout && { rollout }),
-        };
-      }),
+      services: services.map(
+        ({ name: service, instances, expected, counts, health, rollout, versions }) => {
+          return {
+            service,
+            instances,
+            expected,
+            ...withMissingCount(counts, expected),
+            ...health,
+            ...(rollout && { rollout }),
+            ...(versions && { versions }),
+          };
+        },
+      ),
       nextAfter: more ? (services.at(-1)?.name ?? '') : '',
     }),
   ),

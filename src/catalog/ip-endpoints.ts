@@ -5,9 +5,9 @@
  */
 import { formatHostPort, isPort, parseIp } from '../lib/net/address.js';
 import { type Instance, isHealthy } from '../model/instance.js';
-import { VERSION_TIERS, type VersionPolicy } from '../model/split.js';
+import type { VersionPolicy } from '../model/split.js';
 import { effectiveEndpoints, isRoutable, route } from './routing.js';
-import { getTier } from './version-policy.js';
+import { hasActiveVersion } from './version-policy.js';
 
 export type Exclusion =
   | { readonly reason: 'host-name' | 'no-port' }
@@ -61,12 +61,12 @@ export function partitionByIpAddress(
 }
 
 /**
- * Ranks instances with the same address, first by their tier as `route` does. Among equals the
+ * Ranks instances with the same address, first by their version as `route` does. Among equals the
  * newest is used, since it most likely describes the process that listens there now.
  */
 function rank(instance: Instance, versions: VersionPolicy | undefined): number {
-  const tier = VERSION_TIERS.indexOf(getTier(instance, versions));
-  return (isHealthy(instance) ? 2 : 0) + (instance.weight > 0 ? 1 : 0) - 4 * tier;
+  const version = hasActiveVersion(instance, versions) ? 4 : 0;
+  return version + (isHealthy(instance) ? 2 : 0) + (instance.weight > 0 ? 1 : 0);
 }
 
 interface IpRoute {

@@ -176,11 +176,13 @@ function checkHealth(step: Step): Blocker | undefined {
 }
 
 function checkCapacity({ rollout, instances }: Step, weight: number): Blocker | undefined {
-  const needed = countNeededInstances(rollout, weight);
+  // A graceful scale-in lowers the old version's total, and a crash does not.
+  const oldCount = Math.min(rollout.oldCount, instances.old.total);
+  const needed = countNeededInstances({ ...rollout, oldCount }, weight);
   const { serving } = instances.new;
   if (serving >= needed) return undefined;
   if (needed === 1) return block('capacity', 'no instance of the new version is UP');
-  const limit = `at most ${rollout.limits.loadRatio} times the load of one of the ${rollout.oldCount} old ones`;
+  const limit = `at most ${rollout.limits.loadRatio} times the load of one of the ${oldCount} old ones`;
   const text = `${weight} % needs ${needed} healthy instances of the new version, so that each has ${limit}; it has ${serving}`;
   return block('capacity', text);
 }

@@ -8,32 +8,27 @@ import { decodeRollout, ROLLOUT_FIELD } from '../codec/version-fields.js';
 import { truncateText } from '../lib/truncate-text.js';
 import type { Rollout, RolloutPhase, RolloutSummary } from '../model/rollout.js';
 import { type ServiceSettings, withFields } from '../model/settings.js';
-import type { Retirement, Split, Version } from '../model/split.js';
+import type { Split, Version } from '../model/split.js';
 import { NO_BASELINE } from './rollout-baseline.js';
 import {
   formatVersionTag,
   getNamedSide,
   getStageKey,
-  hasVersion,
+  getTagValue,
   isSameVersion,
   parseSplit,
-  withoutSplit,
 } from './traffic-split.js';
 import {
   approve,
-  getTier,
-  hashId,
+  hasActiveVersion,
+  isShared,
   parseVersionPolicy,
-  reinstate,
-  retire,
   type VersionedInstance,
   withSplit,
 } from './version-policy.js';
 
 /** The reason of a rollback for which the operator gave none. */
 export const MANUAL_ROLLBACK_REASON = 'it was undone manually';
-/** A promotion that replaces more instances than this retires their whole version. */
-export const RETIRED_INSTANCES_MAX = 2_000;
 /** Enough for every reason that the leader gives. */
 export const SUMMARY_TEXT_BYTES_MAX = 256;
 
@@ -54,6 +49,12 @@ export function withRollout(settings: ServiceSettings, rollout: Rollout): Servic
 
 export function isRolloutFinished({ state }: Pick<Rollout, 'state'>): boolean {
   return state === 'done' || state === 'rolled_back';
+}
+
+/** Returns the split at 0 or 100 % that a finished rollout has left, until it ends. */
+export function parseFinishedSplit(settings: ServiceSettings): Split | undefined {
+  const [rollout, split] = [parseRollout(settings), parseSplit(settings)];
+  return rollout && isRolloutFinished(rollout) && !isShared(split) ? split : undefined;
 }
 
 export function getRolloutPhase({ state, wait }: Pick<Rollout, 'state' | 'wait'>): RolloutPhase {
@@ -89,47 +90,46 @@ function toFinished(rollout: Rollout, fields: Partial<Rollout>): Rollout {
   return { ...rollout, baseline: NO_BASELINE, wait: undefined, pendingUndo: undefined, ...fields };
 }
 
-/**
- * Ends a rollout after its last step. At 100 %, this ends the split and retires those of `instances`
- * that have the old version. A lower last step leaves the split in force.
- */
-export function promote(
-  settings: ServiceSettings,
-  rollout: Rollout,
-  { instances, now }: { readonly instances: readonly VersionedInstance[]; readonly now: number },
-): ServiceSettings {
-  const { split } = rollout;
+/** Ends a rollout after its last step, and leaves its split. At 100 %, it approves the version. */
+export function promote(settings: ServiceSettings, rollout: Rollout, now: number): ServiceSettings {
   const finished = withRollout(settings, toFinished(rollout, { state: 'done', since: now }));
-  if (split.weight < 100) return finished;
-  const replaced = instances.filter((instance) => getNamedSide(instance, split) === 'old');
-  const retirements = listOldVersions(split).flatMap((version): Retirement[] => {
-    const ids = replaced.filter((instance) => hasVersion(instance, version)).map(({ id }) => id);
-    if (ids.length === 0) return [];
-    const idHashes = [...new Set(ids.map(hashId))].sort();
-    const isListed = replaced.length <= RETIRED_INSTANCES_MAX;
-    return [{ ...version, cause: 'replaced', ...(isListed && { idHashes }) }];
-  });
-  return retire(approve(withoutSplit(finished), split), retirements);
+  return rollout.split.weight === 100 ? approve(finished, rollout.split) : finished;
 }
 
-/** Ends a rollout, or reverts its promotion, and retires the new version. */
+interface Rollback {
+  readonly reason: string;
+  readonly now: number;
+  /** The result of `listRollbackValues`. Default: the old version of the rollout. */
+  readonly oldValues?: readonly string[];
+}
+
+/** Ends a rollout, or reverts its promotion, and leaves its split at 0 %. */
 export function rollBack(
   settings: ServiceSettings,
   rollout: Rollout,
-  { reason, now }: { readonly reason: string; readonly now: number },
+  { reason, now, oldValues = rollout.split.oldValues }: Rollback,
 ): ServiceSettings {
-  const { split } = rollout;
-  const oldVersions = listOldVersions(split);
-  const reinstated = rollout.state === 'done' ? reinstate(settings, oldVersions) : settings;
+  const split = { ...rollout.split, weight: 0, oldValues };
   // An operator may have approved a later version since the promotion.
   const approved = parseVersionPolicy(settings)?.approved;
   const isApproved = approved !== undefined && isSameVersion(approved, split);
-  const reverted = isApproved ? approve(reinstated, oldVersions[0]!) : reinstated;
-  const outcome = { state: 'rolled_back', since: now, reason } as const;
-  const finished = toFinished(rollout, { ...outcome, split: { ...split, weight: 0 } });
-  return retire(withoutSplit(withRollout(reverted, finished)), [
-    { tag: split.tag, value: split.value, cause: 'rolled_back' },
-  ]);
+  const reverted = isApproved ? approve(settings, listOldVersions(split)[0]!) : settings;
+  return withRollout(
+    reverted,
+    toFinished(rollout, { state: 'rolled_back', since: now, reason, split }),
+  );
+}
+
+/**
+ * Returns the `oldValues` after a rollback to these healthy `targets`. They include the version that
+ * an ordinary deploy is replacing the old one with, or the split would not apply after that deploy.
+ */
+export function listRollbackValues(
+  split: Split,
+  targets: readonly VersionedInstance[],
+): readonly string[] {
+  const deployed = targets.findLast((it) => getNamedSide(it, split) === undefined);
+  return deployed ? [...split.oldValues, getTagValue(deployed, split.tag)] : split.oldValues;
 }
 
 /**
@@ -140,7 +140,7 @@ export function rollBack(
 export function undo(
   settings: ServiceSettings,
   rollout: Rollout,
-  request: { readonly reason: string; readonly now: number; readonly isForced: boolean },
+  request: Rollback & { readonly isForced: boolean },
 ): ServiceSettings {
   if (request.isForced || rollout.split.weight < 100) return rollBack(settings, rollout, request);
   return withPendingUndo(settings, rollout, request.reason);
@@ -165,5 +165,5 @@ export function isRollbackTarget(
 ): boolean {
   const side = getNamedSide(instance, split);
   if (side !== undefined || state === 'done') return side === 'old';
-  return getTier(instance, parseVersionPolicy(settings)) === 'active';
+  return hasActiveVersion(instance, parseVersionPolicy(settings));
 }

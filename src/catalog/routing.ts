@@ -9,11 +9,18 @@
 
 import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
 import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
-import { type Split, VERSION_TIERS, type VersionPolicy, type VersionTier } from '../model/split.js';
+import type { Split, VersionPolicy } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
-import { getSide, isAssignedToNewVersion, type Side } from './traffic-split.js';
-import { getTier, isShared, parseVersionPolicy } from './version-policy.js';
+import { getNamedSide, getSide, isAssignedToNewVersion, type Side } from './traffic-split.js';
+import {
+  ALL_VERSIONS,
+  hasActiveVersion,
+  isShared,
+  parseVersionPolicy,
+  selectVersions,
+  type VersionSelection,
+} from './version-policy.js';
 
 const PERCENT = 100;
 /** The largest weight of an SRV record. */
@@ -30,7 +37,17 @@ export const CACHED_FILTERS_MAX = 64;
 export interface Routable
   extends Pick<
     Instance,
-    'id' | 'port' | 'state' | 'weight' | 'tags' | 'suspect' | 'restored' | 'region' | 'annotations'
+    | 'id'
+    | 'port'
+    | 'state'
+    | 'weight'
+    | 'tags'
+    | 'suspect'
+    | 'restored'
+    | 'region'
+    | 'annotations'
+    | 'createRevision'
+    | 'incarnation'
   > {
   /**
    * The number of equivalent instances that this entry represents; default 1. Only valid with
@@ -39,7 +56,7 @@ export interface Routable
   readonly multiplicity?: number;
 }
 
-export interface Route<T> {
+export interface Route<T> extends VersionSelection {
   /**
    * The instances that receive traffic, in the order of the input. Within each version of a traffic
    * split, either all have a positive weight, or all have weight 0 and get equal shares.
@@ -50,15 +67,13 @@ export interface Route<T> {
    * traffic.
    */
   readonly sides?: Readonly<Record<Side, readonly T[]>>;
-  /** The tiers that have instances UP, but receive no traffic. */
-  readonly idle?: readonly VersionTier[];
 }
 
 /**
  * Selects the instances of a service that receive traffic.
  *
  * 1. Only instances in state UP that have a port qualify, and no local one during a failover.
- * 2. The version policy selects the first tier that has such an instance (`VERSION_TIERS`).
+ * 2. Idle versions are left out (`selectVersions`).
  * 3. Instances with weight 0 are left out, unless all have weight 0.
  *
  * Apply the caller's filter before this function, so that a caller that filters by a version's tag
@@ -71,12 +86,17 @@ export function route<T extends Routable>(
   const usableInstances = availableInstances(instances);
   // The version policy of a copy's own region was applied when it was imported.
   if (versions === undefined || usableInstances[0]?.region !== undefined)
-    return { endpoints: withoutZeroWeights(usableInstances) };
-  const byTier = groupBy(usableInstances, (instance) => getTier(instance, versions));
-  const [tier = 'active', ...idle] = VERSION_TIERS.filter((other) => byTier.has(other));
-  const endpoints = withoutZeroWeights(idle.length === 0 ? usableInstances : byTier.get(tier)!);
-  const selection = { endpoints, ...(idle.length > 0 && { idle }) };
-  if (!isShared(versions.split)) return selection;
+    return { ...ALL_VERSIONS, endpoints: withoutZeroWeights(usableInstances) };
+  const selected = selectVersions(usableInstances, versions);
+  const endpoints = withoutZeroWeights(
+    usableInstances.some(selected.isIdle)
+      ? usableInstances.filter((instance) => !selected.isIdle(instance))
+      : usableInstances,
+  );
+  const selection = { ...selected, endpoints };
+  // A third version shares the users of the old one, but does not inherit them.
+  const isOld = (instance: T) => getNamedSide(instance, versions.split!) === 'old';
+  if (!isShared(versions.split) || !endpoints.some(isOld)) return selection;
   const sides = groupBy(endpoints, (instance) => getSide(instance, versions.split!));
   if (sides.size < 2) return selection;
   return { ...selection, sides: { old: sides.get('old')!, new: sides.get('new')! } };
@@ -109,7 +129,7 @@ export function alwaysReceivesTraffic(instance: Routable, versions?: VersionPoli
     isCapacity(instance) &&
     !isStandby(instance) &&
     hasWeight(instance) &&
-    getTier(instance, versions) === 'active'
+    hasActiveVersion(instance, versions)
   );
 }
 
@@ -182,7 +202,7 @@ export function effectiveInstances<T extends Routable>(
   { maxWeight = WEIGHT_MAX, includeIdle = false, listsWorkers = false }: WeightFormat = {},
 ): readonly T[] {
   if (listsWorkers && !instances.some(hasPort)) return instances;
-  const { endpoints, sides, idle } = route(instances, versions);
+  const { endpoints, sides, isIdle } = route(instances, versions);
   const split = versions?.split;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
@@ -191,9 +211,11 @@ export function effectiveInstances<T extends Routable>(
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
       : splitWeights(sides, split!, maxWeight);
+  // A version that is only starting or failing stays listed, so that its checks can be seen.
+  const omitsIdle = instances.some((instance) => isRoutable(instance) && isIdle(instance));
   const isActive = (instance: T) =>
     !isStandby(instance) &&
-    !idle?.includes(getTier(instance, versions)) &&
+    !(omitsIdle && isIdle(instance)) &&
     (idleSide === undefined || getSide(instance, split!) !== idleSide);
   const selectedEndpoints = new Set(endpoints.filter(isActive));
   return instances

@@ -4,14 +4,13 @@
  * new cluster version. Pure.
  */
 import { isManagedField } from '../codec/balancing-fields.js';
-import { RETIRED_FIELD, ROLLOUT_FIELD } from '../codec/version-fields.js';
+import { ROLLOUT_FIELD } from '../codec/version-fields.js';
 import { truncateText } from '../lib/truncate-text.js';
 import { AUDIT_CHANGES_BYTES_MAX } from '../model/limits.js';
 import type { Rollout } from '../model/rollout.js';
 import type { ServiceSettings } from '../model/settings.js';
 import { isRolloutFinished, listOldVersions, parseRollout } from './rollout.js';
 import { formatVersionTag, parseSplit } from './traffic-split.js';
-import { listRetired } from './version-policy.js';
 
 /** The longest name or value, so that one setting leaves space for the others. */
 const VALUE_BYTES_MAX = 300;
@@ -68,16 +67,12 @@ function readVersionValues(settings: ServiceSettings): Values {
     addSecondary('steps', `${steps.join(', ')} %${requiresVerify ? ' with --verify' : ''}`);
     if (verification) addSecondary('verification', verification === 'passed' ? 'passed' : 'failed');
   }
-  for (const retirement of listRetired(settings))
-    values.set(`retirement ${formatVersionTag(retirement)}`, {
-      text: retirement.cause === 'replaced' ? 'replaced' : 'rolled back',
-    });
   return values;
 }
 
 /**
- * Lists the changes to the rollout, the split and the retired versions. It omits what the leader
- * rewrites in between: waits, rounds, baselines, shortages and the IDs of retired instances.
+ * Lists the changes to the rollout and the split. It omits what the leader
+ * rewrites in between: waits, rounds, baselines and shortages.
  */
 export function listVersionChanges(
   before: ServiceSettings,
@@ -105,7 +100,7 @@ export function listManagedChanges(
   if (changes.length > 0) return changes;
   return listFieldChanges(before, after).flatMap((change) => {
     const { name } = change;
-    if (name !== ROLLOUT_FIELD && name !== RETIRED_FIELD) return isManagedField(name) ? change : [];
+    if (name !== ROLLOUT_FIELD) return isManagedField(name) ? change : [];
     const from = name in before.fields ? 'set' : 'unset';
     return { name, from, to: name in after.fields ? 'rewritten' : 'unset' };
   });

@@ -7,7 +7,7 @@
 import { type Instance, isHealthy, type SuspectSource } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { VersionPolicy } from '../model/split.js';
-import { VERSION_TIERS } from '../model/split.js';
+import { getNamedSide } from './traffic-split.js';
 import { getPool, type Pool } from './version-policy.js';
 
 const PERCENT = 100;
@@ -41,7 +41,7 @@ export function selectSuspects<S extends Suspect>(
   policy: SuspectPolicy,
 ): readonly S[] {
   const { versions, minimumHealthy } = policy;
-  const healthyCounts = countHealthy(instances, policy);
+  const { counts, hasOldVersion } = countHealthy(instances, policy);
   const upSuspects = suspects.filter(({ state }) => state === 'UP');
   const select = (candidates: readonly S[], healthyCount: number): readonly S[] => {
     const total = healthyCount + candidates.length;
@@ -50,21 +50,17 @@ export function selectSuspects<S extends Suspect>(
     const burst = findBurstSuspects(suspects);
     return candidates.filter((suspect) => burst.has(suspect));
   };
-  const getHealthy = (pool: Pool): number => healthyCounts.get(pool) ?? 0;
+  const getHealthy = (pool: Pool): number => counts.get(pool) ?? 0;
   const selectIn = (...pools: Pool[]): readonly S[] =>
     select(
       upSuspects.filter((suspect) => pools.includes(getPool(suspect, versions))),
       pools.reduce((sum, pool) => sum + getHealthy(pool), 0),
     );
   if (getHealthy('canary') > 0) return selectIn('active', 'canary');
-  // A healthy instance outranks the suspects of a better tier, unless it has never had traffic.
-  const healthyTier = VERSION_TIERS.find((tier) => getHealthy(tier) > 0);
-  if (healthyTier !== undefined && healthyTier !== 'pending') return selectIn(healthyTier);
-  for (const tier of VERSION_TIERS) {
-    const served = tier === 'active' ? selectIn(tier, 'canary') : selectIn(tier);
-    if (served.length > 0 || tier === healthyTier) return served;
-  }
-  return [];
+  if (getHealthy('active') > 0) return selectIn('active');
+  // A healthy inactive version outranks the suspects only if it has had their traffic before.
+  const served = hasOldVersion ? [] : selectIn('active', 'canary');
+  return served.length > 0 ? served : selectIn('inactive');
 }
 
 /**
@@ -74,15 +70,18 @@ export function selectSuspects<S extends Suspect>(
 function countHealthy(
   instances: Iterable<InstanceSummary>,
   { versions, minimumHealthy }: SuspectPolicy,
-): ReadonlyMap<Pool, number> {
+): { readonly counts: ReadonlyMap<Pool, number>; readonly hasOldVersion: boolean } {
+  const split = versions?.split;
+  let hasOldVersion = false;
   const counts = new Map<Pool, number>();
   for (const instance of instances) {
     if (!isHealthy(instance)) continue;
     const pool = getPool(instance, versions);
     counts.set(pool, (counts.get(pool) ?? 0) + 1);
+    hasOldVersion ||= split?.weight === 100 && getNamedSide(instance, split) === 'old';
     if (minimumHealthy === 0 && pool === 'active') break;
   }
-  return counts;
+  return { counts, hasOldVersion };
 }
 
 /**

@@ -1,39 +1,38 @@
 /**
- * Reads and changes the version policy in a service's settings, and assigns instances to its tiers
- * (`model/split.ts`). Pure.
+ * Reads and changes the version policy in a service's settings, and selects the versions that receive
+ * traffic. Invariant: the selection depends only on the settings and on the instances that are
+ * available now, and it includes at least one of them. Pure.
  */
 
-import {
-  decodeRetired,
-  REQUIRE_ROLLOUT_FIELD,
-  RETIRED_FIELD,
-  ROLLOUT_FIELD,
-} from '../codec/version-fields.js';
+import { REQUIRE_ROLLOUT_FIELD, ROLLOUT_FIELD } from '../codec/version-fields.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
-import { hash32 } from '../lib/murmur3.js';
 import type { Instance } from '../model/instance.js';
 import { getCopyRegion } from '../model/regions.js';
 import { type ServiceSettings, withFields } from '../model/settings.js';
-import type { Retirement, Split, Version, VersionPolicy, VersionTier } from '../model/split.js';
+import type { Split, Version, VersionPolicy } from '../model/split.js';
 import {
   formatVersionTag,
   getNamedSide,
   getSide,
+  getTagValue,
   hasVersion,
   isSameVersion,
   parseSplit,
   parseVersionTag,
+  type Side,
   toSplitFields,
   withoutSplit,
 } from './traffic-split.js';
 
 export type VersionedInstance = Pick<Instance, 'id' | 'tags'>;
 
+type AvailableInstance = VersionedInstance &
+  Pick<Instance, 'suspect' | 'createRevision' | 'incarnation'>;
+
 const parseFields = memoizeWeak((fields: ServiceSettings['fields']): VersionPolicy => {
   const approved = fields[REQUIRE_ROLLOUT_FIELD] ?? '';
   return {
     split: parseSplit({ fields }),
-    retired: decodeRetired(fields[RETIRED_FIELD]),
     approved: approved.indexOf('=') > 0 ? parseVersionTag(approved) : undefined,
   };
 });
@@ -43,21 +42,69 @@ export function parseVersionPolicy(
   settings?: Pick<ServiceSettings, 'fields'>,
 ): VersionPolicy | undefined {
   const policy = settings && parseFields(settings.fields);
-  return policy?.split || policy?.retired || policy?.approved ? policy : undefined;
+  return policy?.split || policy?.approved ? policy : undefined;
 }
 
-export function getTier(instance: VersionedInstance, policy?: VersionPolicy): VersionTier {
-  if (policy === undefined || getCopyRegion(instance.id) !== undefined) return 'active';
+/**
+ * Returns whether the policy gives this instance's version traffic whatever the other instances are.
+ * A version is inactive if a split gives it 0 %, or if it awaits its required rollout.
+ */
+export function hasActiveVersion(instance: VersionedInstance, policy?: VersionPolicy): boolean {
+  if (policy === undefined || getCopyRegion(instance.id) !== undefined) return true;
   const { split, approved } = policy;
-  const retirement = findRetirement(instance, policy);
-  if (retirement !== undefined) return retirement.cause;
   const side = split && getNamedSide(instance, split);
-  if (side === 'new') return split!.weight === 0 ? 'pending' : 'active';
+  if (side === 'new') return split!.weight > 0;
   const isApproved = approved === undefined || hasVersion(instance, approved);
+  if (side === undefined) return isApproved;
   // The old side of a split by another tag can include versions that await their rollout.
-  if (side === 'old' && (isApproved || approved.tag === split!.tag))
-    return split!.weight === 100 ? 'replaced' : 'active';
-  return isApproved ? 'active' : 'pending';
+  return split!.weight < 100 && (isApproved || approved.tag === split!.tag);
+}
+
+export interface VersionSelection {
+  /** Returns whether an instance receives no traffic because of its version. */
+  readonly isIdle: (instance: VersionedInstance) => boolean;
+  /** The version that serves although the service requires a rollout and it has had none. */
+  readonly unapproved?: Version;
+}
+
+export const ALL_VERSIONS: VersionSelection = { isIdle: () => false };
+
+/**
+ * Selects the versions that receive traffic. `available` are the healthy instances and the served
+ * suspects. An inactive version is idle, with two exceptions:
+ *
+ * - Without an approved version, a split idles one version only while the other one is available.
+ * - With one, and no active version available, the approved or else the longest-running one serves.
+ */
+export function selectVersions(
+  available: readonly AvailableInstance[],
+  policy: VersionPolicy,
+): VersionSelection {
+  const { split, approved } = policy;
+  const isInactive = (instance: VersionedInstance) => !hasActiveVersion(instance, policy);
+  if (approved === undefined) {
+    const applies = split && available.some((it) => getNamedSide(it, split) && !isInactive(it));
+    return applies ? { isIdle: isInactive } : ALL_VERSIONS;
+  }
+  if (available.length === 0 || !available.every(isInactive)) return { isIdle: isInactive };
+  const serving = available.find((it) => hasVersion(it, approved)) ?? findLongestRunning(available);
+  const version = { tag: approved.tag, value: getTagValue(serving, approved.tag) };
+  return {
+    isIdle: (instance) => isInactive(instance) && !hasVersion(instance, version),
+    ...(!isSameVersion(version, approved) && { unapproved: version }),
+  };
+}
+
+/**
+ * Returns the healthy instance that registered first, or else the first suspect. A takeover counts
+ * as a new registration, because a deploy can keep the IDs. `instances` must not be empty.
+ */
+export function findLongestRunning<T extends AvailableInstance>(instances: readonly T[]): T {
+  const getStart = (it: T) => Math.max(it.createRevision, it.incarnation);
+  return instances.reduce((a, b) => {
+    const order = Number(!b.suspect) - Number(!a.suspect) || getStart(a) - getStart(b);
+    return order < 0 || (order === 0 && a.id < b.id) ? a : b;
+  });
 }
 
 /** Returns whether both versions of a split have a share of the traffic. */
@@ -65,64 +112,24 @@ export function isShared(split: Split | undefined): boolean {
   return split !== undefined && split.weight > 0 && split.weight < 100;
 }
 
-/** The instances of one pool are interchangeable for routing. */
-export type Pool = VersionTier | 'canary';
+/** Returns the side that has all the traffic of a split at 0 or 100 %. */
+export function getWinningSide({ weight }: Split): Side {
+  return weight === 0 ? 'old' : 'new';
+}
 
-/** Returns an instance's tier, or `canary` for the new version of a shared split. */
+/** `canary` is the new version of a shared split, and `active` every other active version. */
+export type Pool = 'active' | 'canary' | 'inactive';
+
 export function getPool(instance: VersionedInstance, policy?: VersionPolicy): Pool {
-  const [tier, split] = [getTier(instance, policy), policy?.split];
-  const isCanary = tier === 'active' && isShared(split) && getSide(instance, split!) === 'new';
-  return isCanary ? 'canary' : tier;
+  if (!hasActiveVersion(instance, policy)) return 'inactive';
+  const split = policy?.split;
+  return isShared(split) && getSide(instance, split!) === 'new' ? 'canary' : 'active';
 }
 
-/** Hashes an instance ID for a retirement, whose size matters because all callers receive it. */
-export function hashId(id: string): string {
-  return hash32(id).toString(36);
-}
-
-const toSet = memoizeWeak((hashes: readonly string[]) => new Set(hashes));
-
-export function listsId({ idHashes }: Retirement, id: string): boolean {
-  return idHashes !== undefined && toSet(idHashes).has(hashId(id));
-}
-
-export function findRetirement(
-  instance: VersionedInstance,
-  policy: VersionPolicy | undefined,
-): Retirement | undefined {
-  return policy?.retired?.find(
-    (retirement) =>
-      hasVersion(instance, retirement) &&
-      (retirement.idHashes === undefined || listsId(retirement, instance.id)),
-  );
-}
-
-export function listRetired(settings: ServiceSettings): readonly Retirement[] {
-  return parseVersionPolicy(settings)?.retired ?? [];
-}
-
-export function withRetired(
-  settings: ServiceSettings,
-  retired: readonly Retirement[],
-): ServiceSettings {
-  const text = retired.length === 0 ? undefined : JSON.stringify(retired);
-  return withFields(settings, { [RETIRED_FIELD]: text });
-}
-
-/** Returns the settings without the retirements of these versions. */
-export function reinstate(
-  settings: ServiceSettings,
-  versions: readonly Version[],
-): ServiceSettings {
-  const remaining = listRetired(settings).filter(
-    (retirement) => !versions.some((version) => isSameVersion(version, retirement)),
-  );
-  return withRetired(settings, remaining);
-}
-
-/** Returns the settings with more retirements, which replace those of the same versions. */
-export function retire(settings: ServiceSettings, added: readonly Retirement[]): ServiceSettings {
-  return withRetired(settings, [...listRetired(reinstate(settings, added)), ...added]);
+/** Returns a key that is equal for the instances that the policy cannot tell apart. */
+export function getVersionKey(instance: VersionedInstance, policy: VersionPolicy = {}): string {
+  const { split, approved } = policy;
+  return `${split && getNamedSide(instance, split)} ${approved && getTagValue(instance, approved.tag)}`;
 }
 
 /** Makes this the approved version, if the service requires rollouts. */
@@ -132,14 +139,14 @@ export function approve(settings: ServiceSettings, version: Version): ServiceSet
 }
 
 /**
- * Returns the settings with another split, or with none. This ends a rollout, and the retirement of
- * the split's new version. A split that ends at 100 % approves its new version.
+ * Returns the settings with another split, or with none. This ends a rollout. A manual split that
+ * ends at 100 % approves its new version, as a promotion does.
  */
 export function withSplit(settings: ServiceSettings, split: Split | undefined): ServiceSettings {
-  const previous = parseSplit(settings);
+  const previous = ROLLOUT_FIELD in settings.fields ? undefined : parseSplit(settings);
   const isCompleted = previous?.weight === 100 && !(split && isSameVersion(split, previous));
   const unsplit = withoutSplit(isCompleted ? approve(settings, previous) : settings);
-  return withFields(reinstate(unsplit, split ? [split] : []), {
+  return withFields(unsplit, {
     [ROLLOUT_FIELD]: undefined,
     ...(split && toSplitFields(split)),
   });

@@ -19,6 +19,7 @@ import { isHealthy } from '../model/instance.js';
 import { LOCAL_ONLY } from '../model/regions.js';
 import { compareRollouts, type ServiceRollout } from '../model/rollout.js';
 import { compareHealth } from '../model/service-health.js';
+import type { VersionSummary } from '../model/split.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import { note } from './output.js';
 
@@ -303,6 +304,8 @@ export interface ServicesStatus {
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
   readonly rollouts?: readonly ServiceRollout[] | undefined;
+  /** The other services that have idle instances or an unapproved version, the latter first. */
+  readonly idleVersions?: readonly (VersionSummary & { readonly service: string })[] | undefined;
 }
 
 export async function readServicesStatus(
@@ -320,6 +323,11 @@ export async function readServicesStatus(
     rollouts: services
       ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))
       .sort(compareRollouts),
+    idleVersions: services
+      ?.flatMap(({ service, rollout, versions }) =>
+        versions && (!rollout || versions.unapproved) ? { service, ...versions } : [],
+      )
+      .sort((a, b) => Number(b.unapproved !== '') - Number(a.unapproved !== '')),
   };
 }
 

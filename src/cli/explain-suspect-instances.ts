@@ -8,7 +8,7 @@ import { type SuspectPolicy, selectSuspects } from '../catalog/suspect-selection
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
-import { getInactiveStatus } from '../format/version-policy.js';
+import { describeInactiveCause } from '../format/version-policy.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSnapshot } from './service-settings.js';
 
@@ -80,8 +80,8 @@ function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot)
   const healthyCount = snapshot.instances.filter(isCapacity).length;
   if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
   if (isSelected(suspect, snapshot, { versions: undefined, minimumHealthy: 0 })) {
-    const status = getInactiveStatus(suspect.instance, parseVersionPolicy(snapshot.settings));
-    if (status !== undefined) return status.cause;
+    const cause = describeInactiveCause(suspect.instance, parseVersionPolicy(snapshot.settings));
+    if (cause !== undefined) return cause;
   }
   const window = describeDuration(SUSPECT_BURST_WINDOW_MS);
   return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other (see --minimum-healthy)`;

@@ -4,10 +4,10 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { getNextOldValues, listOtherValuesInUse } from '../catalog/old-version.js';
 import { isRolloutFinished, parseRollout } from '../catalog/rollout.js';
 import { isCapacity, route } from '../catalog/routing.js';
 import { readSettingsView } from '../catalog/service-view.js';
-import { getNextOldValues, listOtherValuesInUse } from '../catalog/split-weight.js';
 import {
   formatVersionTag,
   getTagValue,
@@ -161,7 +161,11 @@ export async function changeSplit(
  * split keeps the hash seed that assigns users to versions, so users stay on their version. A new
  * version gets a new seed, so different users receive it first.
  */
-export function setVersionWeight(versionTag: string, weight: number): SplitUpdate {
+export function setVersionWeight(
+  versionTag: string,
+  weight: number,
+  isForced = false,
+): SplitUpdate {
   const version = parseVersionTag(versionTag);
   return (snapshot, currentSplit) => {
     if (currentSplit !== undefined && isSameVersion(currentSplit, version))
@@ -174,7 +178,7 @@ export function setVersionWeight(versionTag: string, weight: number): SplitUpdat
     // timed out, which needs a confirmation instead (`describeSuspectRisk`).
     if (weight > 0 && countSuspectsIfNoneHealthy(snapshot, split, 'new') === 0)
       checkVersionIsUp(snapshot, split);
-    if (currentSplit !== undefined) checkSplitCanEnd(snapshot, currentSplit, split);
+    checkSplitCanEnd(snapshot, split, isForced);
     return split;
   };
 }
@@ -235,38 +239,39 @@ export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split:
   throw new Failure(`${message}; its instances have ${versionList}`, startHint);
 }
 
-export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
+export function endSplit(snapshot: ServiceSnapshot, split?: Split, isForced = false): undefined {
   if (split === undefined)
     throw new Failure(`${snapshot.service} has no split`, 'there is no split to end');
   checkNoOtherRollout(snapshot, undefined);
-  checkSplitCanEnd(snapshot, split);
+  checkSplitCanEnd(snapshot, undefined, isForced);
 }
 
 /**
- * Throws if ending the traffic split would send traffic to instances that currently get none.
- * `nextSplit` is the split that replaces it, if any; the instances of its new version are exempt.
+ * Throws if both versions of the current split have users or, unless `isForced`, if its end would
+ * release idle instances. The new version of `nextSplit`, which replaces it, is exempt.
  */
 function checkSplitCanEnd(
   { service, instances, settings }: ServiceSnapshot,
-  split: Split,
-  nextSplit?: Split,
+  nextSplit: Split | undefined,
+  isForced: boolean,
 ): void {
-  const { sides, endpoints } = route(instances, parseVersionPolicy(settings));
+  const split = parseSplit(settings);
+  if (split === undefined) return;
+  const { sides, isIdle } = route(instances, parseVersionPolicy(settings));
   const [name, { weight }] = [formatVersionTag(split), split];
   if (sides !== undefined) {
     const message = `${service} is still split: ${weight} % of its users are on ${name}`;
     const hint = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
     throw new Failure(message, hint);
   }
-  const served = new Set(endpoints);
-  const unsplit = parseVersionPolicy(withSplit(settings, undefined));
-  const idleInstances = route(instances, unsplit).endpoints.filter(
+  const nextPolicy = parseVersionPolicy(withSplit(settings, nextSplit));
+  const idleInstances = route(instances, nextPolicy).endpoints.filter(
     (instance) =>
       isCapacity(instance) &&
-      !served.has(instance) &&
+      isIdle(instance) &&
       (nextSplit === undefined || !isNewVersion(instance, nextSplit)),
   );
-  if (idleInstances.length === 0) return;
+  if (isForced || idleInstances.length === 0) return;
   const instancesText = `${count(idleInstances.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
   const message = `${instancesText} would receive traffic again: ${idleInstances.map(({ id }) => id).join(', ')}`;
   // When a new split is being started, also describe the existing one, which the operator may not
@@ -276,5 +281,8 @@ function checkSplitCanEnd(
     nextSplit === undefined
       ? message
       : `cannot split traffic to ${formatVersionTag(nextSplit)} yet: ${currentState}, and ${message}`;
-  throw new Failure(fullMessage, `stop ${idleInstances.length === 1 ? 'it' : 'them'} first`);
+  throw new Failure(
+    fullMessage,
+    `stop ${idleInstances.length === 1 ? 'it' : 'them'} first, or add --force`,
+  );
 }

@@ -11,11 +11,9 @@ import { validateRegionName } from '../model/regions.js';
 import { SERVICE_POLICIES } from '../model/settings.js';
 import {
   decodeOldValues,
-  decodeRetired,
   decodeRollout,
   isPercentage,
   REQUIRE_ROLLOUT_FIELD,
-  RETIRED_FIELD,
   ROLLOUT_FIELD,
   SHORTAGE_FIELD,
 } from './version-fields.js';
@@ -192,7 +190,6 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
   ...Object.entries({
     [SPLIT_ROUND_FIELD]: (value: string) => /^[1-9]\d{0,14}$/.test(value),
     [SHORTAGE_FIELD]: isCount,
-    [RETIRED_FIELD]: decodeRetired,
     [ROLLOUT_FIELD]: decodeRollout,
   }).map(([name, isValid]): [string, FieldValidator] => [
     name,

@@ -23,7 +23,6 @@ import { formatTooLarge } from './validation-error.js';
 import {
   decodeRollout,
   REQUIRE_ROLLOUT_FIELD,
-  RETIRED_FIELD,
   ROLLOUT_FIELD,
   SHORTAGE_FIELD,
 } from './version-fields.js';
@@ -92,7 +91,7 @@ export function isWithinLimits(settings: ServiceSettings): boolean {
 
 /** The leader must find space to record a shortage wherever a version can be idle. */
 function validateShortageReserve(settings: ServiceSettings): string | undefined {
-  const policyFields = [...SPLIT_FIELD_NAMES, RETIRED_FIELD, REQUIRE_ROLLOUT_FIELD];
+  const policyFields = [...SPLIT_FIELD_NAMES, REQUIRE_ROLLOUT_FIELD];
   if (!policyFields.some((name) => name in settings.fields)) return undefined;
   const largest = withFields(settings, { [SHORTAGE_FIELD]: String(Number.MAX_SAFE_INTEGER) });
   if (isWithinLimits(largest)) return undefined;
@@ -101,7 +100,7 @@ function validateShortageReserve(settings: ServiceSettings): string | undefined 
   );
 }
 
-/** The leader adds a baseline, reasons and retired instances to a rollout, and must find space. */
+/** The leader adds a baseline and reasons to a rollout, and must find space. */
 function validateRolloutReserve(settings: ServiceSettings): string | undefined {
   const rollout = decodeRollout(settings.fields[ROLLOUT_FIELD]);
   if (rollout?.state !== 'running' && rollout?.state !== 'paused') return undefined;
@@ -116,7 +115,7 @@ function validateRolloutReserve(settings: ServiceSettings): string | undefined {
     Object.keys(clientPart.fields).length <= fieldsMax;
   if (fits) return undefined;
   return formatTooLarge(
-    `settings exceed ${bytesMax} bytes or ${fieldsMax} fields, the limit during a rollout: remove custom fields, or stop retired instances`,
+    `settings exceed ${bytesMax} bytes or ${fieldsMax} fields, the limit during a rollout: remove custom fields`,
   );
 }
 

@@ -1,5 +1,5 @@
 /**
- * The settings fields whose values are JSON: the old version of a split, retired versions, and the
+ * The settings fields whose values are JSON: the old version of a split, and the
  * record of a rollout. Any client with `operate` can write them, so decoding checks their shape,
  * and returns undefined for a malformed value. Pure.
  */
@@ -12,10 +12,9 @@ import {
   type RolloutWait,
   WAIT_CAUSES,
 } from '../model/rollout.js';
-import type { Retirement, Split } from '../model/split.js';
+import type { Split } from '../model/split.js';
 
 export const ROLLOUT_FIELD = 'rollout';
-export const RETIRED_FIELD = 'versions.retired';
 /** The earlier number of active instances, while fewer than half remain and others are idle. */
 export const SHORTAGE_FIELD = 'versions.shortage';
 /** The approved version as TAG=VALUE. All others receive no traffic until their rollout. */
@@ -75,17 +74,6 @@ const CALL_SUMMARY = {
 };
 
 export const decodeOldValues = createDecoder<readonly string[]>(listOf(isText));
-
-export const decodeRetired = createDecoder<readonly Retirement[]>(
-  listOf(
-    objectOf<Retirement>({
-      tag: isTag,
-      value: isText,
-      cause: oneOf(['replaced', 'rolled_back']),
-      idHashes: optional(listOf(isText)),
-    }),
-  ),
-);
 
 export const decodeRollout = createDecoder<Rollout>(
   objectOf<Rollout>({

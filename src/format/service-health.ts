@@ -4,7 +4,10 @@ import type { HealthReason } from '../model/service-health.js';
 import type { ServiceSummary } from '../rpc/response-views.js';
 import { describeStates } from './instance-counts.js';
 
-type Summary = Omit<ServiceSummary, 'service' | 'instances' | 'missing' | 'since' | 'rollout'>;
+type Summary = Omit<
+  ServiceSummary,
+  'service' | 'instances' | 'missing' | 'since' | 'rollout' | 'versions'
+>;
 
 const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   none_up: () => 'no instance is UP',
@@ -15,7 +18,7 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   failed_over: () => 'failed over to another region',
   most_missing: () => 'fewer than half of the instances are UP',
   version_shortage: () =>
-    'the active version has fewer than half of the earlier instances, and healthy ones are retired or await a rollout',
+    'fewer than half of the earlier instances serve while healthy ones are idle, or no approved version is available',
   calls_failing: ({ failedShare }) => `${Math.round(100 * failedShare)} % of the calls fail`,
   primary_conflict: () => 'an instance that is not the primary has the primary tag',
   suspects: () => 'suspects are served',

@@ -1,13 +1,13 @@
 /** Describes a traffic split and the risk of changing it, for the CLI and the web UI. */
 
+import type { ServiceVersions } from '../catalog/old-version.js';
 import { isCapacity, isRoutable, route } from '../catalog/routing.js';
-import type { ServiceVersions } from '../catalog/split-weight.js';
 import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
-import { getTier, parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
+import { hasActiveVersion, parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
 import type { Instance } from '../model/instance.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import { count } from './units.js';
-import { getInactiveStatus, getPoolShares } from './version-policy.js';
+import { getPoolShares } from './version-policy.js';
 
 export interface ServiceInstances extends ServiceVersions {
   readonly service: string;
@@ -42,8 +42,10 @@ function describeDeviation(
   split: Split,
 ): string | undefined {
   const [name, weightText] = [formatVersionTag(split), describeWeight(split)];
-  const { endpoints, sides, idle } = route(instances, policy);
+  const { endpoints, sides, isIdle } = route(instances, policy);
   if (sides !== undefined) return undefined;
+  if (split.oldValues.length === 0)
+    return `the split to ${name} does not apply, because it names no old version; set its weight again once that is running`;
   if (endpoints.length === 0) return `no server is UP; ${weightText} once both versions have one`;
   const newCount = endpoints.filter((it) => getSide(it, split) === 'new').length;
   if (newCount > 0 && newCount < endpoints.length)
@@ -55,22 +57,20 @@ function describeDeviation(
     return `no server is UP; until one is, ${countServers(endpoints)} ${newCount > 0 ? 'with' : 'without'} ${name} serve all users; then ${weightText}`;
   if (newCount === 0)
     return `no server with ${name} is UP; until one is, the others serve all users; then ${weightText}`;
-  return idle === undefined
-    ? `only servers with ${name} are UP; they serve all users until another server is UP; then ${weightText}`
-    : `servers with ${name} serve all users until another active server is UP; then ${weightText}`;
+  return !instances.some((it) => isRoutable(it) && isIdle(it))
+    ? `only servers with ${name} are UP; they serve all users until one of the old version is UP; then ${weightText}`
+    : `servers with ${name} serve all users until one of the old version is UP; then ${weightText}`;
 }
 
-/** Returns one line for each pool that receives traffic or is held back. */
+/** Returns one line for each pool that receives traffic or is idle. */
 function describePools(all: readonly Instance[], policy: VersionPolicy | undefined): string[] {
   if (policy === undefined) return [];
   const shares = getPoolShares(all.filter(isRoutable), policy);
-  return [...shares.values()].flatMap(({ versions, percent, instances, endpoints }) => {
-    const labels = new Set(instances.flatMap((it) => getInactiveStatus(it, policy)?.label ?? []));
-    const status = labels.size === 0 ? '' : ` (${[...labels].join(', ')})`;
-    const servers = endpoints.length === 0 && labels.size > 0 ? instances : endpoints;
+  return shares.flatMap(({ versions, percent, isIdle, instances, endpoints }) => {
+    const servers = isIdle ? instances : endpoints;
     if (servers.length === 0) return [];
     const load = `${servers.length > 1 ? 'each ' : ''}with ${Number((percent / servers.length).toFixed(2))} % of the calls`;
-    return `with ${versions}: ${countServers(servers)}, ${load}${status}`;
+    return `with ${versions}: ${countServers(servers)}, ${load}${isIdle ? ' (idle)' : ''}`;
   });
 }
 
@@ -97,7 +97,7 @@ export function countSuspectsIfNoneHealthy(
   // At any weight between 0 and 100, the active instances are those that serve their side.
   const policy = parseVersionPolicy(withSplit(settings, { ...split, weight: 50 }));
   const sideInstances = allInstances.filter(
-    (it) => getSide(it, split) === side && getTier(it, policy) === 'active',
+    (it) => getSide(it, split) === side && hasActiveVersion(it, policy),
   );
   if (sideInstances.some(isCapacity)) return 0;
   return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;

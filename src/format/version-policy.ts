@@ -1,16 +1,11 @@
 /** Describes which versions of a service receive traffic and why, for the CLI and the web UI. */
 import { route } from '../catalog/routing.js';
-import { formatVersionTag, getNamedSide, getTagValue } from '../catalog/traffic-split.js';
-import { findRetirement, getPool, getTier, type Pool } from '../catalog/version-policy.js';
+import { formatVersionTag, getTagValue } from '../catalog/traffic-split.js';
+import { getPool, hasActiveVersion } from '../catalog/version-policy.js';
 import { groupBy } from '../lib/collections/group-by.js';
+import { shellQuote } from '../lib/shell-quote.js';
 import type { Instance } from '../model/instance.js';
-import {
-  type Retirement,
-  VERSION_TIERS,
-  type Version,
-  type VersionPolicy,
-} from '../model/split.js';
-import { count } from './units.js';
+import type { Version, VersionPolicy, VersionSummary } from '../model/split.js';
 
 const LISTED_VERSIONS_MAX = 5;
 
@@ -25,87 +20,90 @@ export function describeVersionNames(versions: readonly Version[]): string {
   return `${names.slice(0, LISTED_VERSIONS_MAX).join(', ')}${ellipsis}`;
 }
 
-/** Formats a retirement, such as "version=7 (3 instances replaced)". */
-export function describeRetirement(retirement: Retirement): string {
-  const { cause, idHashes } = retirement;
-  const scope = idHashes === undefined ? '' : `${count(idHashes.length, 'instance')} `;
-  return `${describeVersionName(retirement)} (${scope}${cause === 'replaced' ? 'replaced' : 'rolled back'})`;
-}
-
 /** Returns an instance's version under the tag that the policy uses. */
-function getVersion(instance: Instance, policy: VersionPolicy): Version {
-  const { split, approved, retired } = policy;
-  const { tag = 'version' } =
-    findRetirement(instance, policy) ?? split ?? approved ?? retired?.[0] ?? {};
+export function getVersion(instance: Instance, { split, approved }: VersionPolicy): Version {
+  const { tag = 'version' } = split ?? approved ?? {};
   return { tag, value: getTagValue(instance, tag) };
 }
 
-interface InactiveStatus {
-  readonly label: 'retired' | 'replaced' | 'pending';
-  readonly cause: string;
-}
-
-/** Returns why the policy holds an instance back, or undefined if it is active. */
-export function getInactiveStatus(
+/** Names the setting that makes an instance's version inactive, or returns undefined if none does. */
+export function describeInactiveCause(
   instance: Instance,
   policy: VersionPolicy | undefined,
-): InactiveStatus | undefined {
-  const tier = getTier(instance, policy);
-  if (policy === undefined || tier === 'active') return undefined;
+): string | undefined {
+  if (policy === undefined || hasActiveVersion(instance, policy)) return undefined;
   const { split, approved } = policy;
-  const name = describeVersionName(getVersion(instance, policy));
-  if (tier === 'rolled_back') return { label: 'retired', cause: `${name} was rolled back` };
-  if (findRetirement(instance, policy))
-    return { label: 'retired', cause: 'another version was promoted' };
-  if (split !== undefined && getNamedSide(instance, split) !== undefined)
-    return { label: tier, cause: `the split gives ${formatVersionTag(split)} ${split.weight} %` };
-  const cause = `the service requires a rollout (approved: ${describeVersionName(approved!)})`;
-  return { label: 'pending', cause };
+  return hasActiveVersion(instance, { split })
+    ? `the service requires a rollout (approved: ${describeVersionName(approved!)})`
+    : `the split gives ${formatVersionTag(split!)} ${split!.weight} %`;
 }
 
-/** Returns sentences that say why an instance is held back, and whether it has traffic anyway. */
+/** Returns sentences that say why an instance of an inactive version is idle, or why it is not. */
 export function describeInactive(
   instance: Instance,
   policy: VersionPolicy | undefined,
-  hasTraffic: boolean,
+  isIdle: boolean,
 ): string | undefined {
-  const status = getInactiveStatus(instance, policy);
-  const effect = hasTraffic ? 'traffic only because no active instance is UP' : 'no traffic';
-  return status && `It is ${status.label}: ${status.cause}. It receives ${effect}.`;
+  const cause = describeInactiveCause(instance, policy);
+  if (cause === undefined) return undefined;
+  return isIdle
+    ? `It is idle: ${cause}. It receives no traffic.`
+    : `Its version is in use although ${cause}, because the intended version is not available.`;
+}
+
+/** Returns the command that approves a version, which is given as TAG=VALUE. */
+export function formatApproval(service: string, version: string): string {
+  return `rollcall services set ${shellQuote(service)} --require-rollout ${shellQuote(version)}`;
+}
+
+/** Says what an operator should do about a service's idle or unapproved instances. */
+export function describeVersionSummary(
+  service: string,
+  { idle, requiresRollout, unapproved }: VersionSummary,
+): string {
+  const advice = requiresRollout
+    ? 'stop them, or start their rollout'
+    : 'stop them unless they await a rollout, because they receive traffic once the other version is gone';
+  return [
+    unapproved !== '' &&
+      `${unapproved} serves because no approved instance is available; approve it with \`${formatApproval(service, unapproved)}\``,
+    idle > 0 && `instances of an idle version are running (${idle}); ${advice}`,
+  ]
+    .filter(Boolean)
+    .join('; ');
 }
 
 /** The instances of one pool, which share a percentage of the users. */
 export interface PoolShare {
   readonly versions: string;
   readonly percent: number;
+  readonly isIdle: boolean;
   readonly instances: readonly Instance[];
   /** Those of the instances that receive traffic. */
   readonly endpoints: readonly Instance[];
 }
 
-const POOLS: readonly Pool[] = ['canary', ...VERSION_TIERS];
-
-/** Returns the share that each pool has now, which differs from a split if one has no endpoints. */
-export function getPoolShares(
-  all: readonly Instance[],
-  policy: VersionPolicy,
-): ReadonlyMap<Pool, PoolShare> {
-  const toPool = (instance: Instance) => getPool(instance, policy);
-  const [registered, routed] = [
-    groupBy(all, toPool),
-    groupBy(route(all, policy).endpoints, toPool),
-  ];
-  const getPercent = (pool: Pool): number => {
-    if (!routed.has(pool)) return 0;
-    if (routed.size === 1) return 100;
-    const { weight } = policy.split!;
-    return pool === 'canary' ? weight : Number((100 - weight).toFixed(2));
+/** Returns the share that each pool has now, which differs from a split that does not apply. */
+export function getPoolShares(all: readonly Instance[], policy: VersionPolicy): PoolShare[] {
+  const { endpoints, sides, isIdle } = route(all, policy);
+  const isCanary = (instance: Instance) => getPool(instance, policy) === 'canary';
+  const isMixed = sides === undefined && groupBy(endpoints, isCanary).size > 1;
+  const toPool = (instance: Instance) => {
+    if (isIdle(instance)) return 'idle';
+    return isCanary(instance) && !isMixed ? 'canary' : 'regular';
   };
-  return new Map(
-    POOLS.filter((pool) => registered.has(pool)).map((pool) => {
-      const [instances, endpoints] = [registered.get(pool)!, routed.get(pool) ?? []];
-      const versions = describeVersionNames(instances.map((it) => getVersion(it, policy)));
-      return [pool, { versions, percent: getPercent(pool), instances, endpoints }];
-    }),
-  );
+  const [registered, routed] = [groupBy(all, toPool), groupBy(endpoints, toPool)];
+  const { weight = 0 } = policy.split ?? {};
+  return (['canary', 'regular', 'idle'] as const).flatMap((pool) => {
+    const instances = registered.get(pool);
+    if (instances === undefined) return [];
+    const share = pool === 'canary' ? weight : Number((100 - weight).toFixed(2));
+    return {
+      versions: describeVersionNames(instances.map((it) => getVersion(it, policy))),
+      percent: routed.has(pool) ? (sides ? share : 100) : 0,
+      isIdle: pool === 'idle',
+      instances,
+      endpoints: routed.get(pool) ?? [],
+    };
+  });
 }

@@ -588,6 +588,21 @@ export interface ServiceSummary {
   readonly failedShare: number;
   /** The rollout that is in progress. Unset if there is none. */
   readonly rollout: RolloutSummary | undefined;
+  /** Unset unless a healthy instance is idle, or an unapproved version serves. */
+  readonly versions: VersionSummary | undefined;
+}
+
+/** The effects of a service's split or approved version that need an operator's attention. */
+export interface VersionSummary {
+  /** Number of healthy instances that receive no traffic because of their version. */
+  readonly idle: number;
+  /**
+   * Whether the service has an approved version. Without one, idle instances receive traffic once
+   * the other version of the split is gone.
+   */
+  readonly requiresRollout: boolean;
+  /** The version that serves for lack of an approved one, as TAG=VALUE. Empty if there is none. */
+  readonly unapproved: string;
 }
 
 /** A rollout in progress. Its texts are truncated to 256 bytes. */
@@ -720,7 +735,7 @@ export interface InstanceChange {
   /**
    * LEAVE only. One of closed, disconnected, expired, deregistered, revoked or restored, or:
    * - filtered: the instance is still registered, but no longer matches the filter or belongs to
-   * a version that is retired, pending or idle in a split.
+   * an idle version.
    * - unknown: the subscriber fell so far behind that the reason is no longer retained.
    */
   readonly reason: string;

@@ -229,6 +229,7 @@ export interface Messages {
   UndrainHostRequest: catalog.UndrainHostRequest;
   UndrainHostResponse: catalog.UndrainHostResponse;
   UpdateInstanceRequest: catalog.UpdateInstanceRequest;
+  VersionSummary: catalog.VersionSummary;
   WatchRequest: tree.WatchRequest;
   WatchResponse: tree.WatchResponse;
 }

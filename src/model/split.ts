@@ -20,28 +20,18 @@ export interface Split extends Version {
   readonly round?: number;
 }
 
-/** A version that has lost a rollout. It receives no traffic while another one is healthy. */
-export interface Retirement extends Version {
-  readonly cause: 'replaced' | 'rolled_back';
-  /** Hashes of the IDs of the instances that it covers. If absent, it covers the whole version. */
-  readonly idHashes?: readonly string[];
-}
-
 /** Everything in a service's settings that routes by version. */
 export interface VersionPolicy {
   readonly split?: Split | undefined;
-  readonly retired?: readonly Retirement[] | undefined;
   /** Set if the service requires rollouts: the only version that needs none. */
   readonly approved?: Version | undefined;
 }
 
-/**
- * The tiers of instances, in order of preference. Traffic goes to the first that has an instance UP.
- *
- * - `active`: receives traffic.
- * - `replaced`: the old version at 100 % of a split, or after a promotion.
- * - `pending`: the new version at 0 % of a split, or a version that awaits its required rollout.
- * - `rolled_back`: has failed its rollout.
- */
-export const VERSION_TIERS = ['active', 'replaced', 'pending', 'rolled_back'] as const;
-export type VersionTier = (typeof VERSION_TIERS)[number];
+/** The effects of a service's version policy that need an operator's attention. */
+export interface VersionSummary {
+  /** The number of healthy instances that receive no traffic because of their version. */
+  readonly idle: number;
+  readonly requiresRollout: boolean;
+  /** The version that serves for lack of an approved one, as TAG=VALUE. Empty if there is none. */
+  readonly unapproved: string;
+}

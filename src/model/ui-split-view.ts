@@ -19,6 +19,8 @@ export interface RolloutView {
   readonly text: string;
   /** Whether a healthy instance would take the traffic after a rollback. */
   readonly hasRollbackTarget: boolean;
+  /** The `oldValues` that the split has after a rollback. */
+  readonly rollbackValues: readonly string[];
 }
 
 export interface SplitView {
@@ -27,8 +29,6 @@ export interface SplitView {
   readonly isInForce: boolean;
   /** The `oldValues` that the split has after a change of its weight. */
   readonly nextOldValues: readonly string[];
-  /** A description of each retired version. */
-  readonly retired: readonly string[];
   readonly old: SplitSideView;
   readonly new: SplitSideView;
   /** Where the traffic goes, if the weight or the outcome of the rollout would mislead. */

@@ -2,7 +2,7 @@
 import { validateSpec } from '../catalog/registration-spec.js';
 import { isCurrentPrimary } from '../catalog/roles.js';
 import { isRoutable, route } from '../catalog/routing.js';
-import { getTier } from '../catalog/version-policy.js';
+import { hasActiveVersion } from '../catalog/version-policy.js';
 import { decodeHostPort, encodeInstance, markAsSuspect } from '../codec/instance.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { type Instance, isHealthy } from '../model/instance.js';
@@ -28,13 +28,13 @@ export function selectExports(
   return instances.flatMap((instance) => {
     if (!isRoutable(instance)) return instance;
     if (selected.has(instance))
-      return getTier(instance, versions) === 'active' ? instance : asLastResort(instance);
+      return hasActiveVersion(instance, versions) ? instance : asLastResort(instance);
     // A lookup of the region's primary finds it whatever its version or weight.
     return isCurrentPrimary(instance) ? withoutWeight(instance) : [];
   });
 }
 
-/** An idle version is routed only for lack of another, so it must not attract a failover. */
+/** An inactive version is routed only for lack of another, so it must not attract a failover. */
 const asLastResort = memoizeWeak(
   (instance: Instance): Instance => ({ ...instance, suspect: true }),
 );

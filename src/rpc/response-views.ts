@@ -8,6 +8,7 @@ import type { AuditAction, DepartureReason, ValueAction } from '../model/audit-r
 import type { ClusterEvent } from '../model/cluster-events.js';
 import type { RolloutSummary } from '../model/rollout.js';
 import type { ServiceHealth } from '../model/service-health.js';
+import type { VersionSummary } from '../model/split.js';
 
 /** The status of a member and its view of the cluster. */
 export interface MemberStatusView extends Omit<wire.StatusResponse, 'leader'> {
@@ -27,10 +28,15 @@ export interface MemberEvents extends Omit<wire.EventsResponse, 'events'> {
 }
 
 /** A service with its instance counts and health. */
-export type ServiceSummary = Omit<wire.ServiceSummary, keyof ServiceHealth | 'rollout'> &
+export type ServiceSummary = Omit<
+  wire.ServiceSummary,
+  keyof ServiceHealth | 'rollout' | 'versions'
+> &
   ServiceHealth & {
     /** The rollout that is in progress. */
     readonly rollout: RolloutSummary | null;
+    /** Null unless a healthy instance is idle, or an unapproved version serves. */
+    readonly versions: VersionSummary | null;
   };
 
 /** Record of an ended registration, with the reason why the instance was deregistered. */

@@ -26,6 +26,7 @@ import type { RolloutSummary } from '../model/rollout.js';
 import type { ServiceHealth } from '../model/service-health.js';
 import type { SessionInfo, TtlSession } from '../model/session.js';
 import type { ServiceSettings } from '../model/settings.js';
+import type { VersionSummary } from '../model/split.js';
 import type { HostsPage, HostsQuery } from '../state/hosts/host-listing.js';
 import type { ManagedPreview } from '../state/managed-preview.js';
 import type { RuleChange, ServiceImpact } from '../state/rbac/revocation.js';
@@ -211,6 +212,7 @@ export type QueryResult =
         readonly counts: StateCounts;
         readonly health: ServiceHealth;
         readonly rollout?: RolloutSummary;
+        readonly versions?: VersionSummary | undefined;
       }[];
       readonly more: boolean;
     }

@@ -40,8 +40,8 @@ export const DEFAULT_TUNING = {
   statusMs: 500,
   /** A container node is deleted this long after its last child. */
   containerIdleMs: CONTAINER_IDLE_MS,
-  /** A version stays retired for this long after its last instance has left. */
-  retirementMs: 3_600_000,
+  /** The split of a finished rollout ends once either version has had no instance for this long. */
+  splitExpiryMs: 600_000,
   /** A ReadIndex round is retried after this long without a response. */
   readRetryMs: 150,
   /** Forwarded commands are resent after this long without progress. */

@@ -5,13 +5,13 @@
 
 import { withoutFailover } from '../../catalog/region-view.js';
 import { getNamedSide } from '../../catalog/traffic-split.js';
-import { getPool, getTier, parseVersionPolicy } from '../../catalog/version-policy.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, Instance } from '../../client/index.js';
 import { formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
 import { describeLinkState } from '../../format/regions.js';
 import { count } from '../../format/units.js';
-import { getInactiveStatus, getPoolShares } from '../../format/version-policy.js';
+import { describeVersionName, getPoolShares, getVersion } from '../../format/version-policy.js';
 import { getHostName } from '../../model/hosts.js';
 import { ALL_REGIONS } from '../../model/regions.js';
 import type { VersionPolicy } from '../../model/split.js';
@@ -58,16 +58,20 @@ export function withUsersColumn(
   instances: readonly Instance[],
 ): Listing<Instance> {
   const shares = getPoolShares(instances, policy);
-  const routed = new Set([...shares.values()].flatMap(({ endpoints }) => endpoints));
+  const routed = new Set(shares.flatMap(({ endpoints }) => endpoints));
+  const shareById = new Map(
+    shares.flatMap((share) => share.instances.map(({ id }) => [id, share])),
+  );
   const formatTrafficShare = (row: Instance): string => {
-    const { versions, percent } = shares.get(getPool(row, policy))!;
-    const status = getInactiveStatus(row, policy);
-    return `${versions}: ${percent} %${status === undefined ? '' : ` (${status.label})`}`;
+    const { versions, percent, isIdle } = shareById.get(row.id)!;
+    return isIdle
+      ? `${describeVersionName(getVersion(row, policy))}: 0 % (idle)`
+      : `${versions}: ${percent} %`;
   };
   const toJsonRow = (instance: Instance) => ({
     ...toInstanceJson(instance),
     ...(policy.split && { side: getNamedSide(instance, policy.split) ?? 'other' }),
-    tier: getTier(instance, policy),
+    idle: shareById.get(instance.id)!.isIdle,
     receivesTraffic: routed.has(instance),
   });
   return {

@@ -6,8 +6,8 @@
 import { InvalidArgumentError } from 'commander';
 import { listOldVersions, parseRollout } from '../../catalog/rollout.js';
 import { listManagedChanges } from '../../catalog/settings-changes.js';
-import { formatVersionTag, parseVersionTag } from '../../catalog/traffic-split.js';
-import { parseVersionPolicy, reinstate } from '../../catalog/version-policy.js';
+import { formatVersionTag } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED_FIELD,
@@ -32,11 +32,7 @@ import {
   describeDuration,
   describeUntil,
 } from '../../format/units.js';
-import {
-  describeRetirement,
-  describeVersionNames,
-  getPoolShares,
-} from '../../format/version-policy.js';
+import { describeVersionNames, getPoolShares } from '../../format/version-policy.js';
 import { INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
@@ -390,14 +386,13 @@ function printOverview(
 
 function listVersionRows(settings: Settings, instances: readonly api.Instance[]) {
   const [rollout, policy] = [parseRollout(settings), parseVersionPolicy(settings)];
-  const { split, retired } = policy ?? {};
-  const shares = policy === undefined ? [] : [...getPoolShares(instances, policy).values()];
+  const split = policy?.split;
+  const shares = policy === undefined ? [] : getPoolShares(instances, policy);
   const rows = {
     rollout: rollout && describeRollout(rollout),
     split:
       split &&
       `${formatVersionTag(split)} at ${split.weight} %; old version: ${describeVersionNames(listOldVersions(split)) || 'none'}`,
-    retired: retired?.map(describeRetirement).join(', '),
     users: shares.map(({ versions, percent }) => `${versions}: ${percent} %`).join('; '),
   };
   return Object.entries(rows).flatMap(([name, text]) => (text ? [[name, text] as const] : []));
@@ -469,8 +464,7 @@ interface SettingsFlags {
 export function applySettingsFlags(currentSettings: Settings, flags: SettingsFlags): Settings {
   const { requireRollout } = flags;
   const isApproval = typeof requireRollout === 'string' && requireRollout !== OFF;
-  const approved = isApproval ? [parseVersionTag(requireRollout)] : [];
-  const fields = { ...reinstate(currentSettings, approved).fields, ...flags.field };
+  const fields = { ...currentSettings.fields, ...flags.field };
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);

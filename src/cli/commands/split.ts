@@ -48,7 +48,10 @@ export function addSplit(program: Command): void {
       parseWeight,
     )
     .option('--end', 'remove the split, once the servers of one version are stopped')
-    .option('--force', 'move traffic even to a version that has only suspects')
+    .option(
+      '--force',
+      'move traffic even to a version that has only suspects, or that the current split idles',
+    )
     .option('--reason <text>', REASON_HELP)
     .dryRun()
     .output()
@@ -124,11 +127,15 @@ function parseWeight(text: string): number {
  * Returns the split change that the arguments request, or undefined if the split should only be
  * shown.
  */
-function parseSplitChange(version: string | undefined, { weight, end: isEnd }: SplitFlags) {
+function parseSplitChange(
+  version: string | undefined,
+  { weight, end: isEnd, force }: SplitFlags,
+): SplitUpdate | undefined {
   if (isEnd && (version !== undefined || weight !== undefined))
     throw new UsageError('--end takes neither a version nor a weight', 'omit them');
-  if (isEnd) return endSplit;
-  if (version !== undefined && weight !== undefined) return setVersionWeight(version, weight);
+  if (isEnd) return (snapshot, split) => endSplit(snapshot, split, force);
+  if (version !== undefined && weight !== undefined)
+    return setVersionWeight(version, weight, force);
   if (version !== undefined)
     throw new UsageError('missing weight', 'add --weight, such as --weight 5');
   if (weight !== undefined)

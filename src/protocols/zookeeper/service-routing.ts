@@ -1,8 +1,8 @@
 /**
  * Tracks the instances of one service that routing (such as a traffic split) excludes from traffic
  * although they are healthy. Instances with the same routing attributes form a group, and routing
- * is computed per group, so the cost of a change does not depend on the size of the service.
- * Performs no I/O.
+ * is computed per group, so the cost of a change does not depend on the size of the service, except
+ * while unapproved versions are compared by age. Performs no I/O.
  */
 
 import { isInSelectedRegion } from '../../catalog/region-view.js';
@@ -12,12 +12,16 @@ import {
   receivesTraffic,
   route,
 } from '../../catalog/routing.js';
-import { getPool } from '../../catalog/version-policy.js';
+import {
+  findLongestRunning,
+  getVersionKey,
+  hasActiveVersion,
+} from '../../catalog/version-policy.js';
 import type { VersionPolicy } from '../../model/split.js';
 
 interface Group {
   readonly key: string;
-  /** Any one instance of the group, which represents all of them. */
+  /** The instance that represents the group. It may have left. */
   readonly sample: Routable;
   readonly instances: Map<string, Routable>;
   isDisabled: boolean;
@@ -72,13 +76,26 @@ export class ServiceRouting {
     this.#groupByPath.delete(path);
     this.#dirtyPaths.add(path);
     if (instance === undefined || !isCandidate(instance)) return;
-    const { id, port, state, weight, tags, suspect, restored, region } = instance;
+    const {
+      id,
+      port,
+      state,
+      weight,
+      tags,
+      suspect,
+      restored,
+      region,
+      createRevision,
+      incarnation,
+    } = instance;
     const routable = {
       id,
       port,
       state,
       weight,
       tags,
+      createRevision,
+      incarnation,
       ...(region && { region }),
       ...(suspect && restored && { suspect, restored }),
     };
@@ -97,10 +114,18 @@ export class ServiceRouting {
   /** Applies routing, and returns the paths of the instances that it has disabled or enabled. */
   update(): string[] {
     const groups = [...this.#groups.values()];
+    const versions = this.#versions;
+    const selectsByAge =
+      versions?.approved !== undefined &&
+      groups.length > 1 &&
+      groups.every(({ sample }) => sample.restored || !hasActiveVersion(sample, versions));
     const samples = groups.map((group) => {
-      return { ...group.sample, multiplicity: group.instances.size, group };
+      const sample = selectsByAge
+        ? findLongestRunning([...group.instances.values()])
+        : group.sample;
+      return { ...sample, multiplicity: group.instances.size, group };
     });
-    const routedSamples = effectiveInstances(samples, this.#versions, { maxWeight: 'none' });
+    const routedSamples = effectiveInstances(samples, versions, { maxWeight: 'none' });
     const enabledGroups = new Set(routedSamples.filter(receivesTraffic).map(({ group }) => group));
     for (const group of groups) {
       if (group.isDisabled !== enabledGroups.has(group)) continue;
@@ -123,8 +148,8 @@ export class ServiceRouting {
   }
 
   #groupFor(sample: Routable): Group {
-    const pool = getPool(sample, this.#versions);
-    const key = `${pool} ${sample.weight > 0} ${sample.restored} ${sample.region}`;
+    const version = getVersionKey(sample, this.#versions);
+    const key = `${version} ${sample.weight > 0} ${sample.restored} ${sample.region}`;
     const group = this.#groups.get(key) ?? { key, sample, instances: new Map(), isDisabled: false };
     this.#groups.set(key, group);
     return group;

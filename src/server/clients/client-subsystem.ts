@@ -36,7 +36,7 @@ import { ConnectionWorkQueue, type ReadIndexRounds, ReadScheduler } from './read
 import { planRebalance } from './rebalancing.js';
 import { RequestAdmission, type RequestAdmissionDeps } from './request-admission.js';
 import { RoutingIndex } from './routing-index.js';
-import { createHealthReader } from './service-health.js';
+import { createHealthReader, type VersionReader } from './service-health.js';
 import { SessionReporter, SessionTracker, type SessionTrackerDeps } from './session-tracking.js';
 
 interface ClientsDeps {
@@ -48,6 +48,7 @@ interface ClientsDeps {
   readonly readIndexRounds: ReadIndexRounds;
   readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
   readonly readers: PollerTracker;
+  readonly versions: VersionReader;
   readonly writeAdmission: RequestAdmissionDeps['writeAdmission'] &
     ConnectionTickerDeps['writeAdmission'];
   readonly leaderDuties: SessionTrackerDeps['leaderDuties'];

@@ -44,13 +44,14 @@ import type { ReadAuthorizer } from './read-authorizer.js';
 import { listRegions } from './region-queries.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
-import type { HealthReader } from './service-health.js';
+import type { HealthReader, VersionReader } from './service-health.js';
 
 interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
   readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
   readonly routing: Pick<RoutingIndex, 'weights'>;
   readonly healthOf: HealthReader;
+  readonly versions: VersionReader;
 }
 
 /**
@@ -491,7 +492,7 @@ function listRules({ rbac }: Tree, root: string): readonly NamedRule[] {
 function listServices(
   tree: Tree,
   { after, limit }: QueryOfType<'services'>,
-  { identities, root, counts, healthOf }: QueryContext,
+  { identities, root, counts, healthOf, versions }: QueryContext,
 ): QueryResult {
   const isVisible = (name: string) =>
     tree.canRead(servicePath(qualifyName(root, name)), identities);
@@ -505,6 +506,9 @@ function listServices(
     const { name, rollout } = services[length++]!;
     budget -= counts.advanceCount(qualifyName(root, name), budget);
     if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
+    rolloutBytes += Buffer.byteLength(
+      versions.summarize(qualifyName(root, name))?.unapproved ?? '',
+    );
   }
   const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
     const qualifiedName = qualifyName(root, name);
@@ -515,6 +519,7 @@ function listServices(
       ...settings,
       counts: counts.getCounts(qualifiedName, health.reason),
       health,
+      versions: versions.summarize(qualifiedName),
     };
   });
   return { type: 'services', services: summaries, more: more || length < services.length };

@@ -23,7 +23,7 @@ import { executeQuery } from './queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
-import type { HealthReader } from './service-health.js';
+import type { HealthReader, VersionReader } from './service-health.js';
 
 interface ReadSchedulerDeps {
   readonly state: State;
@@ -32,6 +32,7 @@ interface ReadSchedulerDeps {
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
   readonly healthOf: HealthReader;
+  readonly versions: VersionReader;
   readonly authorizer: ReadAuthorizer;
   readonly clock: Clock;
   /** Schedules another event-loop iteration for the remaining work. */
@@ -286,7 +287,7 @@ export class ReadScheduler {
   #execute(slot: Slot): void {
     const { work, connection, id, identities } = slot;
     if (work === undefined || slot.done !== undefined || connection.isClosed) return;
-    const { state, watches, authorizer, counts, routing, healthOf } = this.#deps;
+    const { state, watches, authorizer, counts, routing, healthOf, versions } = this.#deps;
     const { tree } = state;
     const { revision } = tree;
     switch (work.type) {
@@ -301,6 +302,7 @@ export class ReadScheduler {
           counts,
           routing,
           healthOf,
+          versions,
         };
         const response = executeQuery(tree, work.query, queryContext);
         return this.finish(

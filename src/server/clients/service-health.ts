@@ -1,7 +1,9 @@
 /** Gathers what this member knows about a service, and evaluates its health. */
+
 import { evaluateHealth } from '../../catalog/service-health.js';
 import type { Clock } from '../../lib/environment.js';
 import type { ServiceHealth } from '../../model/service-health.js';
+import type { VersionSummary } from '../../model/split.js';
 import type { ClusterCallCounts } from './cluster-call-counts.js';
 import type { InstanceCounts } from './instance-counts.js';
 
@@ -13,6 +15,11 @@ interface HealthReaderDeps {
 
 /** Returns the health of a service, given its full name. */
 export type HealthReader = (service: string) => ServiceHealth;
+
+/** Reports the idle and unapproved instances of a service, given its full name. */
+export interface VersionReader {
+  summarize(service: string): VersionSummary | undefined;
+}
 
 export function createHealthReader({ counts, callCounts, clock }: HealthReaderDeps): HealthReader {
   return (service) =>

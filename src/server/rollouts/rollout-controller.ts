@@ -1,13 +1,19 @@
 /**
  * Runs rollouts on the leader. About once per second for each service with a version policy, it
- * requests the members' call reports, decides the rollout's next step, ends retirements, and records
+ * requests the members' call reports, decides the rollout's next step, expires its split, and records
  * a shortage of active instances. Invariant: each write is derived from the settings that it
  * replaces, so it never undoes an operator's command.
  */
 
-import { promote, rollBack, withPendingUndo, withRollout } from '../../catalog/rollout.js';
+import {
+  listRollbackValues,
+  promote,
+  rollBack,
+  withPendingUndo,
+  withRollout,
+} from '../../catalog/rollout.js';
 import { decideStep } from '../../catalog/rollout-step.js';
-import { withRetired } from '../../catalog/version-policy.js';
+import { withoutSplit } from '../../catalog/traffic-split.js';
 import { instancePath, servicePath } from '../../codec/instance.js';
 import { encodeSettings, isWithinLimits } from '../../codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
@@ -16,13 +22,12 @@ import type { MemberId, Revision, Term } from '../../model/id-types.js';
 import type { SplitReportsReply, SplitReportsRequest } from '../../model/peer-messages.js';
 import type { Rollout } from '../../model/rollout.js';
 import { type ServiceSettings, withFields } from '../../model/settings.js';
-import type { State } from '../../state/state-machine.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
 import type { LeaderDuties, LeaderLog } from '../leader/leader-duties.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import { RolloutRun } from './rollout-run.js';
 import type { VersionTracker } from './version-tracker.js';
-import { isShuttingDown, type VersionedService } from './versioned-service.js';
+import type { VersionedService } from './versioned-service.js';
 
 const INTERVAL_MS = 1_000;
 /** The work of one session tick is limited, so very many services lengthen the interval. */
@@ -32,7 +37,6 @@ const POLLS_MAX = 10;
 interface RolloutControllerDeps {
   readonly self: MemberId;
   readonly boot: number;
-  readonly state: State;
   readonly clock: Clock;
   readonly versions: Pick<VersionTracker, 'services'>;
   readonly calls: Pick<CallStatsStore, 'getSplitStats'>;
@@ -40,8 +44,8 @@ interface RolloutControllerDeps {
   readonly outgoing: Pick<PeerOutbox, 'send'>;
   readonly leaderDuties: Pick<LeaderDuties, 'isOpen' | 'propose' | 'observeHeartbeats'>;
   readonly log: Pick<LeaderLog, 'term' | 'stampMs'>;
-  /** How long a version stays retired after its last instance has left. */
-  readonly retirementMs: number;
+  /** How long the split of a finished rollout outlasts the last instance of either version. */
+  readonly splitExpiryMs: number;
 }
 
 /** The controller's state for one term as the leader. */
@@ -160,8 +164,8 @@ export class RolloutController {
   #reconcile(leader: LeaderState, service: VersionedService, nowMs: number): void {
     const { name, revision, settings } = service;
     if (leader.proposed.get(service) === revision) return;
-    const retired = service.pruneRetired(nowMs - this.#deps.retirementMs);
-    const maintained = withFields(withRetired(settings, retired), {
+    const hasEnded = service.hasSplitEnded(nowMs - this.#deps.splitExpiryMs);
+    const maintained = withFields(hasEnded ? withoutSplit(settings) : settings, {
       [SHORTAGE_FIELD]: service.findShortage()?.toString(),
     });
     const run = this.#getRun(leader, service, nowMs);
@@ -178,7 +182,7 @@ export class RolloutController {
 
   /** Returns undefined if no undo is pending. */
   #settleUndo({ undos }: LeaderState, service: VersionedService, settings: ServiceSettings) {
-    const { leaderDuties, log } = this.#deps;
+    const { leaderDuties } = this.#deps;
     const rollout = service.undoneRollout;
     if (rollout === undefined) return undefined;
     const targets = service.listRollbackTargets(rollout);
@@ -187,23 +191,26 @@ export class RolloutController {
     undos.set(rollout, isAlive);
     if (!targets.some(({ id, owner }) => isAlive(instancePath(service.name, id), owner)))
       return settings;
-    return rollBack(settings, rollout, { reason: rollout.pendingUndo!, now: log.stampMs() });
+    return this.#rollBack(service, settings, rollout, rollout.pendingUndo!);
+  }
+
+  #rollBack(
+    service: VersionedService,
+    settings: ServiceSettings,
+    rollout: Rollout,
+    reason: string,
+  ) {
+    const oldValues = listRollbackValues(rollout.split, service.listRollbackTargets(rollout));
+    return rollBack(settings, rollout, { reason, oldValues, now: this.#deps.log.stampMs() });
   }
 
   #advance(run: RolloutRun, service: VersionedService, settings: ServiceSettings, nowMs: number) {
-    const { log, state } = this.#deps;
-    const [rollout, now] = [service.rollout!, log.stampMs()];
+    const [rollout, now] = [service.rollout!, this.#deps.log.stampMs()];
     const observation = run.observe(service, this.#listReachable(nowMs), nowMs);
     const decision = decideStep(rollout, { ...observation, now });
     if (decision.action === 'continue') return withRollout(settings, decision.rollout);
-    if (decision.action === 'rollBack') return rollBack(settings, rollout, { ...decision, now });
-    // An old instance that has timed out may still run, and must not return to full traffic.
-    const suspects = state.tree.members.suspects(servicePath(service.name));
-    const instances = [
-      ...service.listInstances(),
-      ...suspects.filter(({ row }) => !isShuttingDown(row)),
-    ];
-    return promote(settings, rollout, { instances, now });
+    if (decision.action === 'promote') return promote(settings, rollout, now);
+    return this.#rollBack(service, settings, rollout, decision.reason);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Follows the applied events for the services that have a version policy. Others cost a lookup. */
 import { parseRollout, summarizeRollout } from '../../catalog/rollout.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
-import { isInstancePath, isServicePath } from '../../codec/instance.js';
+import { isInstancePath, isServicePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import type { Clock } from '../../lib/environment.js';
@@ -10,6 +10,7 @@ import { extractNamespaceRoot, qualifyName } from '../../model/namespace.js';
 import { lastPathSegment, parentPath, validateName } from '../../model/path.js';
 import type { ServiceRollout } from '../../model/rollout.js';
 import { NO_SETTINGS } from '../../model/settings.js';
+import type { VersionSummary } from '../../model/split.js';
 import type { State } from '../../state/state-machine.js';
 import { VersionedService } from './versioned-service.js';
 
@@ -48,6 +49,11 @@ export class VersionTracker {
         else service?.setInstance(event, this.#clock.nowMs());
       }
     }
+  }
+
+  /** Reports the idle and unapproved instances of the service with this namespace-qualified name. */
+  summarize(service: string): VersionSummary | undefined {
+    return this.services.get(servicePath(service))?.summarize();
   }
 
   /** Lists the rollouts in progress in the namespace with this root. */

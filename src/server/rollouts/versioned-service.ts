@@ -1,23 +1,32 @@
 /**
  * What a member has observed of a service that has a version policy: the condition of its instances,
- * their failures during the current rollout, and the recent size of its active tier. Every member
+ * their failures during the current rollout, and the recent size of its active versions. Every member
  * records this, so that a new leader knows it too.
  */
-import { isRollbackTarget, isRolloutFinished, parseRollout } from '../../catalog/rollout.js';
-import type { VersionCounts } from '../../catalog/rollout-step.js';
-import { isCapacity } from '../../catalog/routing.js';
-import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
-import { getNamedSide, hasVersion, type Side } from '../../catalog/traffic-split.js';
 import {
-  findRetirement,
+  isRollbackTarget,
+  isRolloutFinished,
+  parseFinishedSplit,
+  parseRollout,
+} from '../../catalog/rollout.js';
+import type { VersionCounts } from '../../catalog/rollout-step.js';
+import { isCapacity, isRoutable } from '../../catalog/routing.js';
+import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
+import {
+  formatVersionTag,
+  getNamedSide,
+  getStageKey,
+  hasVersion,
+  type Side,
+} from '../../catalog/traffic-split.js';
+import {
   getPool,
-  hashId,
-  listRetired,
-  listsId,
+  getWinningSide,
   parseVersionPolicy,
+  selectVersions,
   type VersionedInstance,
 } from '../../catalog/version-policy.js';
-import { decodeInstance, decodeSpec } from '../../codec/instance.js';
+import { decodeInstance } from '../../codec/instance.js';
 import { LEAVE_REASONS } from '../../codec/leave-reason.js';
 import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import { isLoss } from '../../model/cluster-events.js';
@@ -25,20 +34,21 @@ import type { Cause } from '../../model/event.js';
 import type { Revision, SessionId } from '../../model/id-types.js';
 import { hasPort, type Instance } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
-import { lastPathSegment, parentPath } from '../../model/path.js';
+import { lastPathSegment } from '../../model/path.js';
 import type { Rollout } from '../../model/rollout.js';
 import type { ServiceSettings } from '../../model/settings.js';
-import type { Retirement } from '../../model/split.js';
+import type { Split, VersionSummary } from '../../model/split.js';
 
 const NEVER = Number.NEGATIVE_INFINITY;
 /** A replacement can register this long before the cluster detects the crash that caused it. */
 const REPLACEMENT_LEAD_MS = 60_000;
 
-interface ObservedInstance extends VersionedInstance {
+interface ObservedInstance
+  extends Pick<Instance, 'id' | 'tags' | 'suspect' | 'createRevision' | 'incarnation'> {
   /** An `excused` instance is drained or in maintenance mode. */
   readonly condition: 'healthy' | 'starting' | 'failing' | 'excused';
   readonly isRestored: boolean;
-  readonly isShuttingDown: boolean;
+  readonly isAvailable: boolean;
   readonly hasWeight: boolean;
   readonly owner: SessionId;
   /** When it last failed or recovered from a failure. A first start is not a recovery. */
@@ -47,14 +57,15 @@ interface ObservedInstance extends VersionedInstance {
   joinedAtMs: number;
 }
 
-interface Census {
-  /** The serving instances of the active tier, and the healthy ones of all other tiers. */
-  readonly active: number;
-  readonly idle: number;
+interface Census extends VersionSummary {
+  /** The healthy instances that share the traffic. */
+  readonly serving: number;
   /** The number of instances that the service evidently runs with. */
   readonly size: number;
-  /** The retirements that cover a registered instance. */
-  readonly inUse: ReadonlySet<Retirement>;
+  /** The sides of the split that have a registered instance. */
+  readonly sides: ReadonlySet<Side | undefined>;
+  /** True if the approved version is healthy, and is not the one that the split has chosen. */
+  readonly isSplitOverruled: boolean;
 }
 
 export class VersionedService {
@@ -72,10 +83,10 @@ export class VersionedService {
   readonly #instances = new Map<string, ObservedInstance>();
   /** The instances that crashed during the rollout. Each new one of their version replaces one. */
   readonly #lost: Record<Side, Map<string, ObservedInstance>> = { old: new Map(), new: new Map() };
-  /** The ID hashes that each retired version lists, and whose process has since ended. */
-  readonly #stopped = new Map<string, Set<string>>();
-  /** When each retired version last had an instance. */
-  readonly #usedAtMs = new Map<string, number>();
+  /** The split that a finished rollout has left. */
+  #finishedSplit: Split | undefined;
+  /** When each of its versions last had an instance, or else when the rollout finished. */
+  readonly #usedAtMs = new Map<Side, number>();
   #census: Census | undefined;
   #peak = { size: 0, atMs: NEVER };
 
@@ -97,25 +108,24 @@ export class VersionedService {
     this.undoneRollout = recorded?.pendingUndo === undefined ? undefined : recorded;
     if (rollout?.state === 'paused') this.pausedRevision = revision;
     this.#census = undefined;
-    const retired = new Map(listRetired(settings).map((it) => [getKey(it), it]));
-    for (const key of this.#usedAtMs.keys()) if (!retired.has(key)) this.#usedAtMs.delete(key);
-    for (const [key, hashes] of this.#stopped) {
-      const listed = retired.get(key)?.idHashes?.filter((hash) => hashes.has(hash)) ?? [];
-      if (listed.length === 0) this.#stopped.delete(key);
-      else this.#stopped.set(key, new Set(listed));
-    }
+    const [previous, split] = [this.#finishedSplit, parseFinishedSplit(settings)];
+    if (!previous || !split || getStageKey(previous) !== getStageKey(split)) this.#usedAtMs.clear();
+    this.#finishedSplit = split;
   }
 
   setInstance(node: TreeNode, nowMs: number): void {
     const decoded = decodeInstance(node);
     if (decoded === undefined) return this.removeInstance(node.path, 'client', nowMs);
-    const { id, tags, weight, restored } = decoded;
+    const { id, tags, weight, restored, suspect, createRevision, incarnation } = decoded;
     const instance = {
       id,
       tags,
+      createRevision,
+      incarnation,
+      ...(suspect && { suspect }),
       condition: getCondition(decoded),
       isRestored: restored === true,
-      isShuttingDown: decoded.state === 'DRAINING' && isShuttingDown(node),
+      isAvailable: isRoutable(decoded),
       hasWeight: weight > 0,
       owner: node.stat.owner,
       failedAtMs: NEVER,
@@ -131,7 +141,6 @@ export class VersionedService {
     this.#lost.old.delete(id);
     this.#instances.set(id, instance);
     this.#census = undefined;
-    this.#recordStop(id, (retirement) => !hasVersion(instance, retirement));
   }
 
   removeInstance(path: string, cause: Cause, nowMs: number): void {
@@ -141,22 +150,12 @@ export class VersionedService {
     this.#instances.delete(id);
     this.#census = undefined;
     const reason = LEAVE_REASONS[cause];
-    // After a timeout, a restore or a revocation, the same process may register again.
-    const hasEnded = reason === 'closed' || reason === 'deregistered' || reason === 'disconnected';
-    // A takeover deletes only a suspect, which has timed out too.
-    if ((hasEnded && cause !== 'takeover') || instance.isShuttingDown)
-      this.#recordStop(id, () => true);
     const side = this.#getSide(instance);
     if (side === undefined || instance.condition === 'excused' || cause === 'operator') return;
     if (!isLoss({ reason }) && instance.condition !== 'failing') return;
     const replacement = side === 'new' && this.#findEarlyReplacement(instance, nowMs);
     if (replacement) replacement.failedAtMs = nowMs;
     else this.#lost[side].set(id, { ...instance, condition: 'failing', failedAtMs: nowMs });
-  }
-
-  /** Returns the registered instances, and those that were lost during the rollout. */
-  listInstances(): readonly ObservedInstance[] {
-    return [...this.#instances.values(), ...this.#lost.old.values(), ...this.#lost.new.values()];
   }
 
   /** Returns the healthy instances that would take the traffic after a rollback. */
@@ -168,7 +167,7 @@ export class VersionedService {
 
   /** Counts one version of the rollout. A failure since `sinceMs` makes an instance unhealthy. */
   count(side: Side, sinceMs: number): VersionCounts {
-    const instances = this.listInstances().filter(
+    const instances = [...this.#instances.values(), ...this.#lost[side].values()].filter(
       (instance) => instance.condition !== 'excused' && this.#getSide(instance) === side,
     );
     const healthy = instances.filter(({ condition }) => condition === 'healthy');
@@ -180,33 +179,41 @@ export class VersionedService {
     };
   }
 
-  /** Updates the recent size and the use of retirements. Called about once per second. */
+  /** Updates the recent size and the use of a finished split. Called about once per second. */
   sample(nowMs: number): void {
-    const { size, idle, inUse } = this.#getCensus();
+    const { size, idle, sides } = this.#getCensus();
     // The size cannot fall while instances are idle, because they may be meant to replace the rest.
     if (size >= this.#peak.size || (idle === 0 && nowMs > this.#peak.atMs + DEPARTURE_WINDOW_MS))
       this.#peak = { size, atMs: nowMs };
     else if (idle > 0) this.#peak.atMs = nowMs;
-    for (const retirement of listRetired(this.settings))
-      if (inUse.has(retirement) || !this.#usedAtMs.has(getKey(retirement)))
-        this.#usedAtMs.set(getKey(retirement), nowMs);
+    if (this.#finishedSplit === undefined) return;
+    for (const side of ['old', 'new'] as const)
+      if (sides.has(side) || !this.#usedAtMs.has(side)) this.#usedAtMs.set(side, nowMs);
   }
 
-  /** Returns the earlier number of active instances, if fewer than half remain beside idle ones. */
+  /**
+   * Returns the earlier number of serving instances, if fewer than half remain beside idle ones, or
+   * if only an unapproved version serves.
+   */
   findShortage(): number | undefined {
-    const { active, idle } = this.#getCensus();
+    const { serving, idle, unapproved } = this.#getCensus();
     const earlier = Math.max(1, this.#peak.size, Number(this.settings.fields[SHORTAGE_FIELD]) || 0);
-    return idle > 0 && 2 * active < earlier ? earlier : undefined;
+    return unapproved !== '' || (idle > 0 && 2 * serving < earlier) ? earlier : undefined;
   }
 
-  /** Returns the retirements without stopped instances, and without those unused since `sinceMs`. */
-  pruneRetired(sinceMs: number): Retirement[] {
-    return listRetired(this.settings).flatMap((retirement) => {
-      const key = getKey(retirement);
-      const idHashes = retirement.idHashes?.filter((hash) => !this.#stopped.get(key)?.has(hash));
-      if (idHashes?.length === 0 || (this.#usedAtMs.get(key) ?? sinceMs) < sinceMs) return [];
-      return { ...retirement, ...(idHashes && { idHashes }) };
-    });
+  /**
+   * Returns whether the split of a finished rollout is to be removed: one of its versions has had no
+   * instance since `sinceMs`, or an operator has approved another version, which is healthy.
+   */
+  hasSplitEnded(sinceMs: number): boolean {
+    if (this.#finishedSplit === undefined) return false;
+    return Math.min(...this.#usedAtMs.values()) < sinceMs || this.#getCensus().isSplitOverruled;
+  }
+
+  /** Returns undefined if no instance is idle or serves without approval. */
+  summarize(): VersionSummary | undefined {
+    const { idle, requiresRollout, unapproved } = this.#getCensus();
+    return idle > 0 || unapproved !== '' ? { idle, requiresRollout, unapproved } : undefined;
   }
 
   #getSide(instance: VersionedInstance): Side | undefined {
@@ -232,58 +239,42 @@ export class VersionedService {
     return lost.delete(id) || lost.delete(oldest);
   }
 
-  #recordStop(id: string, applies: (retirement: Retirement) => boolean): void {
-    for (const retirement of listRetired(this.settings)) {
-      if (!listsId(retirement, id) || !applies(retirement)) continue;
-      const key = getKey(retirement);
-      this.#stopped.set(key, (this.#stopped.get(key) ?? new Set<string>()).add(hashId(id)));
-    }
-  }
-
   #getCensus(): Census {
-    if (this.#census !== undefined) return this.#census;
-    const policy = parseVersionPolicy(this.settings);
-    const inUse = new Set<Retirement>();
-    const active: ObservedInstance[] = [];
-    const regular: ObservedInstance[] = [];
-    const replacedBySplit: ObservedInstance[] = [];
-    let idle = 0;
-    for (const instance of this.#instances.values()) {
-      const retirement = findRetirement(instance, policy);
-      if (retirement !== undefined) inUse.add(retirement);
-      const pool = getPool(instance, policy);
-      if (instance.condition !== 'healthy' && !instance.isRestored) continue;
-      // A canary is additional capacity, and the old version at 100 % had all traffic before.
-      if (pool === 'active') regular.push(instance);
-      if (pool === 'replaced' && retirement === undefined) replacedBySplit.push(instance);
-      if (instance.condition !== 'healthy') continue;
-      if (pool === 'active' || pool === 'canary') active.push(instance);
-      else idle++;
-    }
-    const size = Math.max(countServing(regular), countServing(replacedBySplit));
-    this.#census = { active: countServing(active), idle, size, inUse };
+    this.#census ??= takeCensus([...this.#instances.values()], this.settings);
     return this.#census;
   }
 }
 
-/**
- * Returns whether the instance's own process has begun to drain it. If it then times out, as all do
- * in a mass disconnect, it has stopped.
- */
-export function isShuttingDown({ path, data }: Pick<TreeNode, 'path' | 'data'>): boolean {
-  return (
-    decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)?.state ===
-    'DRAINING'
+function takeCensus(instances: readonly ObservedInstance[], settings: ServiceSettings): Census {
+  const policy = parseVersionPolicy(settings) ?? {};
+  const { split, approved } = policy;
+  const getSide = (instance: VersionedInstance) => split && getNamedSide(instance, split);
+  const { isIdle, unapproved } = selectVersions(
+    instances.filter((it) => it.isAvailable),
+    policy,
   );
+  const healthy = instances.filter(({ condition }) => condition === 'healthy');
+  const running = [...healthy, ...instances.filter(({ isRestored }) => isRestored)];
+  // A canary is additional capacity, and the old version at 100 % had all traffic before.
+  const regular = running.filter((it) => !isIdle(it) && getPool(it, policy) !== 'canary');
+  const replaced = split?.weight === 100 ? running.filter((it) => getSide(it) === 'old') : [];
+  return {
+    serving: countServing(healthy.filter((it) => !isIdle(it))),
+    idle: healthy.filter(isIdle).length,
+    requiresRollout: approved !== undefined,
+    unapproved: unapproved ? formatVersionTag(unapproved) : '',
+    size: Math.max(countServing(regular), countServing(replaced)),
+    sides: new Set(instances.map(getSide)),
+    isSplitOverruled:
+      split !== undefined &&
+      approved?.tag === split.tag &&
+      healthy.some((it) => hasVersion(it, approved) && getSide(it) !== getWinningSide(split)),
+  };
 }
 
 /** An instance with weight 0 receives traffic only if all have weight 0. */
 function countServing(instances: readonly ObservedInstance[]): number {
   return instances.filter(({ hasWeight }) => hasWeight).length || instances.length;
-}
-
-function getKey({ tag, value, cause }: Retirement): string {
-  return `${cause} ${tag}=${value}`;
 }
 
 function getCondition(instance: Instance): ObservedInstance['condition'] {

@@ -3,9 +3,9 @@
  * applies settings changes.
  */
 
-import { isRolloutFinished, parseRollout } from '../../catalog/rollout.js';
+import { parseRollout } from '../../catalog/rollout.js';
 import { describeSettingsChanges, listVersionChanges } from '../../catalog/settings-changes.js';
-import { listRetired } from '../../catalog/version-policy.js';
+import { parseSplit } from '../../catalog/traffic-split.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { NO_AUTHOR } from '../../model/audit-records.js';
@@ -142,7 +142,7 @@ function checkSettingsUpdate(
   if (!context.hasPermission(WRITE, node)) return rejected('DENIED', path);
   if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
   if (version === ANY_VERSION && dropsRolloutState(toSettings(node.data), toSettings(data))) {
-    const text = `the service at ${path} has a rollout in progress or a retired version, which this write would end: read the settings, and write them with their version`;
+    const text = `the service at ${path} has the split of a rollout, which this write would end: read the settings, and write them with their version`;
     return rejected('BAD_VERSION', text);
   }
   return context.checkQuota(path, data.length - node.dataLength);
@@ -150,7 +150,6 @@ function checkSettingsUpdate(
 
 /** A tool that applies settings from a file must not give a rolled-back version traffic. */
 function dropsRolloutState(stored: ServiceSettings, next: ServiceSettings): boolean {
-  const rollout = parseRollout(stored);
-  if (rollout && !isRolloutFinished(rollout) && parseRollout(next) === undefined) return true;
-  return listRetired(next).length < listRetired(stored).length;
+  const hasRolloutSplit = (it: ServiceSettings) => Boolean(parseRollout(it) && parseSplit(it));
+  return hasRolloutSplit(stored) && !hasRolloutSplit(next);
 }

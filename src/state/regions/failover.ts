@@ -5,7 +5,7 @@ import {
   selectRegion,
 } from '../../catalog/region-selection.js';
 import { isRoutable, type Routable } from '../../catalog/routing.js';
-import { getPool, parseVersionPolicy } from '../../catalog/version-policy.js';
+import { getVersionKey, parseVersionPolicy } from '../../catalog/version-policy.js';
 import { getFailoverPolicy } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstanceOrCopyPath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/service-settings.js';
@@ -42,7 +42,7 @@ class InstanceGroups {
     const { region, weight, suspect, restored } = instance;
     const key = [
       region,
-      getPool(instance, this.#policy.versions),
+      getVersionKey(instance, this.#policy.versions),
       weight > 0,
       suspect,
       restored,

@@ -87,7 +87,9 @@ async function rollOut(
     `exit code ${code} after ${formatSeconds(performance.now() - startMs)}`,
   );
   await Promise.all(pending);
-  await expect.poll(() => discovery.settings?.fields['split.weight']).toBeUndefined();
+  await expect
+    .poll(() => discovery.settings?.fields['split.weight'])
+    .toBe(code === 0 ? '100' : '0');
   const versions = new Set(Array.from({ length: 100 }, () => discovery.pick().tags.version));
   return { service, code, err, versions: [...versions] };
 }

@@ -111,9 +111,9 @@ test('a failing canary is listed, compared with the old version, paused, resumed
     state: 'rolled_back',
     split: { weight: 0 },
   });
-  expect(await panel.getByRole('button').count()).toBe(0);
+  expect(await panel.getByRole('button').allTextContents()).toEqual(['Set weight']);
   await page
-    .getByText('It is retired: version=8 was rolled back. It receives no traffic.')
+    .getByText('It is idle: the split gives version=8 0 %. It receives no traffic.')
     .waitFor();
   await expectAccessible(page);
   expect(browserErrors).toEqual([]);
@@ -170,7 +170,7 @@ test('the first weight above 0 makes the versions in use the old ones', async ()
   await processes.run('split', 'blog', 'version=8', '--weight', '0');
   for (const version of ['7', '8']) await register('blog', version, version);
   const { page } = await open('services/blog');
-  await page.getByText('It is pending').waitFor();
+  await page.getByText('It is idle').waitFor();
   await page.getByLabel('Weight of the new version').fill('100');
   await confirm(page, 'Set weight');
   expect(parseSplit(await readSettings(client, 'blog'))?.oldValues).toEqual(['6', '7']);

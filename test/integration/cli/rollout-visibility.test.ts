@@ -67,13 +67,13 @@ test('the audit log has the steps of the leader, with old and new values', async
       "rollout version=8: none → running; split version=8: none → 0 %; old version: none → version=7; steps: none → 30, 100 %",
       "split version=8: 0 % → 30 %",
       "rollout version=8: running → held (no caller reports completed requests (TCP ports, DNS and the compatibility APIs cannot, and others need the report permission); wait, or use \`rollcall rollout resume\` with --verify)",
-      "rollout version=8: held → rolled back (slow); split version=8: 30 % → none; retirement version=8: none → rolled back",
+      "rollout version=8: held → rolled back (slow); split version=8: 30 % → 0 %",
     ]
   `);
   expect(await rollcall('events')).toContain('web by the cluster: split version=8: 0 % → 30 %');
 });
 
-test('the commands show retired and pending instances, and when they receive traffic', async () => {
+test('the commands show idle instances, and when they receive traffic', async () => {
   await rollcall('services set web --require-rollout version=7');
   await rollcall(START);
   await rollcall('rollout undo web');
@@ -81,43 +81,79 @@ test('the commands show retired and pending instances, and when they receive tra
   expect(await rollcall('instances web')).toMatchInlineSnapshot(`
     "ID  ADDRESS     PROTOCOL  WEIGHT  ZONE  STATE  USERS
     a   10.0.0.1:7  http         100  -     UP     version=7: 100 %
-    b   10.0.0.1:8  http         100  -     UP     version=8: 0 % (retired)
-    c   10.0.0.1:9  http         100  -     UP     version=9: 0 % (pending)
+    b   10.0.0.1:8  http         100  -     UP     version=8: 0 % (idle)
+    c   10.0.0.1:9  http         100  -     UP     version=9: 0 % (idle)
     "
   `);
   expect(await rollcall('split web')).toMatchInlineSnapshot(`
-    "web: no split
+    "web: version=8 gets 0 % of the users
     with version=7: 1 server, with 100 % of the calls
-    with version=9: 1 server, with 0 % of the calls (pending)
-    with version=8: 1 server, with 0 % of the calls (retired)
+    with version=8, version=9: 2 servers, each with 0 % of the calls (idle)
     "
   `);
   expect(await rollcall('why web')).toMatchInlineSnapshot(`
     "3 instances of web are registered; no instance has left recently.
-    1 instance is retired, because version=8 was rolled back: b.
-    1 instance is pending, because the service requires a rollout (approved: version=7): c.
+    1 instance is idle, because the split gives version=8 0 %: b.
+    1 instance is idle, because the service requires a rollout (approved: version=7): c.
     "
   `);
   expect(
-    (await rollcall('services show web')).match(/^(rollout|retired|users|fields) .*/gm),
+    (await rollcall('services show web')).match(/^(rollout|split|users|fields) .*/gm),
   ).toMatchInlineSnapshot(`
     [
       "rollout          version=8 was rolled back: it was undone manually",
-      "retired          version=8 (rolled back)",
-      "users            version=7: 100 %; version=9: 0 %; version=8: 0 %",
+      "split            version=8 at 0 %; old version: version=7",
+      "users            version=7: 100 %; version=8, version=9: 0 %",
       "fields           requireRollout=version=7",
     ]
   `);
-  expect(await rollcall('services set web --unset versions.retired --dry-run')).toContain(
-    'retirement version=8: rolled back -> none\n',
-  );
   await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
-  expect(await rollcall('why web/b')).toContain('was rolled back. It receives no traffic.');
-  expect(await rollcall('why web/c')).toContain('only because no active instance is UP');
+  expect(await rollcall('why web/b')).toContain('the intended version is not available');
+  expect(await rollcall('why web/c')).toContain('It receives no traffic.');
   expect(JSON.parse(await rollcall('instances web -o json'))).toMatchObject([
-    { id: 'b', tier: 'rolled_back', receivesTraffic: false },
-    { id: 'c', tier: 'pending', receivesTraffic: true },
+    { id: 'b', idle: false, receivesTraffic: true },
+    { id: 'c', idle: true, receivesTraffic: false },
   ]);
+});
+
+async function listServing(): Promise<string[]> {
+  const rows: { id: string; receivesTraffic?: boolean }[] = JSON.parse(
+    await rollcall('instances web -o json'),
+  );
+  return rows.filter(({ receivesTraffic = true }) => receivesTraffic).map(({ id }) => id);
+}
+
+test('`status` and `rollout start` give the command that approves a hotfix', async () => {
+  const approval = 'services set web --require-rollout version=8';
+  await rollcall('services set web --require-rollout version=7');
+  await rollcall('drain web/a --force --reason broken');
+  expect(await rollcall('status')).toContain(`\`rollcall ${approval}\``);
+  await expect(rollcall(START)).rejects.toMatchObject({ hint: expect.stringContaining(approval) });
+  await rollcall(approval);
+  await rollcall('undrain web/a');
+  expect(await listServing()).toEqual(['b']);
+});
+
+test.each(['split web --end', 'split web version=9 --weight 0', START.replace('=8', '=9')])(
+  '`%s` needs --force to release the idle instances that `status` reports',
+  async (command) => {
+    await rollcall(START);
+    await rollcall('rollout undo web');
+    await register('c', 9);
+    expect(await rollcall('status')).toMatch(/web: .* idle .*\(1\); stop them/);
+    await expect(rollcall(command)).rejects.toThrow('would receive traffic again: b');
+    await rollcall(`${command} --force`);
+    expect(await listServing()).toContain('b');
+  },
+);
+
+test('a split holds the next version back beside one that was rolled back and deployed again', async () => {
+  await rollcall(START);
+  await rollcall('rollout undo web');
+  await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
+  await rollcall('split web version=9 --weight 0');
+  await register('c', 9);
+  expect(await listServing()).toEqual(['b']);
 });
 
 test('a rollout and its audit entries appear only in their namespace', async () => {

@@ -2,8 +2,7 @@
 
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { withState } from '../../../src/catalog/rollout.js';
-import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { withRetired } from '../../../src/catalog/version-policy.js';
+import { parseSplit, withoutSplit } from '../../../src/catalog/traffic-split.js';
 import {
   requireRollout,
   startRollout,
@@ -76,13 +75,13 @@ const getRejectionMessage = (promise: Promise<unknown>): Promise<string> =>
     ({ message }: Error) => redact(message, { service }),
   );
 
-test('a failing version is rolled back and retired while no command runs', async () => {
+test('a failing version is rolled back while no command runs', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   const { rollout } = await startRollout(client, service, PLAN);
   using _ = startTraffic(discovery);
   await expect.poll(readRollout, { timeout: 15_000 }).toMatchObject({ state: 'rolled_back' });
   expect((await watch(rollout))!.reason).toMatch(/\d+ .* \d+ .*%/);
-  await expect.poll(() => parseSplit(discovery.settings)).toBeUndefined();
+  await expect.poll(() => parseSplit(discovery.settings)?.weight).toBe(0);
   expect(new Set(Array.from({ length: 200 }, () => discovery.pick().id))).toEqual(new Set('7'));
 });
 
@@ -102,13 +101,13 @@ test('a second `undo` fails if the version has since been deployed again', async
   await undoRollout(client, service, {});
   await undoRollout(client, service, {});
   const settings = await readSettings();
-  const reinstated = withRetired(settings, []);
+  const reinstated = withoutSplit(settings);
   expect(await getRejectionMessage(client.admin.setService(service, reinstated))).not.toContain(
     'mismatch',
   );
   await client.admin.setService(service, reinstated, { version: settings.version });
   expect(await getRejectionMessage(undoRollout(client, service, {}))).toMatchInlineSnapshot(
-    `"the rollout of version=8 was already rolled back, but its retirement has ended, and it receives traffic again"`,
+    `"the rollout of version=8 was already rolled back, but its split no longer applies, and it receives traffic again"`,
   );
 });
 

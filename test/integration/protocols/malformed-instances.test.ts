@@ -23,7 +23,7 @@ import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instan
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../support/builders/instance.js';
 
-const SPLIT = { tag: 'version', value: '2', oldValues: ['1'], weight: 50, seed: 's' };
+const SPLIT = { tag: 'version', value: '2', oldValues: [''], weight: 50, seed: 's' };
 const VALID_INSTANCE = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
 
 const name = fc.constantFrom('__proto__', 'constructor', 'consul', 'eureka', '@class', 'a b');

@@ -559,7 +559,7 @@ it.each([
   const old = fleet.start('web', 'abc', { tags: { version: '7' } });
   fleet.start('web', 'xyz', NEW_VERSION);
   const last = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 100 } };
-  const promoted = promote(NO_SETTINGS, last, { instances: [], now: 0 });
+  const promoted = promote(NO_SETTINGS, last, 0);
   fleet.stopHeartbeats(old.slice(0, poweredOff), 200);
   fleet.configure(
     undo(promoted, parseRollout(promoted)!, { reason: 'slow', now: 0, isForced: false }),

@@ -121,6 +121,22 @@ const ROWS: Record<string, Row> = {
     steps: [REQUIRE_ROLLOUT, at(30, ...start(3, 3)), at(50, { ...ROLLOUT, version: 3 })],
     phases: ['rolled_back', 'done'],
   },
+  'a rolled back version that has replaced the old one keeps its traffic beside the next': {
+    steps: [at(22, { do: 'undo', service }), at(30, ...stop(1, 3)), at(40, ...start(3, 1))],
+    phases: ['rolled_back'],
+  },
+  'only one unapproved version serves when the approved one is gone': {
+    steps: [
+      REQUIRE_ROLLOUT,
+      at(22, { do: 'undo', service }),
+      at(30, ...stop(1, 3), ...start(3, 1), ...start(4, 1)),
+    ],
+    phases: ['rolled_back'],
+  },
+  'a graceful scale-in of both versions does not hold the rollout': {
+    steps: [at(22, ...stop(1, 2), ...stop(2, 2))],
+    phases: ['done'],
+  },
   'undo is refused after the old machines were powered off': {
     steps: [at(60, { do: 'reboot', host: 'h1', forMs: 40_000 }), at(78, { do: 'undo', service })],
     phases: ['done'],
@@ -150,11 +166,11 @@ const ROWS: Record<string, Row> = {
     flags: { steps: [25, 50, 100] },
     phases: ['held'],
   },
-  'a replaced server gets traffic when it is deployed again': {
+  'a replaced server stays idle when it is deployed again': {
     steps: [at(60, { do: 'stop', server: 'web/v1-0', version: 1, forMs: 10_000 })],
     phases: ['done'],
   },
-  'a rolled back version gets traffic after its retirement has expired': {
+  'a rolled back version gets traffic after its split has expired': {
     steps: [
       at(22, { do: 'undo', service }),
       at(30, ...stop(2, 3)),
@@ -162,7 +178,7 @@ const ROWS: Record<string, Row> = {
     ],
     phases: ['rolled_back'],
   },
-  'replaced ZooKeeper servers stay retired when they take over their suspects': {
+  'replaced ZooKeeper servers stay idle when they take over their suspects': {
     old: start(1, 3, { kind: 'zookeeper' }),
     steps: [
       at(60, ...failChecks(3)),
@@ -170,7 +186,7 @@ const ROWS: Record<string, Row> = {
     ],
     phases: ['done'],
   },
-  'replaced servers stay retired when their agent restarts': {
+  'replaced servers stay idle when their agent restarts': {
     old: start(1, 3, { kind: 'agent-file' }),
     steps: [
       at(60, { do: 'stop-agent', host: 'h1', signal: 'TERM', forMs: 10_000 }),

@@ -32,7 +32,7 @@ beforeAll(async () => {
   const fields = toSplitFields({
     tag: 'version',
     value: '2',
-    oldValues: ['1'],
+    oldValues: [''],
     weight: 0,
     seed: 's',
   });

@@ -54,6 +54,6 @@ export async function deploy(soak: Soak, version: number): Promise<void> {
   }, ROLLOUT_MS_MAX);
   traffic.count(`${kind} versions ${state}`);
   if (kind === 'faulty') expect(state, `G: version ${version}`).toBe('rolled_back');
-  const retired = state === 'done' ? oldServers : newServers;
-  await Promise.all(retired.map((server) => stopServer(soak, server)));
+  const losers = state === 'done' ? oldServers : newServers;
+  await Promise.all(losers.map((server) => stopServer(soak, server)));
 }

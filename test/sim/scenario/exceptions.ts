@@ -16,7 +16,7 @@ import {
 } from './truth/servers.js';
 import { NOTICE_MS, SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
-import { hasThirdVersion, type Retirement, type Rollout, type Versions } from './truth/versions.js';
+import { hasThirdVersion, type Rollout, type Versions } from './truth/versions.js';
 
 const BURST_MIN = 3;
 const BURST_WINDOW_MS = 60_000;
@@ -178,26 +178,18 @@ export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boole
   return truth.getNamesakes(host).length > 0 || (!canReclaim && hadNamesake());
 }
 
-/** Exception: the server may be a suspect, and the healthy ones have never passed a rollout. */
-export function outranksPendingVersion(
+/** Exception: the server may be a suspect, and an operator has given the healthy ones no traffic. */
+export function outranksIdleVersion(
   truth: Truth,
   server: Server,
   healthy: readonly Server[],
 ): boolean {
   const versions = truth.getVersions(server.service);
   const mayBeSuspect = getPeriod(server).condition !== 'failing' && !server.hasLeft;
-  const isProven = (other: Server) => versions.isIn(other, 'active', 'replaced');
-  const mayBePending = (other: Server) =>
-    !versions.isIn(other, 'active', 'replaced', 'rolled_back');
-  return mayBeSuspect && !healthy.some(isProven) && server.service.servers.some(mayBePending);
-}
-
-/** Exception: the cluster cannot tell a replaced server from one that was deployed again. */
-export function mayLookRedeployed(truth: Truth, server: Server): boolean {
-  if (!server.isRunning || server.isLeaving || hasNamesake(truth, server)) return true;
-  // The SDK closes a silent connection, and may not have another within the grace period.
-  if (server.kind.startsWith('session')) return !truth.reachesQuorum(server.host);
-  return server.kind === 'stream' && (server.isHung || !truth.isClusterSettled);
+  const { split } = versions.progress;
+  const isProven = (other: Server) =>
+    versions.isActive(other) || (versions.isSettled && split?.oldVersions.includes(other.version));
+  return mayBeSuspect && !healthy.some(isProven) && !server.service.servers.every(isProven);
 }
 
 /** Exception: a blind `--verify` command has passed, or the old version was no better. */
@@ -219,9 +211,6 @@ export function isDefectHidden(
 
 /** Exception: members count instances in memory, and only while the service routes by version. */
 export function mayForgetSize(truth: Truth, versions: Versions): boolean {
-  const isInForce = ({ mayHaveExpired, servers }: Retirement) =>
-    !mayHaveExpired && (servers === undefined || [...servers.values()].includes(true));
-  const hasPolicy =
-    versions.progress.split || versions.approved || [...versions.retired.values()].some(isInForce);
+  const hasPolicy = versions.progress.split || versions.approved;
   return !hasPolicy || !truth.hasAllMembers;
 }

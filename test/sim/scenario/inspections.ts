@@ -39,6 +39,8 @@ const OBSERVATION_AGE_MS_MAX = 2_000;
 interface Reports {
   /** The services that `rollcall status` lists as unhealthy. */
   readonly unhealthy: readonly string[];
+  /** The services for which it reports idle instances or an unapproved version. */
+  readonly idle: readonly string[];
   /** The reason in the health metric, by service. */
   readonly reasons: ReadonlyMap<string, string>;
   /** The number of instances that are UP in the metric, by service. */
@@ -60,6 +62,7 @@ const INSPECTION_RULES: readonly InspectionRule[] = [
   { invariant: 'F', rule: 'unreported-outage', check: findUnreportedOutage },
   { invariant: 'F', rule: 'unreported-claim', check: findUnreportedClaim },
   { invariant: 'F', rule: 'unreported-rollout', check: findUnreportedRollout },
+  { invariant: 'J', rule: 'unreported-idle', check: findUnreportedIdle },
   { invariant: 'H', rule: 'unreported-shortage', check: findUnreportedShortage },
   { invariant: 'I', rule: 'unreported-failover', check: findUnreportedFailover },
   { invariant: 'I', rule: 'copy-as-capacity', check: findCountedCopy },
@@ -91,9 +94,8 @@ async function readReports(system: System): Promise<Reports | undefined> {
     system.run.outsideTime(createSnapshotReader(member, world)),
   ]);
   // `status` fails while a member is down, but prints its report.
-  const { unhealthy, rollouts }: Record<string, { service: string }[] | null> = JSON.parse(
-    status.stdout || '{}',
-  );
+  const { unhealthy, rollouts, idleVersions }: Record<string, { service: string }[] | null> =
+    JSON.parse(status.stdout || '{}');
   if (!unhealthy || hosts.outcome !== 'ok') return undefined;
   const samples = METRIC_TABLE.service_health!.values(snapshot);
   const toPhases = (rows: readonly Record<string, unknown>[]) =>
@@ -104,6 +106,7 @@ async function readReports(system: System): Promise<Reports | undefined> {
       metric: toPhases(METRIC_TABLE.rollout!.values(snapshot).map(({ labels }) => labels!)),
     },
     unhealthy: unhealthy.map(({ service }) => service),
+    idle: idleVersions!.map(({ service }) => service),
     reasons: new Map(
       samples.map(({ labels }) => [String(labels!.service), String(labels!.reason)]),
     ),
@@ -218,6 +221,18 @@ function findUnreportedRollout({ truth }: System, { phases }: Reports): string |
       if (byService.get(service.name) !== expected)
         return `${subject}, but the ${source} says ${byService.get(service.name) ?? 'nothing'}`;
     if (expected === 'held' && !ALERTS_ON_HELD_ROLLOUT) return `${subject}, but no alert fires`;
+  }
+  return undefined;
+}
+
+function findUnreportedIdle({ truth }: System, { idle }: Reports): string | undefined {
+  for (const service of truth.services.values()) {
+    const versions = truth.getVersions(service);
+    if (versions.rolloutInProgress || idle.includes(service.name)) continue;
+    const serving = service.servers.filter((server) => isServing(truth, server));
+    const server = serving.find((it) => versions.isInactive(it));
+    if (server && serving.some(({ version }) => versions.idlesOthers(version)))
+      return `${getName(server)} is idle, but rollcall status does not say so`;
   }
   return undefined;
 }

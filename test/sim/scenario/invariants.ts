@@ -12,7 +12,8 @@ import {
   isServedAsRestored,
   isUnservedSuspect,
   mayHaveHealthyInstance,
-  outranksPendingVersion,
+  mayLookHealthy,
+  outranksIdleVersion,
   wasHealthy,
 } from './exceptions.js';
 import type { CallerSpec } from './scenario.js';
@@ -98,6 +99,7 @@ const CALL_RULES: readonly CallRule[] = [
   { invariant: 'E', rule: 'drain-ignored', after: 'cluster', check: findDrainedTarget },
   { invariant: 'E', rule: 'fail-open', after: 'service', check: findClosedFailOpen },
   { invariant: 'E', rule: 'idle-version', after: 'cluster', check: findIdleTarget },
+  { invariant: 'E', rule: 'two-unapproved', after: 'service', check: findSecondUnapproved },
   { invariant: 'J', rule: 'withheld-instance', after: 'service', check: findWithheldInstance },
   { invariant: 'J', rule: 'withheld-role', after: 'service', check: findWithheldRole },
 ];
@@ -213,13 +215,13 @@ function findFailedTarget({
   const healthy = service.servers.filter(
     (server) => isHealthy(server) && isCandidate(truth, server),
   );
-  const active = healthy.filter((server) => versions.isIn(server, 'active'));
+  const active = healthy.filter((server) => versions.isActive(server));
   if (eligible.length === 0 || isBelowMinimumHealthy(service, active.length)) return undefined;
   const hasFailed = (server: Server) =>
     respondToCall(server) !== 'ok' || getPeriod(server).condition === 'failing';
   const isExcused = (server: Server) =>
     isFaultHidden(server) ||
-    outranksPendingVersion(truth, server, healthy) ||
+    outranksIdleVersion(truth, server, healthy) ||
     isServedAsRestored(server, eligible.length) ||
     awaitsSuccessor(truth, server) ||
     hasNamesake(truth, server);
@@ -235,12 +237,22 @@ function findDrainedTarget({ truth, targets }: Call): string | undefined {
 }
 
 function findIdleTarget({ truth, versions, targets, eligible }: Call): string | undefined {
-  const target = targets.find((server) => versions.isIdle(server) && isListed(truth, server));
+  const target = targets.find((server) => versions.isInactive(server) && isListed(truth, server));
   const active =
-    target && eligible.find((server) => versions.isIn(server, 'active') && isListed(truth, server));
+    target &&
+    eligible.find((server) => versions.idlesOthers(server.version) && isListed(truth, server));
   return (
     active &&
     `calls ${describeServer(target)} of the idle version ${target.version}, although ${getName(active)} is healthy`
+  );
+}
+
+function findSecondUnapproved({ truth, versions, targets }: Call): string | undefined {
+  if (versions.approved === undefined) return undefined;
+  const [first, ...rest] = targets.filter((it) => versions.isInactive(it) && isListed(truth, it));
+  const second = rest.find(({ version }) => version !== first!.version);
+  return (
+    second && `calls both ${getName(first!)} and ${getName(second)}, whose versions await a rollout`
   );
 }
 
@@ -276,7 +288,7 @@ function findLostSuspects({
     (other) =>
       respondToCall(other) === 'ok' &&
       !isUnservedSuspect(truth, other) &&
-      (caller.version === undefined || versions.isIn(other, 'active')),
+      (caller.version === undefined || versions.isActive(other)),
   );
   return server && `finds no instance, although ${describeServer(server)} has only timed out`;
 }
@@ -290,7 +302,7 @@ function findMissingInstance({
 }: Call): string | undefined {
   if (!isComplete || targets.length === 0 || caller.role === 'primary') return undefined;
   const server = eligible.find(
-    (other) => other.weight > 0 && versions.isIn(other, 'active') && !targets.includes(other),
+    (other) => other.weight > 0 && versions.isActive(other) && !targets.includes(other),
   );
   return server && `does not find ${describeServer(server)}`;
 }
@@ -347,12 +359,27 @@ function listOwedEntries({ truth, service, caller }: Call): Entry[] {
   return listHealthyEntries(truth, service).filter((entry) => entry.every(isOwed));
 }
 
+/** Returns whether a split that applies, or `--require-rollout`, may exclude the server. */
+function mayBeIdle({ truth, service, versions, targets }: Call, server: Server): boolean {
+  if (!versions.isInactive(server)) return !versions.isSettled;
+  // The catalog may still have an earlier version of a server that is not certain to be listed.
+  const listVersions = (it: Server) => (isListed(truth, it) ? [it.version] : [...it.versions]);
+  if (versions.approved !== undefined)
+    return targets.flatMap(listVersions).some((version) => version !== server.version);
+  const mayBeAvailable = (it: Server) =>
+    targets.includes(it) || (!it.hasLeft && (it.weight === 0 || mayLookHealthy(truth, it)));
+  return service.servers
+    .filter(mayBeAvailable)
+    .flatMap(listVersions)
+    .some((version) => versions.idlesOthers(version));
+}
+
 /** A weight of 0 and a version policy are settings, which exclude an instance beside another one. */
 function findWithheldInstance(call: Call): string | undefined {
-  const { caller, versions, targets, isComplete } = call;
+  const { caller, targets, isComplete } = call;
   if (caller.role === 'primary' || (targets.length > 0 && !isComplete)) return undefined;
   const isExcluded = (server: Server) =>
-    targets.length > 0 && (server.weight === 0 || !versions.isIn(server, 'active'));
+    targets.length > 0 && (server.weight === 0 || mayBeIdle(call, server));
   const entry = listOwedEntries(call).find(
     (servers) => !servers.some((server) => targets.includes(server) || isExcluded(server)),
   );

@@ -25,12 +25,12 @@ export function mayBeUp(truth: Truth, server: Server): boolean {
 
 function listActive(truth: Truth, service: Service): Server[] {
   const versions = truth.getVersions(service);
-  return service.servers.filter((it) => isServing(truth, it) && versions.isIn(it, 'active'));
+  return service.servers.filter((it) => isServing(truth, it) && versions.isActive(it));
 }
 
 function countPossiblyActive(truth: Truth, service: Service): number {
   const versions = truth.getVersions(service);
-  const isIdle = (server: Server) => versions.isIdle(server) && isListed(truth, server);
+  const isIdle = (server: Server) => versions.isInactive(server) && isListed(truth, server);
   return service.servers.filter((server) => mayBeUp(truth, server) && !isIdle(server)).length;
 }
 

@@ -5,7 +5,7 @@
  */
 import { deploy, type Plan } from './episodes.js';
 import type { Defect, OperationArguments, ServerSpec } from './scenario.js';
-import { NOTICE_MS, RETIREMENT_MS, SETTLE_MS } from './truth/timing.js';
+import { NOTICE_MS, SETTLE_MS, SPLIT_EXPIRY_MS } from './truth/timing.js';
 
 export type Track = Generator<number, void>;
 
@@ -43,7 +43,8 @@ export function planReleases(plan: Plan, service: string): Track {
       if (i > 1 && random.below(4) > 0) add(0, { do: 'undo', service, force: true, ifHeld: true });
       yield 1_000;
       const next = i * VERSION_STRIDE;
-      if (random.below(4) < (isRequired ? 1 : 3)) add(0, { do: 'split', service, version: next });
+      if (random.below(4) < (isRequired ? 1 : 3))
+        add(0, { do: 'split', service, version: next, ...withForce(next) });
       yield 1_000;
       const release = startServers(plan, service, next);
       yield random.pick([NOTICE_MS + 1_000, NOTICE_MS + 1_000, LATER_MS]);
@@ -51,6 +52,11 @@ export function planReleases(plan: Plan, service: string): Track {
       yield* cleanUp(plan, release, count === 1);
     }
   })();
+}
+
+/** The second release replaces the previous split even if its losers still run. The third is then refused. */
+function withForce(version: number) {
+  return version === 2 * VERSION_STRIDE && ({ force: true } as const);
 }
 
 function startServers(plan: Plan, service: string, version: number): Release {
@@ -76,7 +82,15 @@ function* rollOut(plan: Plan, release: Release, hasLoad: boolean): Track {
   const flags: Pick<OperationArguments['rollout'], 'verify'> =
     random.below(4) < (hasLoad ? 1 : 2) ? { verify: random.pick(['smoke-test', 'true']) } : {};
   const kill = random.below(4) === 0 && { killAfterMs: random.pick([2_000, 15_000]) };
-  add(0, { do: 'rollout', service, version, steps: random.pick(STEPS), ...flags, ...kill });
+  add(0, {
+    do: 'rollout',
+    service,
+    version,
+    steps: random.pick(STEPS),
+    ...flags,
+    ...kill,
+    ...withForce(version),
+  });
   if ((!hasLoad || (kill && flags.verify)) && random.below(2) === 0)
     add(random.pick([LATER_MS, 40_000]), { do: 'resume', service, verify: 'smoke-test' });
   const afterMs = random.below(HALF_ROLLOUT_MS / 500 + 10) * 500;
@@ -89,6 +103,9 @@ function* rollOut(plan: Plan, release: Release, hasLoad: boolean): Track {
     add(0, { do: 'pause', service });
     add(random.pick([5_000, 45_000]), { do: 'resume', service });
   }
+  if (event === 6)
+    for (const servers of [release.oldServers, release.newServers])
+      stopServers(plan, service, servers.slice(Math.ceil(servers.length / 3)));
   if (event === 4 || event === 5)
     add(0, { do: 'outage', service, forMs: random.pick([1_000, 5_000, 20_000]) });
   yield 2 * HALF_ROLLOUT_MS - afterMs;
@@ -104,7 +121,7 @@ function* cleanUp(plan: Plan, release: Release, hasTime: boolean): Track {
   const { service, quality, oldServers, newServers } = release;
   const [winners, losers] =
     quality === 'good' ? [newServers, oldServers] : [oldServers, newServers];
-  const variant = random.below(8);
+  const variant = random.below(9);
   if (variant === 0) powerOff(plan, oldServers);
   if (variant === 1) stopServers(plan, service, winners.slice(1));
   if (variant === 2) deploy(plan, service);
@@ -113,11 +130,16 @@ function* cleanUp(plan: Plan, release: Release, hasTime: boolean): Track {
     return add(0, { do: 'undo', service, ...(random.below(3) === 0 && { force: true }) });
   // The losers keep running beside the next release.
   if (variant === 4) return;
+  // The losing version replaces the winner without a command, as after the correction of a setting.
+  if (variant === 7) {
+    stopServers(plan, service, winners);
+    return yield LATER_MS;
+  }
   const [{ server, version = 1, defect }] = losers as [ServerSpec];
   stopServers(plan, service, losers.slice(variant === 5 ? 1 : 0));
   if (variant === 5) add(0, { do: 'stop', server, version, forMs: random.pick([1_000, 10_000]) });
   if (variant === 6 || hasTime) {
-    yield hasTime ? random.pick([5_000, RETIREMENT_MS + LATER_MS]) : 5_000;
+    yield hasTime ? random.pick([5_000, SPLIT_EXPIRY_MS + LATER_MS]) : 5_000;
     plan.addServer(0, service, { version, ...(defect && { defect }) });
   }
   yield variant === 5 || variant === 6 ? LATER_MS : 2_000;

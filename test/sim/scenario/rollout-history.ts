@@ -1,5 +1,5 @@
 /** Keeps the versions of the ground truth up to date, and has each change of a rollout judged. */
-import { hasNamesake, mayForgetSize, mayLookRedeployed } from './exceptions.js';
+import { hasNamesake, mayForgetSize } from './exceptions.js';
 import { isCandidate, isHealthy, isListed, isServing, type Violation } from './invariants.js';
 import {
   checkProgress,
@@ -9,12 +9,11 @@ import {
 } from './rollout-invariants.js';
 import { CALLER_HOSTS } from './scenario.js';
 import { getPeriod, respondToCall, type Server, type Service } from './truth/servers.js';
-import { NOTICE_MS, RETIREMENT_MS, SETTLE_MS, VERSIONS_SETTLE_MS } from './truth/timing.js';
+import { NOTICE_MS, SETTLE_MS, SPLIT_EXPIRY_MS, VERSIONS_SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
 import {
   hasThirdVersion,
   type Progress,
-  type Retirement,
   type Rollout,
   type RolloutHistory,
 } from './truth/versions.js';
@@ -35,55 +34,60 @@ export function recordProgress(truth: Truth, service: Service, next: Progress): 
     violations.push(...checkTransition(truth, service, previous!, rollout));
     if (rollout.weight !== previous!.weight) versions.history!.waitingSinceMs = truth.nowMs();
   }
-  versions.advance(next, (version) => {
-    const replaced = service.servers.filter(
-      (server) =>
-        (server.versions.has(version) && !server.hasLeft) ||
-        versions.retired.get(version)?.servers?.has(server),
-    );
-    return new Map(replaced.map((it) => [it, it.version === version && isListed(truth, it)]));
-  });
+  if (rollout !== undefined && next.split === undefined)
+    violations.push(...checkExpiry(truth, service));
+  versions.advance(next);
   return violations;
 }
 
 /** Called several times per second, so that it sees every fault. */
 export function updateVersions(truth: Truth, service: Service): Violation[] {
-  const { retired, rolloutInProgress: rollout, history } = truth.getVersions(service);
-  for (const [version, retirement] of retired) {
-    updateRetirement(truth, service, version, retirement);
-    if (truth.nowMs() > retirement.possiblyUsedAtMs + RETIREMENT_MS + VERSIONS_SETTLE_MS)
-      retired.delete(version);
-  }
+  const { rolloutInProgress: rollout, history } = truth.getVersions(service);
   updatePeak(truth, service);
-  if (rollout === undefined) return [];
+  if (rollout === undefined) return updateFinishedSplit(truth, service);
   updateHistory(truth, service, rollout, history!);
   return checkProgress(truth, service, rollout);
 }
 
-function updateRetirement(truth: Truth, service: Service, version: number, retirement: Retirement) {
-  const [nowMs, { servers }] = [truth.nowMs(), retirement];
-  retirement.mayHaveExpired ||= nowMs > retirement.usedAtMs + RETIREMENT_MS - VERSIONS_SETTLE_MS;
-  // A member that starts, or installs a snapshot, counts the time anew.
-  if (!truth.isClusterSettled) retirement.possiblyUsedAtMs = nowMs;
-  for (const server of servers?.keys() ?? service.servers) {
-    if (server.hasLeft) servers?.delete(server);
-    if (server.hasLeft || !server.versions.has(version)) continue;
-    if (mayLookRedeployed(truth, server)) servers?.set(server, false);
-    // A retirement lists instance IDs, which the servers of a cloned host share.
-    for (const other of service.servers)
-      if (other !== server && other.id === server.id) servers?.set(other, false);
-    if (isListed(truth, server) && server.version !== version) continue;
-    retirement.possiblyUsedAtMs = nowMs;
-    if (isListed(truth, server) && servers?.get(server) !== false) retirement.usedAtMs = nowMs;
-  }
+/** A split that should have expired is no setting in force, so J would not accept it. */
+function updateFinishedSplit(truth: Truth, service: Service): Violation[] {
+  const [nowMs, { finishedSplit: split, uses }] = [truth.nowMs(), truth.getVersions(service)];
+  if (split === undefined) return [];
+  return (['old', 'new'] as const).flatMap((side) => {
+    const named = side === 'new' ? [split.version] : split.oldVersions;
+    const use = uses.get(side) ?? { usedAtMs: nowMs, possiblyUsedAtMs: nowMs };
+    uses.set(side, use);
+    // A member that starts, or installs a snapshot, counts the time anew.
+    if (!truth.acceptsCommands) use.possiblyUsedAtMs = nowMs;
+    for (const server of service.servers) {
+      if (server.hasLeft || !named.some((version) => server.versions.has(version))) continue;
+      if (!isListed(truth, server)) use.possiblyUsedAtMs = nowMs;
+      else if (named.includes(server.version)) use.usedAtMs = use.possiblyUsedAtMs = nowMs;
+    }
+    if (nowMs <= use.possiblyUsedAtMs + SPLIT_EXPIRY_MS + VERSIONS_SETTLE_MS) return [];
+    const text = `the split of ${service.name} stays, although its ${side} version is gone`;
+    return { invariant: 'J', rule: 'unexpired-split', text, service: service.name } as const;
+  });
+}
+
+/** Judges the leader's removal of a finished split. */
+function checkExpiry(truth: Truth, service: Service): Violation[] {
+  const { finishedSplit: split, uses, approved } = truth.getVersions(service);
+  if (split === undefined) return [];
+  const winners = split.weight === 0 ? split.oldVersions : [split.version];
+  if (approved !== undefined && !winners.includes(approved)) return [];
+  const sinceMs = truth.nowMs() - SPLIT_EXPIRY_MS + VERSIONS_SETTLE_MS;
+  if ([...uses.values()].some(({ usedAtMs }) => usedAtMs < sinceMs)) return [];
+  const text = `the split of ${service.name} expires, although both versions have had instances`;
+  return [{ invariant: 'E', rule: 'early-expiry', text, service: service.name }];
 }
 
 function updatePeak(truth: Truth, service: Service): void {
   const versions = truth.getVersions(service);
   const { split } = versions.progress;
   const isActive = (server: Server) =>
-    versions.isIn(server, 'active') &&
-    server.version !== split?.version &&
+    versions.isActive(server) &&
+    (server.version !== split?.version || split.weight === 100) &&
     isServing(truth, server);
   versions.peak = mayForgetSize(truth, versions)
     ? 0
@@ -96,7 +100,7 @@ function beginHistory(truth: Truth, service: Service, rollout: Rollout): Rollout
   // The command has read the instances a moment ago.
   const wasCounted = (server: Server) =>
     rollout.oldVersions.includes(server.version) &&
-    versions.isIn(server, 'active') &&
+    versions.isActive(server) &&
     isServing(truth, server) &&
     truth.drains.isUndrainedSince(server, nowMs - SETTLE_MS);
   const hadOutage = versions.outageEndsAtMs > nowMs - BASELINE_MS;
@@ -106,6 +110,7 @@ function beginHistory(truth: Truth, service: Service, rollout: Rollout): Rollout
       min: old.filter(wasCounted).length,
       max: old.filter((server) => mayBeHealthy(truth, server)).length,
     },
+    remainingOld: new Set(old.filter(wasCounted)),
     waitingSinceMs: nowMs,
     isDisturbed: hadOutage,
     mayLackReports: false,
@@ -125,11 +130,12 @@ function updateHistory(truth: Truth, service: Service, rollout: Rollout, history
     CALLER_HOSTS.map((name) => truth.hosts.get(name)!).some(
       ({ isAgentRunning, changedAtMs }) => !isAgentRunning || nowMs < changedAtMs + SETTLE_MS,
     );
+  for (const server of history.remainingOld)
+    if (!isServing(truth, server)) history.remainingOld.delete(server);
   const hasFailed = (version: number) =>
     (versions.failedAtMs.get(version) ?? -Infinity) > nowMs - BASELINE_MS;
   const isReference = (server: Server) =>
     rollout.oldVersions.includes(server.version) &&
-    !versions.retired.get(server.version)?.servers?.has(server) &&
     server.weight > 0 &&
     isHealthy(server) &&
     isCandidate(truth, server);

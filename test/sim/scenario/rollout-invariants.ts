@@ -173,7 +173,7 @@ function findOverloadingStep(transition: Transition): string | undefined {
     truth.drains.getServerState(server) === 'drained' &&
     !hasNamesake(truth, server);
   const { length } = servers.filter((server) => mayBeHealthy(truth, server) && !isDrained(server));
-  const { min } = history.oldCount;
+  const min = history.remainingOld.size;
   if (!advance || rollout.weight * min <= 100 * LOAD_RATIO_MAX * length) return undefined;
   return `${advance} with ${length} servers, in place of ${min} old ones`;
 }

@@ -111,13 +111,14 @@ export interface OperationArguments {
   outage: { service: string; forMs: number };
   'require-rollout': { service: string; version: number };
   /** Gives a version 0 % of the traffic. */
-  split: { service: string; version: number };
+  split: { service: string; version: number; force?: true };
   rollout: {
     service: string;
     version: number;
     steps: readonly number[];
     verify?: Verifier;
     killAfterMs?: number;
+    force?: true;
   };
   pause: { service: string };
   resume: { service: string; verify?: Verifier };

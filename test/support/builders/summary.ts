@@ -27,6 +27,7 @@ export function makeServiceSummary(fields: Partial<ServiceSummary> = {}): Servic
     instances: fields.up ?? 0,
     since: 0,
     rollout: null,
+    versions: null,
     ...ZERO_COUNTS,
     ...fields,
   };

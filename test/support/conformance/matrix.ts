@@ -10,12 +10,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { hashId, withRetired } from '../../../src/catalog/version-policy.js';
 import { StaleListDelay } from '../../../src/client/discovery/stale-list-delay.js';
 import { FAIL_OPEN_FIELD, ON, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { REQUIRE_ROLLOUT_FIELD } from '../../../src/codec/version-fields.js';
 import { type ImportStatus, REGION_STALE_MS } from '../../../src/model/regions.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
@@ -181,18 +179,6 @@ async function registerAll(listeners: Listeners, situations: readonly Situation[
   );
 }
 
-function toVersionFields({ replaced, newVersion }: Situation) {
-  const tag = 'version';
-  if (newVersion === 'pending') return { [REQUIRE_ROLLOUT_FIELD]: `${tag}=old` };
-  if (newVersion)
-    return withRetired(NO_SETTINGS, [{ tag, value: 'new', cause: newVersion }]).fields;
-  const idHashes = replaced?.map(hashId);
-  return (
-    idHashes &&
-    withRetired(NO_SETTINGS, [{ tag, value: 'old', cause: 'replaced', idHashes }]).fields
-  );
-}
-
 /** Applies the changes that turn healthy instances into the state that each situation describes. */
 async function applySituations(
   listeners: Listeners,
@@ -213,7 +199,7 @@ async function applySituations(
             seed: 's',
           });
     if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT_FIELD] = String(suspectTimeoutMs);
-    Object.assign(fields, toVersionFields(situation));
+    if (situation.requiresRollout) fields[REQUIRE_ROLLOUT_FIELD] = 'version=old';
     if (situation.failOpen) fields[FAIL_OPEN_FIELD] = ON;
     await client.admin.setService(service, { minimumHealthy, fields });
     const regionMinimum = String(situation.regionMinimum ?? 1);

@@ -8,6 +8,7 @@ type Ids = readonly string[];
 interface InstanceUpdate {
   readonly state?: string;
   readonly weight?: number;
+  readonly tags?: { readonly version: string };
   readonly checks?: readonly { readonly id: string; readonly status: string }[];
 }
 
@@ -33,10 +34,8 @@ export interface Situation {
   readonly regionMinimum?: number;
   /** Percentage of traffic for the new version. */
   readonly split?: number;
-  /** Old instances that a promotion has retired. */
-  readonly replaced?: Ids;
-  /** Whether the new version was rolled back, or awaits a required rollout. */
-  readonly newVersion?: 'rolled_back' | 'pending';
+  /** Whether the old version is the approved one. */
+  readonly requiresRollout?: true;
   readonly minimumHealthy?: number;
   readonly suspectTimeoutMs?: number;
   readonly failOpen?: true;
@@ -88,6 +87,7 @@ const [STARTING, DRAINING, DOWN] = [
 const [PQ, REMOTE_HALVES] = [[...'pq'], { p: 50, q: 50 }];
 const [EAST_FIRST, WEST_FIRST] = [['east,west'], ['west,east']];
 const ZERO = { weight: 0 };
+const THIRD_VERSION: InstanceUpdate = { tags: { version: 'third' } };
 const withChecks = (...statuses: string[]): InstanceUpdate => ({
   checks: statuses.map((status, i) => ({ id: `check-${i}`, status })),
 });
@@ -123,11 +123,12 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'in maintenance', instances: ABC, managed: { c: ['beginMaintenance'] }, shares: HALVES },
   { name: 'maintenance ended', instances: ABC, managed: { c: ['beginMaintenance', 'endMaintenance'] }, shares: THIRDS },
   { name: 'maintenance ended while a check fails', instances: ABC, managed: { c: ['beginMaintenance', 'failCheck', 'endMaintenance'] }, shares: HALVES },
-  { name: 'promoted, old version deployed again', instances: ABX, replaced: ['a'], shares: { b: 50, x: 50 } },
-  { name: 'promoted, new version DOWN', instances: ABX, replaced: AB, updates: { x: DOWN }, shares: HALVES },
-  { name: 'rolled back', instances: ABX, newVersion: 'rolled_back', shares: HALVES },
-  { name: 'rolled back, old version timed out', instances: BOTH_VERSIONS, newVersion: 'rolled_back', timedOut: ABC, shares: NEW_THIRDS },
-  { name: 'rollout required', instances: ABX, newVersion: 'pending', shares: HALVES },
+  { name: 'split at 100, a third version', instances: ABX, split: 100, updates: { b: THIRD_VERSION }, shares: { b: 50, x: 50 } },
+  { name: 'split at 100, a third version, new side DOWN', instances: ABX, split: 100, updates: { b: THIRD_VERSION, x: DOWN }, shares: HALVES },
+  { name: 'split at 0, a third version, old side gone', instances: ABX, split: 0, updates: { b: THIRD_VERSION }, deregistered: ['a'], shares: { b: 50, x: 50 } },
+  { name: 'split at 5, a third version, old side gone', instances: ABX, split: 5, updates: { b: THIRD_VERSION }, deregistered: ['a'], shares: { b: 50, x: 50 } },
+  { name: 'rollout required', instances: ABX, requiresRollout: true, shares: HALVES },
+  { name: 'rollout required, approved version DOWN', instances: ABX, requiresRollout: true, updates: { a: DOWN, b: THIRD_VERSION }, shares: { x: 100 } },
   { name: 'split at 100, new side with a failing check', instances: ABX, split: 100, updates: { x: withChecks('critical') }, shares: HALVES },
   { name: 'failing open, all with a failing check', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, managed: { c: ['failCheck'] }, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
   { name: 'failing open, one healthy', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, shares: { c: 100 } },

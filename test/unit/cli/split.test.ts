@@ -183,7 +183,7 @@ test("`rollcall split` shows each server's share of the calls, or explains why o
   );
   expect(describeUnder(makeService({ 8: 1 }), zeroWeightSplit)).toMatchInlineSnapshot(`
     [
-      "web: only servers with version=8 are UP; they serve all users until another server is UP; then version=8 gets 0 % of the users",
+      "web: only servers with version=8 are UP; they serve all users until one of the old version is UP; then version=8 gets 0 % of the users",
       "\`rollcall split web --end\` ends the split",
     ]
   `);
@@ -233,9 +233,9 @@ test("under a traffic split, the instance list shows whether each instance runs 
 });
 
 test.for([
-  { version: 7, weight: 100, shown: 'version=7: 100 % (replaced)' },
+  { version: 7, weight: 100, shown: 'version=7: 100 %' },
   { version: 7, weight: 50, shown: 'version=7: 100 %' },
-  { version: 8, weight: 0, shown: 'version=8: 100 % (pending)' },
+  { version: 8, weight: 0, shown: 'version=8: 100 %' },
 ])(
   'the instance list shows 100% for version $version when it is the only one, under a split at $weight percent',
   ({ version, weight, shown }) => {
@@ -280,7 +280,7 @@ test('a third version shares the users of the old one, and at 100 % those of the
       [
         "web: version=8 has a weight of 100 %, but shares the users with a version that the split does not name",
         "with version=8, version=9: 2 servers, each with 50 % of the calls",
-        "with version=7: 1 server, with 0 % of the calls (replaced)",
+        "with version=7: 1 server, with 0 % of the calls (idle)",
       ],
     ]
   `);

@@ -31,7 +31,7 @@ function setUp(fields: readonly Fields[], options: BalancingOptions = {}, splitW
   const split =
     splitWeight === undefined
       ? {}
-      : toSplitFields({ tag: 'v', value: '2', oldValues: ['1'], weight: splitWeight, seed: '1' });
+      : toSplitFields({ tag: 'v', value: '2', oldValues: [''], weight: splitWeight, seed: '1' });
   const settings = { ...UNSET_SETTINGS, minimumHealthy: 100, fields: split };
   const balancing = new LoadBalancer(
     { ...deps, onHealthEvent: ignore, trackCalls: ignore, onNewVersionFailure: ignore },

@@ -45,6 +45,7 @@ const anonymousContext = {
   },
   routing: { weights: () => undefined },
   healthOf: () => makeServiceHealth(),
+  versions: { summarize: () => undefined },
   authorizer: createAllowAllAuthorizer(),
 };
 

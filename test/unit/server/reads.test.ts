@@ -34,6 +34,7 @@ class Fixture {
       watches,
       counts,
       healthOf: () => makeServiceHealth(),
+      versions: { summarize: () => undefined },
       authorizer: createAllowAllAuthorizer(),
       ...eventLoop,
     });

@@ -146,6 +146,7 @@ describe('the order of responses and events', () => {
       counts,
       routing,
       healthOf: () => makeServiceHealth(),
+      versions: { summarize: () => undefined },
       authorizer: createAllowAllAuthorizer(),
       ...schedulingDeps,
     });

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { alwaysReceivesTraffic, route } from '../../../src/catalog/routing.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
+import { NO_INDEX } from '../../../src/model/id-types.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
 import { toDryRunSender } from '../../../src/server/clients/managed-queries.js';
 import { drainHost, HostDriver, override, registration } from '../../support/state/hosts.js';
@@ -90,7 +91,13 @@ it('routing selects every instance for which the guard stops reading the others'
         { suspect: true, restored: true } as const,
       ),
     })
-    .map(({ loss, ...fields }) => ({ id: 'a', ...fields, ...loss }));
+    .map(({ loss, ...fields }) => ({
+      id: 'a',
+      createRevision: NO_INDEX,
+      incarnation: NO_INDEX,
+      ...fields,
+      ...loss,
+    }));
   const anySplit = fc.constantFrom(undefined, ...[0, 5, 100].map(toSplit));
   const property = fc.property(fc.array(anyInstance), anySplit, (instances, split) => {
     const { endpoints } = route(instances, { split });

@@ -1,7 +1,7 @@
 /** Tests the old and new values that the state machine records for changes to settings. */
 import { expect, test } from 'vitest';
 import { promote, rollBack, withRollout } from '../../../src/catalog/rollout.js';
-import { listRetired, withRetired } from '../../../src/catalog/version-policy.js';
+import { withoutSplit } from '../../../src/catalog/traffic-split.js';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { NO_INDEX } from '../../../src/model/id-types.js';
 import { AUDIT_CHANGES_BYTES_MAX } from '../../../src/model/limits.js';
@@ -41,8 +41,7 @@ function decide(before: ServiceSettings, after: ServiceSettings) {
 const last = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 100 } };
 const at = (fields: Partial<Rollout> = {}) => withRollout(NO_SETTINGS, { ...last, ...fields });
 const waiting = (text: string, isHeld: boolean) => at({ wait: { cause: 'traffic', text, isHeld } });
-const instances = ['a', 'b'].map((id) => ({ id, tags: { version: '7' } }));
-const promoted = promote(at(), last, { instances, now: 1 });
+const promoted = promote(at(), last, 1);
 
 test('an entry has the old and the new value of each changed setting', () => {
   const driver = new Driver();
@@ -57,24 +56,22 @@ test('the decisions of the leader are recorded', () => {
     ...decide(at(), waiting('too few calls', true)),
     ...decide(at(), promoted),
     ...decide(at(), rollBack(at(), last, { reason: 'it is slower', now: 1 })),
-    ...decide(promoted, withRetired(promoted, [])),
+    ...decide(promoted, withoutSplit(promoted)),
   ]).toMatchInlineSnapshot(`
     [
       "rollout version=8: running → held (too few calls)",
-      "rollout version=8: running → promoted; split version=8: 100 % → none; retirement version=7: none → replaced",
-      "rollout version=8: running → rolled back (it is slower); split version=8: 100 % → none; retirement version=8: none → rolled back",
-      "retirement version=7: replaced → none",
+      "rollout version=8: running → promoted",
+      "rollout version=8: running → rolled back (it is slower); split version=8: 100 % → 0 %",
+      "split version=8: 100 % → none",
     ]
   `);
 });
 
-test('waits, rounds and pruned IDs are not recorded', () => {
-  const pruned = listRetired(promoted).map((it) => ({ ...it, idHashes: it.idHashes!.slice(1) }));
+test('waits and rounds are not recorded', () => {
   expect([
     ...decide(at(), waiting('a', false)),
     ...decide(waiting('a', true), waiting('b', true)),
     ...decide(at(), at({ split: { ...last.split, round: 1 } })),
-    ...decide(promoted, withRetired(promoted, pruned)),
   ]).toEqual([]);
 });
 

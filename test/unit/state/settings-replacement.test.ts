@@ -1,8 +1,7 @@
 /** Tests that a client which has not read a service's settings cannot undo what a rollout decided. */
 import { expect, test } from 'vitest';
 import { rollBack, withRollout } from '../../../src/catalog/rollout.js';
-import { listRetired } from '../../../src/catalog/version-policy.js';
-import { applySettingsFlags } from '../../../src/cli/commands/services.js';
+import { withoutSplit } from '../../../src/catalog/traffic-split.js';
 import { encodeSettings } from '../../../src/codec/service-settings.js';
 import { ANY_VERSION } from '../../../src/model/command.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
@@ -15,8 +14,9 @@ const DONE = withRollout(NO_SETTINGS, { ...INITIAL_ROLLOUT, state: 'done' });
 
 test.each([
   ['a rollout in progress', 'BAD_VERSION', RUNNING],
-  ['a retired version', 'BAD_VERSION', ROLLED_BACK],
-  ['a finished rollout', 'set', DONE],
+  ['the split of a rollback', 'BAD_VERSION', ROLLED_BACK],
+  ['the split of a promotion', 'BAD_VERSION', DONE],
+  ['a rollout whose split has expired', 'set', withoutSplit(DONE)],
 ])('a write without a version that drops %s results in %s', (_, code, stored) => {
   const driver = new Driver();
   const write = (settings: ServiceSettings, version = ANY_VERSION) => {
@@ -27,12 +27,6 @@ test.each([
   expect(write({ ...stored, policy: 'p2c' })).toBe('set');
   expect(write({ ...NO_SETTINGS, policy: 'random' })).toBe(code);
   expect(write(NO_SETTINGS, driver.tree.settings('web')!.version)).toBe('set');
-});
-
-test('approving a version with --require-rollout ends its retirement, and no other', () => {
-  const approve = (requireRollout: string) => applySettingsFlags(ROLLED_BACK, { requireRollout });
-  expect(listRetired(approve('version=7'))).toHaveLength(1);
-  expect(listRetired(approve('version=8'))).toEqual([]);
 });
 
 test('of two writes that both expect a service without settings, the second fails', () => {

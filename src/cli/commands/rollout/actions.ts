@@ -8,7 +8,9 @@ import {
   isRollbackTarget,
   isRolloutFinished,
   listOldVersions,
+  listRollbackValues,
   MANUAL_ROLLBACK_REASON,
+  parseFinishedSplit,
   parseRollout,
   undo,
   withRollout,
@@ -16,8 +18,9 @@ import {
 import { initialBaseline } from '../../../catalog/rollout-baseline.js';
 import { isCapacity, route } from '../../../catalog/routing.js';
 import { formatVersionTag, getNamedSide, parseSplit } from '../../../catalog/traffic-split.js';
-import { findRetirement, parseVersionPolicy } from '../../../catalog/version-policy.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import type { Client } from '../../../client/index.js';
+import { formatApproval } from '../../../format/version-policy.js';
 import { sleep } from '../../../lib/time/timeout.js';
 import type { Baseline, Rollout, RolloutLimits } from '../../../model/rollout.js';
 import type { Split } from '../../../model/split.js';
@@ -49,6 +52,8 @@ interface RolloutPlan {
   readonly progressDeadlineMs?: number;
   readonly limits?: RolloutLimits;
   readonly requiresVerify?: boolean;
+  /** Replaces the previous split even if that releases idle instances. */
+  readonly isForced?: boolean;
 }
 
 /**
@@ -125,9 +130,14 @@ function toBaseline(
  * Returns the split from which the leader takes the first step: 0 %, unless a manual split already
  * has users on the version. Otherwise it has a new seed, so that a retry begins with other users.
  */
-function createInitialSplit(snapshot: ServiceSnapshot, { version, steps }: RolloutPlan): Split {
-  const previous = parseSplit(snapshot.settings);
-  const split = setVersionWeight(version, steps[0]!)(snapshot, previous)!;
+function createInitialSplit(
+  snapshot: ServiceSnapshot,
+  { version, steps, isForced }: RolloutPlan,
+): Split {
+  const { settings } = snapshot;
+  checkApproved(snapshot);
+  const previous = parseFinishedSplit(settings) ? undefined : parseSplit(settings);
+  const split = setVersionWeight(version, steps[0]!, isForced)(snapshot, previous)!;
   checkVersionIsUp(snapshot, split);
   if (listOldInstances(snapshot, split).length === 0)
     throw new Failure(
@@ -141,11 +151,19 @@ function createInitialSplit(snapshot: ServiceSnapshot, { version, steps }: Rollo
   throw new Failure(message, `start with a step of at least ${previous.weight}`);
 }
 
-function listOldInstances({ instances, settings }: ServiceSnapshot, split: Split) {
-  const policy = parseVersionPolicy(settings);
-  const healthy = instances.filter(
-    (it) => isCapacity(it) && getNamedSide(it, split) === 'old' && !findRetirement(it, policy),
+/** Throws while an unapproved version serves, because a rollback would have no version to return to. */
+function checkApproved({ service, instances, settings }: ServiceSnapshot): void {
+  const { unapproved } = route(instances, parseVersionPolicy(settings));
+  if (unapproved === undefined) return;
+  const version = formatVersionTag(unapproved);
+  throw new Failure(
+    `cannot start a rollout: ${service} has no available instance of its approved version, and ${version} serves all users`,
+    `approve it with \`${formatApproval(service, version)}\``,
   );
+}
+
+function listOldInstances({ instances }: ServiceSnapshot, split: Split) {
+  const healthy = instances.filter((it) => isCapacity(it) && getNamedSide(it, split) === 'old');
   return route(healthy).endpoints;
 }
 
@@ -187,16 +205,21 @@ export async function undoRollout(client: Client, service: string, { reason, for
         `a rollout of ${formatVersionTag(split)} has started in the meantime`,
         'run the command again to roll back that one',
       );
-    hasTarget = snapshot.instances.some(
+    const targets = snapshot.instances.filter(
       (instance) => isCapacity(instance) && isRollbackTarget(instance, settings, rollout),
     );
+    hasTarget = targets.length > 0;
     if (rollout.state === 'rolled_back') {
       checkNotRedeployed(snapshot, settings, split);
       return settings;
     }
     if (!hasTarget && !force) throw createUndoRefusal(service, split);
     const request = { reason: reason ?? MANUAL_ROLLBACK_REASON, isForced: force === true };
-    return undo(settings, rollout, { ...request, now: wallMs() });
+    return undo(settings, rollout, {
+      ...request,
+      oldValues: listRollbackValues(split, targets),
+      now: wallMs(),
+    });
   };
   const { after } = await changeSettings(client, snapshot, { change, reason });
   return { rollout: await waitForUndo(client, service, parseRollout(after)!), hasTarget };
@@ -222,7 +245,7 @@ async function waitForUndo(client: Client, service: string, requested: Rollout):
 function createUndoRefusal(service: string, split: Split): Failure {
   return new Failure(
     `cannot roll back ${service}: no instance of ${listOldVersions(split).map(formatVersionTag).join(' or ')} is healthy`,
-    `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until another version is healthy`,
+    `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until the old version is healthy`,
   );
 }
 
@@ -233,7 +256,7 @@ export function createReplacedError(service: string): Failure {
   );
 }
 
-/** The record of a rollback outlives its retirement, and then says nothing about the traffic. */
+/** The record of a rollback outlives its split, and then says nothing about the traffic. */
 function checkNotRedeployed(
   { service, instances }: ServiceSnapshot,
   settings: Settings,
@@ -241,11 +264,12 @@ function checkNotRedeployed(
 ): void {
   const policy = parseVersionPolicy(settings);
   const { endpoints } = route(instances, policy);
-  if (!endpoints.some((it) => getNamedSide(it, split) === 'new' && !findRetirement(it, policy)))
-    return;
+  const { length } = endpoints.filter((it) => getNamedSide(it, split) === 'new');
+  const awaitsOldVersion = policy?.split !== undefined && length === endpoints.length;
+  if (length === 0 || awaitsOldVersion) return;
   const version = formatVersionTag(split);
   throw new Failure(
-    `the rollout of ${version} was already rolled back, but its retirement has ended, and it receives traffic again`,
+    `the rollout of ${version} was already rolled back, but its split no longer applies, and it receives traffic again`,
     `run \`rollcall split ${service} ${version} --weight 0\` to move the traffic to another version`,
   );
 }

@@ -122,6 +122,7 @@ interface StartFlags extends VerifyFlags {
   readonly progressDeadline: number;
   readonly maxLoadRatio: number | 'off';
   readonly detach?: true;
+  readonly force?: true;
   readonly maxLatencyRatio: number | 'off';
   readonly maxLatencyIncrease: number;
   readonly max4xxIncrease: number | 'off';
@@ -147,6 +148,7 @@ function addStart(group: Command): void {
       PROGRESS_DEADLINE_MS_DEFAULT,
     )
     .addOption(new Option('--detach', 'return once the rollout is recorded').conflicts('verify'))
+    .option('--force', 'start even if instances that the previous split idles then receive traffic')
     .option(
       '--max-load-ratio <factor>',
       'wait rather than give a new instance more than this multiple of the load of an old one; off ignores capacity',
@@ -222,6 +224,7 @@ async function runStart(
       loadRatio: flags.maxLoadRatio,
     },
     requiresVerify: verify !== undefined,
+    isForced: flags.force === true,
   });
   if (!isNew) note('this rollout is already in progress, and keeps its steps and limits');
   for (const warning of listStartWarnings(service, rollout, healthyCount, calls.services[0]))
@@ -249,7 +252,7 @@ async function runUndo(client: Client, service: string, options: UndoOptions): P
   printRollout(rollout);
   if (!hasTarget)
     printText(
-      `${formatVersionTag(rollout.split)} keeps the traffic until another version is healthy`,
+      `${formatVersionTag(rollout.split)} keeps the traffic until the old version is healthy`,
     );
 }
 

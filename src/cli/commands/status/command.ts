@@ -53,6 +53,7 @@ import {
   printTable,
 } from '../../output.js';
 import {
+  describeIdleVersions,
   describeRollouts,
   describeUnhealthy,
   getMemberColumns,
@@ -121,7 +122,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 /** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  { unhealthy, rollouts, regions }: ServicesStatus,
+  { unhealthy, rollouts, idleVersions, regions }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -138,13 +139,14 @@ export function toStatusJson(
     members,
     unhealthy: rows,
     rollouts: rollouts ?? null,
+    idleVersions: idleVersions ?? null,
     regions: regions ? toRegionsJson(regions) : null,
   };
 }
 
 function printStatus(
   { reference, members }: ClusterStatus,
-  { unhealthy = [], rollouts = [], regions }: ServicesStatus,
+  { unhealthy = [], rollouts = [], idleVersions, regions }: ServicesStatus,
   isWide: boolean,
 ): void {
   printLine(`quorum      ${describeQuorum({ reference, members })}`);
@@ -155,6 +157,8 @@ function printStatus(
     const text = rollouts[i]?.phase === 'held' ? paint('yellow', line) : line;
     printLine(`${i === 0 ? 'rollouts' : '        '}    ${text}`);
   }
+  for (const [i, line] of describeIdleVersions(idleVersions).entries())
+    printLine(`${i === 0 ? 'deploys' : '       '}     ${paint('yellow', line)}`);
   if (regions !== undefined) printRegions(regions);
   printLine(`version     ${describeVersion(reference, members)}`);
   if (isWide) printFields(formatDetails(reference));

@@ -11,7 +11,9 @@ import {
 } from '../../../format/member-health.js';
 import { describeServiceHealth } from '../../../format/service-health.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
+import { describeVersionSummary } from '../../../format/version-policy.js';
 import type { ServiceRollout } from '../../../model/rollout.js';
+import type { ServicesStatus } from '../../cluster-status.js';
 import { type Column, paint, paintRole, printable } from '../../output.js';
 
 /**
@@ -91,4 +93,13 @@ export function describeRollouts(rollouts: readonly ServiceRollout[]): string[] 
     .map((rollout) => printable(`${rollout.service}: ${describeRolloutSummary(rollout)}`));
   const omittedCount = rollouts.length - lines.length;
   return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more rollout')}`] : [])];
+}
+
+/** Returns one line for each service that has idle instances or an unapproved version. */
+export function describeIdleVersions(services: ServicesStatus['idleVersions'] = []): string[] {
+  const lines = services
+    .slice(0, ROLLOUTS_SHOWN_MAX)
+    .map((it) => printable(`${it.service}: ${describeVersionSummary(it.service, it)}`));
+  const omittedCount = services.length - lines.length;
+  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
 }

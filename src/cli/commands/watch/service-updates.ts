@@ -19,7 +19,7 @@ export type ServiceEvent =
   | InstanceChange
   /** The whole list. `resync` is set unless it is the first, since changes may have been missed. */
   | { readonly type: 'snapshot'; readonly resync: boolean }
-  /** Only the version policy has changed: the split, or a retired or approved version. */
+  /** Only the version policy has changed: the split, or the approved version. */
   | { readonly type: 'split' };
 
 export interface ServiceUpdate extends InstanceList {

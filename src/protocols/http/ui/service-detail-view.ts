@@ -55,7 +55,7 @@ export async function buildServiceView(
   const { policy, minimumHealthy, fields } = service.settings;
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
   const versions = parseVersionPolicy(service.settings);
-  const routed = new Set(versions && route(serviceState.instances, versions).endpoints);
+  const { isIdle } = route(serviceState.instances, versions);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
   const emptySince = service.exists ? 0 : departures[0]!.time;
@@ -63,7 +63,7 @@ export async function buildServiceView(
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
     instances: await toInstanceRows(source, page, calls, (instance) =>
-      describeInactive(instance, versions, routed.has(instance)),
+      describeInactive(instance, versions, isIdle(instance)),
     ),
     matching: matchingInstances.length,
     callsUnreachableMembers: allCalls.unreachableMembers,

@@ -1,26 +1,23 @@
 /** Builds the web UI's view of a traffic split and its rollout. */
 
+import { getNextOldValues } from '../../../catalog/old-version.js';
 import {
   isRollbackTarget,
   listOldVersions,
+  listRollbackValues,
   parseRollout,
   summarizeRollout,
 } from '../../../catalog/rollout.js';
 import { sumReports } from '../../../catalog/rollout-baseline.js';
 import { isCapacity, route } from '../../../catalog/routing.js';
 import { readSettingsView } from '../../../catalog/service-view.js';
-import { getNextOldValues } from '../../../catalog/split-weight.js';
 import {
   formatVersionTag,
   getNamedSide,
   getStageKey,
   type Side,
 } from '../../../catalog/traffic-split.js';
-import {
-  findRetirement,
-  listRetired,
-  parseVersionPolicy,
-} from '../../../catalog/version-policy.js';
+import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import { servicePath } from '../../../codec/instance.js';
 import { describeRollout } from '../../../format/instance-counts.js';
 import {
@@ -28,7 +25,7 @@ import {
   describeSuspectRisk,
   type ServiceInstances,
 } from '../../../format/traffic-split.js';
-import { describeRetirement, describeVersionNames } from '../../../format/version-policy.js';
+import { describeVersionNames } from '../../../format/version-policy.js';
 import type { SplitReport } from '../../../model/call-stats.js';
 import type { Instance, RememberedSuspect } from '../../../model/instance.js';
 import type { ServiceSettings } from '../../../model/settings.js';
@@ -38,7 +35,7 @@ import type { ServiceRow } from '../../../model/ui-views.js';
 import { fromSplitCallsMessage } from '../../../rpc/proto-conversions.js';
 import type { ViewDataSource } from './data-source.js';
 
-/** How long the outcome of a rollout is shown, unless a version is still retired. */
+/** How long the outcome of a rollout is shown, unless its split is still in force. */
 const OUTCOME_SHOWN_MS = 3_600_000;
 
 /** Returns the view of a service's traffic split or recent rollout, or undefined if it has none. */
@@ -49,9 +46,7 @@ export async function buildSplitView(
   instances: readonly Instance[],
 ): Promise<SplitView | undefined> {
   const [policy, rollout] = [parseVersionPolicy(settings), parseRollout(settings)];
-  const retired = listRetired(settings).map(describeRetirement);
-  const isRecent =
-    rollout && (retired.length > 0 || source.time < rollout.since + OUTCOME_SHOWN_MS);
+  const isRecent = rollout && source.time < rollout.since + OUTCOME_SHOWN_MS;
   const split = policy?.split ?? (isRecent ? rollout.split : undefined);
   if (split === undefined) return undefined;
   const isInForce = policy?.split !== undefined;
@@ -61,9 +56,7 @@ export async function buildSplitView(
   ]);
   const snapshot = { service, settings, instances, suspects };
   const toSideView = (side: Side, fullWeight: number): SplitSideView => {
-    const sideInstances = instances.filter(
-      (it) => getNamedSide(it, split) === side && !(isInForce && findRetirement(it, policy)),
-    );
+    const sideInstances = instances.filter((it) => getNamedSide(it, split) === side);
     return {
       versions: describeVersionNames(side === 'new' ? [split] : listOldVersions(split)),
       instances: sideInstances.length,
@@ -72,20 +65,21 @@ export async function buildSplitView(
       suspectRisk: describeSuspectRisk(snapshot, split, { ...split, weight: fullWeight }),
     };
   };
+  const targets = instances.filter(
+    (it) => rollout && isCapacity(it) && isRollbackTarget(it, settings, rollout),
+  );
   return {
     split,
     isInForce,
     nextOldValues: getNextOldValues(snapshot, split),
-    retired,
     old: toSideView('old', 0),
     new: toSideView('new', 100),
     notice: policy && describeDiversion(snapshot, policy),
     rollout: rollout && {
       stored: rollout,
       text: describeRollout(rollout),
-      hasRollbackTarget: instances.some(
-        (it) => isCapacity(it) && isRollbackTarget(it, settings, rollout),
-      ),
+      hasRollbackTarget: targets.length > 0,
+      rollbackValues: listRollbackValues(split, targets),
     },
   };
 }
@@ -94,8 +88,6 @@ export async function buildSplitView(
 function describeDiversion(snapshot: ServiceInstances, policy: VersionPolicy): string | undefined {
   const { split } = policy;
   const { endpoints } = route(snapshot.instances, policy);
-  if (endpoints.some((instance) => findRetirement(instance, policy)))
-    return 'Retired instances receive the traffic, because no active instance is UP';
   if (split === undefined) return undefined;
   const sides = new Set(endpoints.filter(isCapacity).map((it) => getNamedSide(it, split)));
   const isDiverted =
@@ -131,11 +123,10 @@ async function listSuspects(source: ViewDataSource, service: string) {
   }
 }
 
-/** A finished rollout is mentioned only through the split or the retirement that it has left. */
+/** A finished rollout is mentioned only through the split that it has left. */
 function summarizeVersions(settings: ServiceSettings): string | undefined {
-  const { split, retired = [] } = parseVersionPolicy(settings) ?? {};
-  if (split === undefined)
-    return retired.length === 0 ? undefined : `retired: ${describeVersionNames(retired)}`;
+  const split = parseVersionPolicy(settings)?.split;
+  if (split === undefined) return undefined;
   const phase = summarizeRollout(parseRollout(settings))?.phase;
   const label = phase === 'running' ? 'rolling out' : phase ? `rollout ${phase}` : 'split';
   return `${label}: ${formatVersionTag(split)} at ${split.weight} %`;

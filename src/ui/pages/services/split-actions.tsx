@@ -100,13 +100,14 @@ export function confirmRollBack(
   const { old } = latest.current;
   const version = formatVersionTag(stored.split);
   const args = ['rollout', 'undo', name, ...(hasRollbackTarget ? [] : ['--force'])];
-  const risk = `No instance with ${old.versions} is healthy: start one first. After a forced rollback, ${version} keeps the traffic until another version is healthy`;
+  const risk = `No instance with ${old.versions} is healthy: start one first. After a forced rollback, ${version} keeps the traffic until the old version is healthy`;
   showConfirmDialog({
     title: `Roll back ${version} of ${name} in ${view.frame.cluster}?`,
     body: (
       <>
         <p>
-          {version} is retired, and its users return to the old version. Its instances keep running.{' '}
+          {version} becomes idle, and its users return to the old version. Its instances keep
+          running.{' '}
           <b>
             The old version has {old.up} of {old.instances} UP.
           </b>
@@ -126,6 +127,7 @@ export function confirmRollBack(
         reason: reason || MANUAL_ROLLBACK_REASON,
         now,
         isForced: !hasRollbackTarget,
+        oldValues: latest.current.rollout?.rollbackValues ?? stored.split.oldValues,
       };
       const change = (settings: ServiceSettings) =>
         undo(settings, parseRollout(settings)!, outcome);

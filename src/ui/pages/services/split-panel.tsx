@@ -44,7 +44,7 @@ const TITLES: Readonly<Record<RolloutPhase, string>> = {
 };
 
 export function SplitPanel({ view, splitView }: PanelProps) {
-  const { split, rollout, notice, retired, isInForce } = splitView;
+  const { split, rollout, notice, isInForce } = splitView;
   const phase = rollout && getRolloutPhase(rollout.stored);
   const latest = useRef(splitView);
   latest.current = splitView;
@@ -67,12 +67,7 @@ export function SplitPanel({ view, splitView }: PanelProps) {
           {rollout?.text ?? `${formatVersionTag(split)} gets ${split.weight} % of the users`}
         </span>
       </p>
-      {rollout && isInForce && <Steps rollout={rollout.stored} />}
-      {retired.length > 0 && (
-        <p>
-          Retired: <bdi>{retired.join(', ')}</bdi>
-        </p>
-      )}
+      {rollout && isInForce && phase !== 'rolled_back' && <Steps rollout={rollout.stored} />}
       <Warning text={notice} />
       {isInForce && (
         <div class="split-columns">

@@ -52,7 +52,7 @@ test('a delta lists an instance as DELETED when a traffic split hides it', async
   const fields = toSplitFields({
     tag: 'version',
     value: '2',
-    oldValues: ['1'],
+    oldValues: [''],
     weight: 0,
     seed: 's',
   });

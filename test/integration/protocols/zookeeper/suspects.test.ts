@@ -300,7 +300,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     const split = toSplitFields({
       tag: 'version',
       value: '8',
-      oldValues: ['7'],
+      oldValues: [''],
       weight: 0,
       seed: 's',
     });

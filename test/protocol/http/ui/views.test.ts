@@ -5,7 +5,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { rollBack, withRollout } from '../../../../src/catalog/rollout.js';
-import { withRetired } from '../../../../src/catalog/version-policy.js';
+import { withoutSplit } from '../../../../src/catalog/traffic-split.js';
 import { NO_SETTINGS } from '../../../../src/model/settings.js';
 import type { Views } from '../../../../src/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
@@ -106,16 +106,18 @@ test('the service view reports the progress of a rollout', async () => {
   );
 });
 
-test('an old rollout leaves no label and no panel once nothing is retired', async () => {
+test('an old rollout leaves no label and no panel once its split has expired', async () => {
   await register('undone/a', { version: '8' });
   const settings = rollBack(NO_SETTINGS, INITIAL_ROLLOUT, { reason: 'slow', now: 4_711 });
   await send('PUT', 'services/undone/settings', settings);
-  await send('PUT', 'services/settled/settings', withRetired(settings, []));
+  await send('PUT', 'services/settled/settings', withoutSplit(settings));
   expect(await fetchView('service', 'name=undone')).toMatchObject({
-    split: { isInForce: false, retired: [mentioning('version=8')], notice: mentioning('Retired') },
-    instances: [{ inactive: mentioning('retired', 'no active instance') }],
+    split: { isInForce: true, notice: mentioning('only servers with version=8') },
+    instances: [{ inactive: mentioning('in use', 'not available') }],
   });
-  expect((await fetchView('services', 'find=undone')).rows[0]!.split).toBe('retired: version=8');
+  expect((await fetchView('services', 'find=undone')).rows[0]!.split).toBe(
+    'split: version=8 at 0 %',
+  );
   expect((await fetchView('services', 'find=settled')).rows[0]!.split).toBeUndefined();
   expect((await fetchView('service', 'name=settled')).split).toBeUndefined();
   await send('DELETE', 'services/undone/instances/a');

@@ -47,14 +47,15 @@ function formatCommand(command: Command): string {
   const { service } = command;
   if (command.do === 'require-rollout')
     return `services set ${service} --require-rollout version=${command.version}`;
-  if (command.do === 'split') return `split ${service} version=${command.version} --weight 0`;
+  const force = 'force' in command ? ' --force' : '';
+  if (command.do === 'split')
+    return `split ${service} version=${command.version} --weight 0${force}`;
   if (command.do === 'pause') return `rollout pause ${service}`;
-  if (command.do === 'undo')
-    return `rollout undo ${service} --reason ${UNDO_REASON}${command.force ? ' --force' : ''}`;
+  if (command.do === 'undo') return `rollout undo ${service} --reason ${UNDO_REASON}${force}`;
   const verify = command.verify ? ` --verify ${command.verify}` : '';
   if (command.do === 'resume') return `rollout resume ${service}${verify}`;
   const times = `--every ${formatSeconds(STEP_MS)} --progress-deadline ${formatSeconds(PROGRESS_DEADLINE_MS)}`;
-  return `rollout start ${service} version=${command.version} --steps ${command.steps.join()} ${times}${verify}`;
+  return `rollout start ${service} version=${command.version} --steps ${command.steps.join()} ${times}${verify}${force}`;
 }
 
 function getKillAfterMs(command: Command): number | undefined {
@@ -89,7 +90,7 @@ async function runAndCheck(system: System, service: Service, command: Command): 
   const versions = system.truth.getVersions(service);
   const verifiers = Number('verify' in command);
   const [line, first] = [formatCommand(command), Math.max(0, versions.log.length - 1)];
-  const forcedUndos = Number('force' in command);
+  const forcedUndos = Number(command.do === 'undo' && 'force' in command);
   versions.forcedUndoCount += forcedUndos;
   versions.verifierCount += verifiers;
   const result = await system.operator.run(line, {

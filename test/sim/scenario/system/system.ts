@@ -7,7 +7,7 @@ import type { World } from '../../world.js';
 import type { Observation, Violation } from '../invariants.js';
 import { AGENT_TOKEN, type CallerSpec, REGIONS, type Region, type Scenario } from '../scenario.js';
 import type { Host, Server } from '../truth/servers.js';
-import { RETIREMENT_MS } from '../truth/timing.js';
+import { SPLIT_EXPIRY_MS } from '../truth/timing.js';
 import { Truth } from '../truth/truth.js';
 import { type AgentDisk, SimAgent } from './agent.js';
 import { Members } from './members.js';
@@ -59,7 +59,7 @@ export class System {
     this.world = world;
     this.isSecured = isSecured;
     const swarm = drawOperationsSwarm(world);
-    const tuning = { ...swarm.tuning, retirementMs: RETIREMENT_MS };
+    const tuning = { ...swarm.tuning, splitExpiryMs: SPLIT_EXPIRY_MS };
     const clusterId = asClusterId((0xc + REGIONS.indexOf(region)).toString(16).repeat(32));
     this.cluster = new SimulatedCluster(world, { ...swarm, tuning }, clusterId);
     this.truth = new Truth(() => world.nowMs(), region);

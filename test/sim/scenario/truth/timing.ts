@@ -21,8 +21,8 @@ export const NOTICE_MS = TIMEOUT_MS + 3_000;
 /** The `--every` of rollouts, which is longer than the interval of callers' reports. */
 export const STEP_MS = 12_000;
 export const PROGRESS_DEADLINE_MS = 25_000;
-/** How long a version stays retired after its last instance has left. */
-export const RETIREMENT_MS = 90_000;
+/** How long the split of a finished rollout outlasts the last instance of either version. */
+export const SPLIT_EXPIRY_MS = 90_000;
 /** The latency of a server, and of one whose version is slow. */
 export const LATENCY_MS = 5;
 export const SLOW_LATENCY_MS = 250;

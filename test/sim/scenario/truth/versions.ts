@@ -1,11 +1,9 @@
 /**
  * The versions of one service in the ground truth. It receives the progress of splits and rollouts,
- * as commands display it, and derives by itself which servers are retired or await a rollout.
+ * as commands display it, and derives by itself which versions are approved and active.
  */
 import type { Server } from './servers.js';
 import { VERSIONS_SETTLE_MS } from './timing.js';
-
-export type Tier = 'active' | 'replaced' | 'pending' | 'rolled_back';
 
 export interface Split {
   readonly version: number;
@@ -28,13 +26,10 @@ export interface Progress {
   readonly rollout?: Rollout | undefined;
 }
 
-export interface Retirement {
-  /** After a promotion, the servers that it may cover, and whether that is certain. */
-  readonly servers: Map<Server, boolean> | undefined;
-  /** When it last certainly had an instance, and when it last may have had one. */
+/** When a side of a finished split last certainly had an instance, and when it last may have had one. */
+export interface SideUse {
   usedAtMs: number;
   possiblyUsedAtMs: number;
-  mayHaveExpired: boolean;
 }
 
 /** What has happened since a rollout started. */
@@ -42,6 +37,8 @@ export interface RolloutHistory {
   readonly startedAtMs: number;
   /** The least and the greatest number of old instances that the command can have counted. */
   readonly oldCount: { readonly min: number; readonly max: number };
+  /** The old servers that it has certainly counted, and that the cluster cannot have seen scaled in. */
+  readonly remainingOld: Set<Server>;
   /** When the progress deadline can last have started. */
   waitingSinceMs: number;
   /** True if anything has happened that could delay or fail a good version, except an outage. */
@@ -63,7 +60,8 @@ export class Versions {
   readonly log: (Rollout | undefined)[] = [];
   /** The only version that needs no rollout, if the service requires them. */
   approved: number | undefined;
-  retired = new Map<number, Retirement>();
+  /** Empty unless a finished rollout has left its split. */
+  readonly uses = new Map<'old' | 'new', SideUse>();
   /** Of the latest rollout. */
   history: RolloutHistory | undefined;
   changedAtMs = Number.NEGATIVE_INFINITY;
@@ -97,80 +95,62 @@ export class Versions {
     return this.#nowMs() >= this.changedAtMs + VERSIONS_SETTLE_MS;
   }
 
-  /** Returns whether all callers must by now treat the server as being in one of these tiers. */
-  isIn(server: Server, ...tiers: readonly Tier[]): boolean {
-    return this.isSettled && this.#listPossibleTiers(server).every((tier) => tiers.includes(tier));
+  /** The split that a finished rollout has left at 0 or 100 %. */
+  get finishedSplit(): Split | undefined {
+    const { rollout, split } = this.progress;
+    return rollout && !this.rolloutInProgress ? split : undefined;
   }
 
-  isIdle(server: Server): boolean {
-    return this.isIn(server, 'replaced', 'pending', 'rolled_back');
+  /** Returns whether all callers must by now give the server's version traffic. */
+  isActive({ version }: Server): boolean {
+    return this.isSettled && this.#isActive(version);
   }
 
-  /** `listReplaced` returns the servers that a promotion retires of one version. */
-  advance(next: Progress, listReplaced: (version: number) => Map<Server, boolean>): void {
+  /** Returns whether all callers must know that the server's version has 0 %, or lacks approval. */
+  isInactive({ version }: Server): boolean {
+    return this.isSettled && !this.#isActive(version);
+  }
+
+  /** Returns whether an available instance of this version makes the inactive ones idle. */
+  idlesOthers(version: number): boolean {
+    const { split } = this.progress;
+    const isNamed = split?.version === version || split?.oldVersions.includes(version) === true;
+    return this.#isActive(version) && (isNamed || this.approved !== undefined);
+  }
+
+  advance(next: Progress): void {
     const { split: previousSplit, rollout: previous } = this.progress;
     const { split, rollout } = next;
     this.progress = next;
     this.log.push(rollout);
     this.changedAtMs = this.#nowMs();
-    if (split !== undefined) this.retired.delete(split.version);
+    this.uses.clear();
     const entered = rollout?.state === previous?.state ? undefined : rollout?.state;
-    if (entered === 'rolled_back') {
-      this.#retire(rollout!.version, undefined);
-      if (previous?.state !== 'done') return;
-      for (const version of previous.oldVersions) this.retired.delete(version);
-      this.approved &&= previous.oldVersions[0];
-      return;
-    }
-    if (previousSplit?.weight === 100 && previousSplit.version !== split?.version)
+    if (entered === 'done') this.approved &&= rollout!.version;
+    if (entered === 'rolled_back' && this.approved === rollout!.version)
+      this.approved = rollout!.oldVersions[0];
+    if (!previous && previousSplit?.weight === 100 && previousSplit.version !== split?.version)
       this.approved &&= previousSplit.version;
-    if (entered === 'done')
-      for (const version of rollout!.oldVersions) this.#retire(version, listReplaced(version));
   }
 
   /** Returns a function that returns to the versions of this moment, as a restore does. */
   backUp(): () => void {
     const { progress, approved, history } = this;
-    const retired = copyAsUncertain(this.retired);
     return () => {
       Object.assign(this, { progress, approved, history, peak: 0, changedAtMs: this.#nowMs() });
       this.log.push(progress.rollout);
-      this.retired = copyAsUncertain(retired);
+      this.uses.clear();
     };
   }
 
-  #retire(version: number, servers: Retirement['servers']): void {
-    const nowMs = this.#nowMs();
-    const times = { usedAtMs: nowMs, possiblyUsedAtMs: nowMs };
-    this.retired.set(version, { servers, ...times, mayHaveExpired: false });
-  }
-
-  #listPossibleTiers(server: Server): Tier[] {
-    const unretired = this.#getUnretiredTier(server.version);
-    const retirement = this.retired.get(server.version);
-    if (retirement === undefined || retirement.servers?.has(server) === false) return [unretired];
-    const tier = retirement.servers ? 'replaced' : 'rolled_back';
-    const isUncertain = retirement.mayHaveExpired || retirement.servers?.get(server) === false;
-    return isUncertain ? [tier, unretired] : [tier];
-  }
-
-  #getUnretiredTier(version: number): Tier {
+  #isActive(version: number): boolean {
     const { split } = this.progress;
-    if (split?.version === version) return split.weight > 0 ? 'active' : 'pending';
-    if (split?.oldVersions.includes(version)) return split.weight < 100 ? 'active' : 'replaced';
-    return (this.approved ?? version) === version ? 'active' : 'pending';
+    if (split?.version === version) return split.weight > 0;
+    if (split?.oldVersions.includes(version)) return split.weight < 100;
+    return (this.approved ?? version) === version;
   }
 }
 
 export function hasThirdVersion({ version, hasLeft }: Server, split: Split): boolean {
   return !hasLeft && version !== split.version && !split.oldVersions.includes(version);
-}
-
-/** The servers may be stopped or deployed again between a backup and its restore. */
-function copyAsUncertain(retired: Map<number, Retirement>): Map<number, Retirement> {
-  const copy = ({ servers, ...fields }: Retirement): Retirement => ({
-    ...fields,
-    servers: servers && new Map([...servers.keys()].map((server) => [server, false])),
-  });
-  return new Map([...retired].map(([version, retirement]) => [version, copy(retirement)]));
 }

@@ -110,7 +110,7 @@ describe('server lists for templates', () => {
 
   it("weights in a rendered template keep the traffic split's percentages even if one instance has a huge, unvalidated weight", () => {
     const raw = decodeInstance(instanceNode({ port: 2, weight: 1e308 }))!;
-    const split = { tag: 'version', value: '8', oldValues: ['7'], weight: 50, seed: 's' };
+    const split = { tag: 'version', value: '8', oldValues: [''], weight: 50, seed: 's' };
     const servers = toTemplateServers(
       [instanceOnPort(1), raw, instanceOnPort(3, { tags: { version: '8' } })],
       { split },

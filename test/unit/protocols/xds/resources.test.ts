@@ -16,7 +16,7 @@ type Fields = Record<string, string>;
 
 const NEW = { version: 'new' };
 const splitAt = (weight: number) =>
-  toSplitFields({ tag: 'version', value: 'new', oldValues: ['old'], weight, seed: 's' });
+  toSplitFields({ tag: 'version', value: 'new', oldValues: [''], weight, seed: 's' });
 
 /** Assigns instances with the IDs a, b, c and the addresses 10.0.0.1, 10.0.0.2, 10.0.0.3. */
 function assign(rows: readonly Partial<Instance>[], { name = 'web', zone = '', fields = {} } = {}) {

@@ -1,6 +1,23 @@
 /** Tests the cost of updating the routing of a service when its instances change. */
 import { expect, test } from 'vitest';
+import { asRevision } from '../../../../src/model/id-types.js';
 import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-routing.js';
+
+function createInstance(i: number, tags: Record<string, string>, weight = 1) {
+  const revisions = { createRevision: asRevision(i), incarnation: asRevision(i) };
+  return { id: `${i}`, port: 80, state: 'UP', weight, tags, ...revisions } as const;
+}
+
+test('the longest-running unapproved version changes when its oldest instance leaves', () => {
+  const routing = new ServiceRouting();
+  routing.setVersionPolicy({ approved: { tag: 'version', value: '7' } });
+  for (const [i, version] of ['8', '9', '8'].entries())
+    routing.set(`/${i}`, createInstance(i, { version }));
+  expect(routing.update()).toEqual(['/1']);
+  routing.set('/0', undefined);
+  routing.update();
+  expect(['/1', '/2'].map((path) => routing.isDisabled(path))).toEqual([false, true]);
+});
 
 test('with a traffic split active, adding an instance costs the same number of tag lookups in a large service as in a small one', () => {
   const routing = new ServiceRouting();
@@ -16,7 +33,7 @@ test('with a traffic split active, adding an instance costs the same number of t
       },
     };
     reads = 0;
-    routing.set(`/${i}`, { id: `${i}`, port: 80, state: 'UP', weight: i % 3, tags });
+    routing.set(`/${i}`, createInstance(i, tags, i % 3));
     routing.update();
     return reads;
   };

@@ -30,7 +30,7 @@ import {
 } from '../../../support/state/driver.js';
 
 const PEER = asMemberId('00000000000000bb');
-const [EVERY_S, DEADLINE_S, RETIREMENT_S] = [10, 60, 100];
+const [EVERY_S, DEADLINE_S, EXPIRY_S] = [10, 60, 100];
 const TICK_MS = 500;
 const GOOD = toSplitReports([{ old: calls(1_000), new: calls(1_000) }]);
 const BAD = toSplitReports([{ old: calls(1_000), new: calls(1_000, { failures: 500 }) }]);
@@ -60,7 +60,6 @@ class Leader {
     this.#controller = new RolloutController({
       self: MEMBER,
       boot: 1,
-      state: this.#driver,
       clock,
       versions: this.#versions,
       calls: { getSplitStats },
@@ -72,7 +71,7 @@ class Leader {
         propose: (body) => void this.proposals.push(body),
       },
       log: { term: asTerm(1), stampMs: clock.wallMs },
-      retirementMs: 1_000 * RETIREMENT_S,
+      splitExpiryMs: 1_000 * EXPIRY_S,
     });
   }
 
@@ -281,29 +280,53 @@ test("a step that the leader has proposed does not undo an operator's rollback",
   expect(leader.after(5)).toBe('rolled_back 0');
 });
 
-describe('retirement', () => {
-  test('after a promotion covers only the instances of that moment, until `undo`', () => {
+test('a graceful scale-in lowers the capacity that a step needs, and a crash does not', () => {
+  const [scaled, crashed] = [startRollout(), startRollout()];
+  crashed.put('abc', '7', 'DOWN');
+  for (const leader of [scaled, crashed]) leader.stop('abcvwxy');
+  expect(scaled.after(30)).toBe('done 100');
+  expect(crashed.after(30)).toBe('running 20 capacity');
+});
+
+describe('the split of a finished rollout', () => {
+  test('idles the old version and no other, until `undo`', () => {
     const leader = startRollout('xyz');
     expect(leader.after(30)).toBe('done 100');
-    expect(leader.listServing()).toBe('xyz');
-    leader.stop('a');
     leader.put('af', '7');
-    leader.put('b', '7');
     leader.put('n', '9');
-    expect(leader.listServing()).toBe('afnxyz');
+    leader.advance(2 * EXPIRY_S);
+    expect(leader.listServing()).toBe('nxyz');
     leader.write(rollBack(leader.settings, leader.rollout, { reason: 'undo', now: 0 }));
     expect(leader.listServing()).toBe('abcdefn');
   });
 
-  test('after a rollback covers the version, and outlasts the rollout of another one', () => {
-    const leader = startRollout('z', BAD);
+  test('applies only while the winning version is available, and expires without it', () => {
+    const leader = startRollout('yz', BAD);
     expect(leader.after(3)).toBe('rolled_back 0');
-    leader.put('y', '8');
-    leader.reports = GOOD;
-    leader.start('mno', '9');
-    expect(leader.after(2 * RETIREMENT_S)).toBe('done 100');
-    expect(leader.listServing()).toBe('mno');
-    leader.stop('mno');
+    leader.put('n', '9');
+    expect(leader.listServing()).toBe('abcden');
+    leader.stop('abcde');
+    expect(leader.listServing()).toBe('nyz');
+    leader.advance(EXPIRY_S);
+    leader.put('a', '7');
+    expect(leader.listServing()).toBe('anyz');
+  });
+
+  test('names the version that an ordinary deploy has replaced the old one with', () => {
+    const leader = startRollout('z');
+    leader.put('abcde', '7.1');
+    leader.reports = BAD;
+    expect(leader.after(3)).toBe('rolled_back 0');
+    expect(leader.listServing()).toBe('abcde');
+  });
+
+  test('does not expire once an operator has set its weight', () => {
+    const leader = startRollout('z', BAD);
+    leader.advance(3);
+    leader.write(withSplit(leader.settings, leader.rollout.split));
+    leader.stop('z');
+    leader.advance(2 * EXPIRY_S);
+    leader.put('z', '8');
     expect(leader.listServing()).toBe('abcde');
   });
 
@@ -316,7 +339,7 @@ describe('retirement', () => {
       leader.put('z', '8');
       return leader.listServing();
     };
-    const pauses = [RETIREMENT_S - 5, RETIREMENT_S - 5, RETIREMENT_S + 5];
+    const pauses = [EXPIRY_S - 5, EXPIRY_S - 5, EXPIRY_S + 5];
     expect(pauses.map(redeployAfter)).toEqual(['abcde', 'abcde', 'abcdez']);
   });
 });
@@ -390,6 +413,34 @@ describe('in a service that requires rollouts', () => {
     approve(leader, 'version=9');
     leader.write(rollBack(leader.settings, leader.rollout, { reason: 'undo', now: 0 }));
     expect(leader.listServing()).toBe('mno');
+  });
+
+  test('the longest-running version serves for lack of the approved one, also if IDs are kept', () => {
+    const leader = new Leader();
+    approve(leader, 'version=7');
+    leader.put('abcde', '8');
+    leader.put('an', '9');
+    expect(leader.listServing()).toBe('bcde');
+    expect(leader.settings.fields[SHORTAGE_FIELD]).toBe('5');
+    leader.put('bcde', '8', 'DOWN');
+    expect(leader.listServing()).toBe('an');
+  });
+
+  test('the approval of a rolled back version ends its split', () => {
+    const leader = startRollout('z', BAD);
+    expect(leader.after(3)).toBe('rolled_back 0');
+    approve(leader, 'version=8');
+    expect(leader.listServing()).toBe('z');
+  });
+
+  test('the promoted version serves until a version that was approved later is healthy', () => {
+    const leader = startRollout();
+    expect(leader.after(30)).toBe('done 100');
+    approve(leader, 'version=9');
+    expect(leader.listServing()).toBe('vwxyz');
+    expect(withSplit(leader.settings, undefined).fields[REQUIRE_ROLLOUT_FIELD]).toBe('version=9');
+    leader.put('n', '9');
+    expect(leader.listServing()).toBe('n');
   });
 
   test('a split by another tag gives no traffic to a version that awaits its rollout', () => {

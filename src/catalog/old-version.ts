@@ -3,9 +3,9 @@ import { groupBy } from '../lib/collections/group-by.js';
 import type { Instance } from '../model/instance.js';
 import type { ServiceSettings } from '../model/settings.js';
 import type { Split, Version } from '../model/split.js';
-import { route } from './routing.js';
-import { getTagValue } from './traffic-split.js';
-import { findRetirement, getTier, parseVersionPolicy } from './version-policy.js';
+import { isRoutable, route } from './routing.js';
+import { getNamedSide, getTagValue } from './traffic-split.js';
+import { hasActiveVersion, parseVersionPolicy } from './version-policy.js';
 
 export interface ServiceVersions {
   readonly settings: ServiceSettings;
@@ -22,7 +22,7 @@ export function listOtherValuesInUse(
   const policy = parseVersionPolicy(settings);
   const routed = new Set(route(instances, policy).endpoints);
   const inUse = [...instances, ...suspects.map(({ instance }) => instance)].filter(
-    (it) => getTier(it, policy) === 'active' || (routed.has(it) && !findRetirement(it, policy)),
+    (it) => hasActiveVersion(it, policy) || routed.has(it),
   );
   const groups = [...groupBy(inUse, (instance) => getTagValue(instance, tag))];
   return groups
@@ -32,9 +32,12 @@ export function listOtherValuesInUse(
 
 /**
  * Returns the `oldValues` of a split after a change of its weight. Until the new version has users,
- * whatever serves them is the old version.
+ * and once the old one is gone, whatever else serves them is the old version.
  */
 export function getNextOldValues(service: ServiceVersions, split: Split): readonly string[] {
-  const inUse = split.weight === 0 ? listOtherValuesInUse(service, split) : [];
+  const hasOld = service.instances.some(
+    (it) => isRoutable(it) && getNamedSide(it, split) === 'old',
+  );
+  const inUse = split.weight === 0 || !hasOld ? listOtherValuesInUse(service, split) : [];
   return inUse.length > 0 ? inUse : split.oldValues;
 }
