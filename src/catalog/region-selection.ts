@@ -6,7 +6,6 @@ import type { FailoverPolicy } from '../codec/balancing-fields.js';
 import { groupBy } from '../lib/collections/group-by.js';
 import type { VersionPolicy } from '../model/split.js';
 import { countInstances, type Routable, route } from './routing.js';
-import { hasActiveVersion } from './version-policy.js';
 
 export interface RegionPolicy extends FailoverPolicy {
   /** The name of the cluster's own region. If `regions` lacks it, it comes first. */
@@ -18,7 +17,7 @@ export interface RegionCapacity {
   readonly region: string;
   /** The healthy, current endpoints of a version that is meant to receive traffic. */
   readonly healthy: number;
-  /** All endpoints, which may be suspects, stale copies or an inactive version. */
+  /** All endpoints, which may be suspects, stale copies or an unapproved version. */
   readonly endpoints: number;
 }
 
@@ -41,13 +40,12 @@ export function selectRegion(
   const { regions, local, minimum, versions } = policy;
   const byRegion = groupBy(instances, ({ region }) => region ?? local);
   // Otherwise a restore would fail every service over until its servers have registered again.
-  const counts = (instance: Routable) =>
-    (!instance.suspect || instance.restored) && hasActiveVersion(instance, versions);
+  const counts = (instance: Routable) => !instance.suspect || instance.restored;
   const capacities = (regions.includes(local) ? regions : [local, ...regions]).map((region) => {
-    const { endpoints } = route(byRegion.get(region) ?? [], versions);
+    const { endpoints, unapproved } = route(byRegion.get(region) ?? [], versions);
     return {
       region,
-      healthy: countInstances(endpoints.filter(counts)),
+      healthy: unapproved ? 0 : countInstances(endpoints.filter(counts)),
       endpoints: countInstances(endpoints),
     };
   });

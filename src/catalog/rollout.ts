@@ -17,6 +17,7 @@ import {
   getTagValue,
   isSameVersion,
   parseSplit,
+  withoutSplit,
 } from './traffic-split.js';
 import {
   approve,
@@ -114,10 +115,10 @@ export function rollBack(
   const approved = parseVersionPolicy(settings)?.approved;
   const isApproved = approved !== undefined && isSameVersion(approved, split);
   const reverted = isApproved ? approve(settings, listOldVersions(split)[0]!) : settings;
-  return withRollout(
-    reverted,
-    toFinished(rollout, { state: 'rolled_back', since: now, reason, split }),
-  );
+  const finished = toFinished(rollout, { state: 'rolled_back', since: now, reason, split });
+  const isSuperseded = rollout.state === 'done' && approved?.tag === split.tag && !isApproved;
+  const rolledBack = withRollout(reverted, finished);
+  return isSuperseded ? withoutSplit(rolledBack) : rolledBack;
 }
 
 /**

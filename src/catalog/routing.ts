@@ -96,7 +96,7 @@ export function route<T extends Routable>(
   const selection = { ...selected, endpoints };
   // A third version shares the users of the old one, but does not inherit them.
   const isOld = (instance: T) => getNamedSide(instance, versions.split!) === 'old';
-  if (!isShared(versions.split) || !endpoints.some(isOld)) return selection;
+  if (!isShared(versions.split) || !usableInstances.some(isOld)) return selection;
   const sides = groupBy(endpoints, (instance) => getSide(instance, versions.split!));
   if (sides.size < 2) return selection;
   return { ...selection, sides: { old: sides.get('old')!, new: sides.get('new')! } };

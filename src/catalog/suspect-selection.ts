@@ -7,8 +7,8 @@
 import { type Instance, isHealthy, type SuspectSource } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { VersionPolicy } from '../model/split.js';
-import { getNamedSide } from './traffic-split.js';
-import { getPool, type Pool } from './version-policy.js';
+import { getNamedSide, type Side } from './traffic-split.js';
+import { getPool, getWinningSide, isShared, type Pool } from './version-policy.js';
 
 const PERCENT = 100;
 
@@ -41,7 +41,7 @@ export function selectSuspects<S extends Suspect>(
   policy: SuspectPolicy,
 ): readonly S[] {
   const { versions, minimumHealthy } = policy;
-  const { counts, hasOldVersion } = countHealthy(instances, policy);
+  const { counts, sides } = countHealthy(instances, policy);
   const upSuspects = suspects.filter(({ state }) => state === 'UP');
   const select = (candidates: readonly S[], healthyCount: number): readonly S[] => {
     const total = healthyCount + candidates.length;
@@ -57,31 +57,39 @@ export function selectSuspects<S extends Suspect>(
       pools.reduce((sum, pool) => sum + getHealthy(pool), 0),
     );
   if (getHealthy('canary') > 0) return selectIn('active', 'canary');
-  if (getHealthy('active') > 0) return selectIn('active');
+  const { split, approved } = versions ?? {};
+  const hasActive = getHealthy('active') > 0;
   // A healthy inactive version outranks the suspects only if it has had their traffic before.
-  const served = hasOldVersion ? [] : selectIn('active', 'canary');
-  return served.length > 0 ? served : selectIn('inactive');
+  const isOutranked = split?.weight === 100 && sides.has('old');
+  const served = hasActive ? selectIn('active') : isOutranked ? [] : selectIn('active', 'canary');
+  if (approved !== undefined) return hasActive || served.length > 0 ? served : selectIn('inactive');
+  if (split === undefined || isShared(split)) return served;
+  const isWinner = (suspect: S) => getNamedSide(suspect, split) === getWinningSide(split);
+  if (sides.has(getWinningSide(split)) || served.some(isWinner)) return served;
+  // The split does not apply, so all other versions are alike.
+  const others = upSuspects.filter((suspect) => !isWinner(suspect));
+  return select(others, getHealthy('active') + getHealthy('inactive'));
 }
 
 /**
- * Counts the healthy instances of each pool. If `minimumHealthy` is 0, one active instance rules out
- * all suspects, so the count stops there.
+ * Counts the healthy instances of each pool, and lists the sides of the split that have one. If
+ * `minimumHealthy` is 0, one active instance rules out all suspects, so the count stops there.
  */
 function countHealthy(
   instances: Iterable<InstanceSummary>,
   { versions, minimumHealthy }: SuspectPolicy,
-): { readonly counts: ReadonlyMap<Pool, number>; readonly hasOldVersion: boolean } {
+): { readonly counts: ReadonlyMap<Pool, number>; readonly sides: ReadonlySet<Side | undefined> } {
   const split = versions?.split;
-  let hasOldVersion = false;
+  const sides = new Set<Side | undefined>();
   const counts = new Map<Pool, number>();
   for (const instance of instances) {
     if (!isHealthy(instance)) continue;
     const pool = getPool(instance, versions);
     counts.set(pool, (counts.get(pool) ?? 0) + 1);
-    hasOldVersion ||= split?.weight === 100 && getNamedSide(instance, split) === 'old';
+    if (split !== undefined) sides.add(getNamedSide(instance, split));
     if (minimumHealthy === 0 && pool === 'active') break;
   }
-  return { counts, hasOldVersion };
+  return { counts, sides };
 }
 
 /**

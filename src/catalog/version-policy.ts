@@ -138,6 +138,17 @@ export function approve(settings: ServiceSettings, version: Version): ServiceSet
   return withFields(settings, { [REQUIRE_ROLLOUT_FIELD]: formatVersionTag(version) });
 }
 
+/** Ends a manual split that gives this version 0 %, because that would overrule its approval. */
+export function releaseVersion(
+  settings: ServiceSettings,
+  { tag, value }: Version,
+): ServiceSettings {
+  const split = ROLLOUT_FIELD in settings.fields ? undefined : parseSplit(settings);
+  const isIdled =
+    split?.tag === tag && !hasActiveVersion({ id: '', tags: { [tag]: value } }, { split });
+  return isIdled ? withoutSplit(settings) : settings;
+}
+
 /**
  * Returns the settings with another split, or with none. This ends a rollout. A manual split that
  * ends at 100 % approves its new version, as a promotion does.

@@ -69,7 +69,7 @@ export function describeSelection({ rule, capacities }: RegionSelection, minimum
     minimum: `it is the first region with at least ${count(minimum, 'healthy endpoint')}`,
     healthy: `no region has ${minimum} healthy endpoints, and it is the first that has any`,
     last_resort:
-      'no region has a healthy endpoint, and it has suspects, stale copies or an idle version',
+      'no region has a healthy endpoint, and it has suspects, stale copies or an unapproved version',
     none: 'no region has an endpoint',
   };
   return `${rules[rule]} (${capacities.map(({ region, healthy }) => `${region} ${healthy}`).join(', ')})`;

@@ -2,7 +2,6 @@
 import { validateSpec } from '../catalog/registration-spec.js';
 import { isCurrentPrimary } from '../catalog/roles.js';
 import { isRoutable, route } from '../catalog/routing.js';
-import { hasActiveVersion } from '../catalog/version-policy.js';
 import { decodeHostPort, encodeInstance, markAsSuspect } from '../codec/instance.js';
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { type Instance, isHealthy } from '../model/instance.js';
@@ -19,7 +18,7 @@ export function selectExports(
   instances: readonly Instance[],
   versions: VersionPolicy | undefined,
 ): readonly Instance[] {
-  const { endpoints, sides } = route(instances, versions);
+  const { endpoints, sides, unapproved } = route(instances, versions);
   const byShare =
     sides && (versions!.split!.weight > 50 ? [sides.new, sides.old] : [sides.old, sides.new]);
   const selected = new Set(
@@ -27,14 +26,13 @@ export function selectExports(
   );
   return instances.flatMap((instance) => {
     if (!isRoutable(instance)) return instance;
-    if (selected.has(instance))
-      return hasActiveVersion(instance, versions) ? instance : asLastResort(instance);
+    if (selected.has(instance)) return unapproved ? asLastResort(instance) : instance;
     // A lookup of the region's primary finds it whatever its version or weight.
     return isCurrentPrimary(instance) ? withoutWeight(instance) : [];
   });
 }
 
-/** An inactive version is routed only for lack of another, so it must not attract a failover. */
+/** An unapproved version is routed only for lack of another, so it must not attract a failover. */
 const asLastResort = memoizeWeak(
   (instance: Instance): Instance => ({ ...instance, suspect: true }),
 );

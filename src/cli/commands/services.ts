@@ -6,8 +6,8 @@
 import { InvalidArgumentError } from 'commander';
 import { listOldVersions, parseRollout } from '../../catalog/rollout.js';
 import { listManagedChanges } from '../../catalog/settings-changes.js';
-import { formatVersionTag } from '../../catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { formatVersionTag, parseVersionTag } from '../../catalog/traffic-split.js';
+import { parseVersionPolicy, releaseVersion } from '../../catalog/version-policy.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED_FIELD,
@@ -464,7 +464,10 @@ interface SettingsFlags {
 export function applySettingsFlags(currentSettings: Settings, flags: SettingsFlags): Settings {
   const { requireRollout } = flags;
   const isApproval = typeof requireRollout === 'string' && requireRollout !== OFF;
-  const fields = { ...currentSettings.fields, ...flags.field };
+  const released = isApproval
+    ? releaseVersion(currentSettings, parseVersionTag(requireRollout))
+    : currentSettings;
+  const fields = { ...released.fields, ...flags.field };
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);

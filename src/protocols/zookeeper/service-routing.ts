@@ -2,7 +2,7 @@
  * Tracks the instances of one service that routing (such as a traffic split) excludes from traffic
  * although they are healthy. Instances with the same routing attributes form a group, and routing
  * is computed per group, so the cost of a change does not depend on the size of the service, except
- * while unapproved versions are compared by age. Performs no I/O.
+ * when the oldest instance of an unapproved version changes. Performs no I/O.
  */
 
 import { isInSelectedRegion } from '../../catalog/region-view.js';
@@ -24,6 +24,8 @@ interface Group {
   /** The instance that represents the group. It may have left. */
   readonly sample: Routable;
   readonly instances: Map<string, Routable>;
+  /** The longest-running instance. Undefined until it is needed, and again once it has changed. */
+  oldest?: Routable | undefined;
   isDisabled: boolean;
 }
 
@@ -71,6 +73,8 @@ export class ServiceRouting {
    */
   set(path: string, instance: Routable | undefined): void {
     const previousGroup = this.#groupByPath.get(path);
+    if (previousGroup && previousGroup.oldest === previousGroup.instances.get(path))
+      previousGroup.oldest = undefined;
     previousGroup?.instances.delete(path);
     if (previousGroup?.instances.size === 0) this.#groups.delete(previousGroup.key);
     this.#groupByPath.delete(path);
@@ -101,6 +105,7 @@ export class ServiceRouting {
     };
     const group = this.#groupFor(routable);
     group.instances.set(path, routable);
+    group.oldest &&= findLongestRunning([group.oldest, routable]);
     this.#groupByPath.set(path, group);
   }
 
@@ -120,10 +125,8 @@ export class ServiceRouting {
       groups.length > 1 &&
       groups.every(({ sample }) => sample.restored || !hasActiveVersion(sample, versions));
     const samples = groups.map((group) => {
-      const sample = selectsByAge
-        ? findLongestRunning([...group.instances.values()])
-        : group.sample;
-      return { ...sample, multiplicity: group.instances.size, group };
+      if (selectsByAge) group.oldest ??= findLongestRunning([...group.instances.values()]);
+      return { ...(group.oldest ?? group.sample), multiplicity: group.instances.size, group };
     });
     const routedSamples = effectiveInstances(samples, versions, { maxWeight: 'none' });
     const enabledGroups = new Set(routedSamples.filter(receivesTraffic).map(({ group }) => group));

@@ -17,7 +17,7 @@ import { toTreeNode } from '../node-listing.js';
 import { iterateChildren, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 
-type Group = Routable & { multiplicity: number };
+type Group = Routable & { readonly key: string; multiplicity: number };
 
 /** A service's instances, grouped by what routing reads, so that an event costs constant time. */
 class InstanceGroups {
@@ -34,7 +34,7 @@ class InstanceGroups {
 
   update(path: string): void {
     const previous = this.#groupByPath.get(path);
-    if (previous !== undefined) previous.multiplicity--;
+    if (previous !== undefined && --previous.multiplicity === 0) this.#groups.delete(previous.key);
     this.#groupByPath.delete(path);
     const node = this.#state.nodes.get(path);
     const instance = node && decodeInstance(toTreeNode(node, this.#state));
@@ -47,7 +47,7 @@ class InstanceGroups {
       suspect,
       restored,
     ].join();
-    const group = this.#groups.get(key) ?? { ...instance, annotations: {}, multiplicity: 0 };
+    const group = this.#groups.get(key) ?? { ...instance, annotations: {}, key, multiplicity: 0 };
     group.multiplicity++;
     this.#groups.set(key, group);
     this.#groupByPath.set(path, group);

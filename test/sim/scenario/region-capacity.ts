@@ -30,7 +30,11 @@ function listActive(truth: Truth, service: Service): Server[] {
 
 function countPossiblyActive(truth: Truth, service: Service): number {
   const versions = truth.getVersions(service);
-  const isIdle = (server: Server) => versions.isInactive(server) && isListed(truth, server);
+  const applies = listActive(truth, service).some(({ version }) => versions.idlesOthers(version));
+  const isIdle = (server: Server) =>
+    versions.isInactive(server) &&
+    isListed(truth, server) &&
+    (applies || (versions.approved ?? server.version) !== server.version);
   return service.servers.filter((server) => mayBeUp(truth, server) && !isIdle(server)).length;
 }
 
