@@ -181,17 +181,17 @@ describe('cluster bootstrap', () => {
 
   it('a new cluster starts at the highest version that all initial members support, and reports it to joining members', async () => {
     const [members, initialMembers] = await openAll('abc');
-    const supportedVersions = [12, 11, 13];
+    const supportedVersions = [13, 12, 14];
     const bootstrapResults = await Promise.all(
       members.map((transport, i) =>
         transport.bootstrap({ initialMembers, maxSupportedVersion: supportedVersions[i]! }),
       ),
     );
-    expect(bootstrapResults.map(({ version }) => version)).toEqual([11, 11, 11]);
+    expect(bootstrapResults.map(({ version }) => version)).toEqual([12, 12, 12]);
     const [[joiner]] = await openAll('d');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
     expect(await joiner!.bootstrap({ initialMembers: [], joinVia })).toMatchObject({
-      version: 11,
+      version: 12,
     });
   });
 
@@ -203,7 +203,7 @@ describe('cluster bootstrap', () => {
         { id: memberId('a'), ...initialMembers[0]! },
         { id: memberId('b'), ...initialMembers[1]! },
       ],
-      version: 12,
+      version: 13,
     };
     expect(await a!.bootstrap({ initialMembers, existingCluster })).toEqual(existingCluster);
     expect(await b!.bootstrap({ initialMembers })).toEqual(existingCluster);

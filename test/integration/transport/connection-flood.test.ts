@@ -15,7 +15,7 @@ import {
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { silentLogger } from '../../support/transport/support.js';
 
-const storedCluster = { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 11 };
+const storedCluster = { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 12 };
 
 async function open(name: string): Promise<{ transport: SocketTransport; recorder: Recorder }> {
   const self = { id: memberId(name), name };

@@ -33,7 +33,7 @@ beforeEach(async () => {
   });
   await transport.bootstrap({
     initialMembers: [],
-    existingCluster: { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 11 },
+    existingCluster: { clusterEpoch: initialEpoch(CLUSTER), initialMembers: [], version: 12 },
   });
   recorder = new Recorder();
 });
@@ -150,7 +150,7 @@ describe('the peer port', () => {
       ...sender,
       nonce: '',
       clusterName: 'rollcall',
-      version: 11,
+      version: 12,
       initialMembers: Array(100).fill(initialMember),
     };
     const { address } = transport;

@@ -37,7 +37,7 @@ const anonymousMember = {
   clusterId: '',
   initialMembers: [],
   protocolVersion: 1,
-  version: 11,
+  version: 12,
 };
 const request = { ...anonymousMember, generation: 1, nonce: '', clusterName: '' };
 

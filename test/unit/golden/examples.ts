@@ -291,8 +291,8 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     reason: '',
     changes: 'policy: p2c → random',
   },
-  'the cluster version': { table: 'version', version: 12, isAuto: false },
-  'a cluster version that rises by itself': { table: 'version', version: 12, isAuto: true },
+  'the cluster version': { table: 'version', version: 13, isAuto: false },
+  'a cluster version that rises by itself': { table: 'version', version: 13, isAuto: true },
   'a role': {
     table: 'rule',
     name: 'deployer',
@@ -476,10 +476,10 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     guards: [],
     operations: [create('/a'), { kind: 'raise', path: '/a', version: 3, createCount: 70_000 }],
   },
-  'a raise of the cluster version': { kind: 'raiseVersion', version: 12 },
+  'a raise of the cluster version': { kind: 'raiseVersion', version: 13 },
   'an upgrade by an operator': {
     kind: 'upgrade',
-    version: 12,
+    version: 13,
     isAuto: true,
     actor: 'ada@ops',
     reason: '',
@@ -710,7 +710,7 @@ export async function createExampleDisk(): Promise<MemoryDisk> {
     memberId: MEMBER,
     clusterEpoch,
     initialConfiguration: INITIAL_CONFIGURATION,
-    version: 12,
+    version: 13,
     boot: 4,
     name: 'r1',
   });

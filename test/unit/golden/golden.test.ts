@@ -218,7 +218,7 @@ test('the golden identity.json decodes to the expected member identity', async (
     memberId,
     clusterEpoch: initialEpoch(clusterId),
     initialConfiguration: INITIAL_CONFIGURATION,
-    version: 12,
+    version: 13,
     boot: 4,
     name: 'r1',
   };

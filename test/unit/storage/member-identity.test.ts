@@ -23,7 +23,7 @@ const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),
   clusterEpoch: initialEpoch(asClusterId('c'.repeat(32))),
   initialConfiguration: INITIAL_MEMBERS,
-  version: 11,
+  version: 12,
   boot: 1,
 };
 

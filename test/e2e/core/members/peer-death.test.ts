@@ -130,7 +130,7 @@ describe('a transport whose peer is a real process', () => {
     const existingCluster = {
       clusterEpoch: initialEpoch(CLUSTER),
       initialMembers: [],
-      version: 11,
+      version: 12,
     };
     await transport.bootstrap({ initialMembers: [], existingCluster });
     const recorder = new Recorder();
