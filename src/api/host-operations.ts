@@ -41,12 +41,15 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
 
 /** Builds the announcement of a host. It is available only within a session. */
 export function toAnnounceRequest(
-  { host, address, problems, refusals }: wire.AnnounceHostRequest,
+  { host, agentId, address, problems, refusals }: wire.AnnounceHostRequest,
   header: RequestHeader,
 ) {
   const error = validateAddress(address);
   if (error !== undefined) return invalidArgument(error);
-  return toWriteRequest({ kind: 'announceHost', host, address, problems, refusals }, header);
+  return toWriteRequest(
+    { kind: 'announceHost', host, agentId, address, problems, refusals },
+    header,
+  );
 }
 
 function toHostsQuery({

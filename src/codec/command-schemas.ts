@@ -23,7 +23,7 @@ import {
 } from '../model/namespace.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './command-field-codecs.js';
-import { AGENT_REPORT, HOST_NAME } from './host-row.js';
+import { AGENT_ID, AGENT_REPORT, HOST_NAME } from './host-row.js';
 import {
   CHECK_ID,
   CHECK_RESULT,
@@ -200,7 +200,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   promote: { service: SERVICE, id: NAME, actor: TEXT, reason: TEXT },
   resetPrimary: { service: SERVICE, actor: TEXT, reason: TEXT },
   cancel: {},
-  announceHost: { host: HOST_NAME, address: field.ADDRESS, ...AGENT_REPORT },
+  announceHost: { host: HOST_NAME, agentId: AGENT_ID, address: field.ADDRESS, ...AGENT_REPORT },
   drainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, until: COUNT, force: FLAG },
   undrainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
   removeHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },

@@ -12,6 +12,7 @@ import { COUNT, type Field, IDENTITIES, TEXT, text } from './command-field-codec
 import { listOf, optional, structCodec } from './struct-codec.js';
 
 export interface StoredAgent extends AgentReport {
+  readonly id: string;
   readonly address: string;
   /** NO_SESSION once the agent is down. */
   readonly session: SessionId;
@@ -26,6 +27,8 @@ export interface StoredHostDrain extends HostDrain {
   readonly identities: readonly string[];
   /** The addresses that the host had when it was drained, as by `toHostKey`. */
   readonly addresses: readonly string[];
+  /** The agents that the host had when it was drained or, if it had none, its first one since. */
+  readonly agentIds: readonly string[];
 }
 
 export interface HostRow {
@@ -45,6 +48,14 @@ function validateCode(code: string): string | undefined {
   if (/^\w{1,40}$/.test(code)) return undefined;
   return `expected 1 to 40 letters, digits or underscores, got ${JSON.stringify(code.slice(0, 80))}`;
 }
+
+export const AGENT_ID: Field<string> = {
+  ...TEXT,
+  validate: (id, name) => {
+    const error = validateCode(id);
+    return error && `${name}: ${error}`;
+  },
+};
 
 function reportList<Item>(
   field: Field<Item>,
@@ -79,6 +90,7 @@ export const HOST_ROW_KEY = structCodec<Pick<HostRow, 'root' | 'name'>>({
 export const HOST_ROW_VALUE = structCodec<Pick<HostRow, 'agents' | 'identities' | 'drain'>>({
   agents: listOf(
     structCodec<StoredAgent>({
+      id: TEXT,
       address: TEXT,
       session: COUNT,
       since: COUNT,
@@ -96,6 +108,7 @@ export const HOST_ROW_VALUE = structCodec<Pick<HostRow, 'agents' | 'identities' 
       services: listOf(ANY_TEXT),
       identities: IDENTITIES,
       addresses: listOf(TEXT),
+      agentIds: listOf(TEXT),
     }),
   ),
 });

@@ -360,6 +360,11 @@ export interface AnnounceHostRequest {
   /** These replace the agent's earlier ones. Each list has at most 16 entries. */
   readonly problems: readonly string[];
   readonly refusals: readonly RefusedRegistration[];
+  /**
+   * A random ID that lasts as long as the agent's data directory: 1 to 40 letters, digits or
+   * underscores. A host's drain ends when only agents with other IDs run under its name.
+   */
+  readonly agentId: string;
 }
 
 /** A service of which an agent cannot register an instance. */

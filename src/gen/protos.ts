@@ -70,7 +70,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     OverridesRequest: '{"fields":{"service":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5}}}',
     OverrideOf: '{"fields":{"service":{"type":"string","id":1},"id":{"type":"string","id":2},"override":{"type":"Override","id":3}}}',
     OverridesResponse: '{"fields":{"overrides":{"rule":"repeated","type":"OverrideOf","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
-    AnnounceHostRequest: '{"fields":{"host":{"type":"string","id":1},"address":{"type":"string","id":2},"problems":{"rule":"repeated","type":"string","id":3},"refusals":{"rule":"repeated","type":"RefusedRegistration","id":4}}}',
+    AnnounceHostRequest: '{"fields":{"host":{"type":"string","id":1},"address":{"type":"string","id":2},"problems":{"rule":"repeated","type":"string","id":3},"refusals":{"rule":"repeated","type":"RefusedRegistration","id":4},"agentId":{"type":"string","id":5}}}',
     RefusedRegistration: '{"fields":{"service":{"type":"string","id":1},"code":{"type":"string","id":2}}}',
     Host: '{"fields":{"name":{"type":"string","id":1},"agents":{"rule":"repeated","type":"HostAgent","id":2},"drain":{"type":"HostDrain","id":3},"instances":{"rule":"repeated","type":"Instance","id":4}}}',
     HostAgent: '{"fields":{"address":{"type":"string","id":1},"isUp":{"type":"bool","id":2},"since":{"type":"uint64","id":3},"problems":{"rule":"repeated","type":"string","id":4},"refusals":{"rule":"repeated","type":"RefusedRegistration","id":5}}}',

@@ -6,6 +6,8 @@ import type { ChangeAuthor } from './audit-records.js';
 export interface AnnounceHost extends AgentReport {
   readonly kind: 'announceHost';
   readonly host: string;
+  /** Distinguishes a new or reimaged machine from an earlier one with the same name. */
+  readonly agentId: string;
   readonly address: string;
 }
 

@@ -65,10 +65,12 @@ export async function startRegistry(
   const instanceFiles = new StateFiles<StoredInstance>(context, 'instances', onWriteError);
   const sessionFiles = new StateFiles<SessionFile>(context, 'sessions', onWriteError);
   const hostFiles = new StateFiles<string>(context, 'host', onWriteError);
+  const idFiles = new StateFiles<string>(context, 'id', onWriteError);
   const bootId = await context.readBootId();
   const records = await loadRecords(context, instanceFiles, bootId);
   const [hostMaintenance] = await hostFiles.load();
-  const sessions = new Sessions(context, sessionFiles, await sessionFiles.load());
+  const agentId = await loadAgentId(context, idFiles);
+  const sessions = new Sessions(context, sessionFiles, await sessionFiles.load(), agentId);
   const deps = { context, sessions, metrics, instanceFiles, hostFiles, bootId };
   const table = new InstanceTable(deps, hostMaintenance);
   createGauges(context.metrics, () => table.entries);
@@ -86,7 +88,7 @@ export async function startRegistry(
   const fileServices = new FileServices({ ...deps, table }, fileRecords);
   const identities = new RecentIdentities();
   let stopped: Promise<void> | undefined;
-  const stopRecording = keepRecordingRun(context, [instanceFiles, sessionFiles]);
+  const stopRecording = keepRecordingRun(context, [instanceFiles, sessionFiles, idFiles]);
   const stop = (mode: 'leave' | 'detach'): Promise<void> =>
     (stopped ??= Promise.all([table.stop(), stopRecording()]).then(() => sessions.stop(mode)));
   return {
@@ -101,6 +103,18 @@ export async function startRegistry(
     leave: () => stop('leave'),
     close: () => stop('detach'),
   };
+}
+
+/** Returns the ID to which a drain of this host belongs, and creates it at the first start. */
+async function loadAgentId(
+  { random }: RegistryContext,
+  files: StateFiles<string>,
+): Promise<string> {
+  const [stored] = await files.load();
+  if (stored !== undefined) return stored;
+  const id = Array.from({ length: 32 }, () => random.below(16).toString(16)).join('');
+  await files.tryWrite('id', id);
+  return id;
 }
 
 function toRefusal({ record, registration }: Entry): RefusedRegistration[] {

@@ -94,10 +94,17 @@ export class IdentitySession {
   }
 
   /** Announces the host in this session and in its successors, until the agent stops. */
-  announceHost(report: ObservableValue<AgentReport>): Promise<void> {
+  announceHost(agentId: string, report: ObservableValue<AgentReport>): Promise<void> {
     const { host, address } = this.#context.settings;
     const { signal } = this.#closeController;
-    return this.#client.announceHost({ host, address, report, signal, ...this.#sessionOptions });
+    return this.#client.announceHost({
+      host,
+      agentId,
+      address,
+      report,
+      signal,
+      ...this.#sessionOptions,
+    });
   }
 
   /** Deregisters the instances of an earlier run, once all current ones have been adopted. */
@@ -163,12 +170,13 @@ export class Sessions {
     context: RegistryContext,
     files: StateFiles<SessionFile>,
     stored: readonly SessionFile[],
+    agentId: string,
   ) {
     this.#context = context;
     this.#files = files;
     for (const file of stored)
       this.#sessions.set(file.token, new IdentitySession(context, files, file));
-    void this.get(undefined).announceHost(this.report);
+    void this.get(undefined).announceHost(agentId, this.report);
   }
 
   get size(): number {

@@ -33,6 +33,7 @@ export type PruneResumedOptions = CallOptions &
 /** Options for `InternalClient.announceHost`. */
 export interface AnnounceHostOptions {
   readonly host: string;
+  readonly agentId: string;
   /** Undefined stands for the detected address of this host. */
   readonly address: string | undefined;
   readonly sessionTimeoutMs: number;

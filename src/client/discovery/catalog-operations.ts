@@ -102,11 +102,10 @@ export function planGetSession(session: number, pageCursor: string) {
 }
 
 export function planAnnounceHost(
-  host: string,
-  address: string,
+  agent: { readonly host: string; readonly agentId: string; readonly address: string },
   report: AgentReport,
 ): OperationPlan<number> {
-  const body = { announceHost: { host, address, ...report } };
+  const body = { announceHost: { ...agent, ...report } };
   return createPlan({
     body,
     isWrite: true,

@@ -63,7 +63,7 @@ export class HostAnnouncer {
   /** Announces the host, unless the cluster has the current session, address and report. */
   async #announce(): Promise<Connection> {
     const { session } = this.#deps;
-    const { host, sessionTimeoutMs, graceMs, signal } = this.#options;
+    const { host, agentId, sessionTimeoutMs, graceMs, signal } = this.#options;
     const address = this.#options.address ?? (await this.#detectAddress());
     signal.throwIfAborted();
     const connection = session.acquire(sessionTimeoutMs, graceMs);
@@ -74,7 +74,7 @@ export class HostAnnouncer {
     // A failed request may have been applied.
     this.#announced = undefined;
     await session.prepare(connection, () => ({ signal }));
-    await connection.call(planAnnounceHost(host, address, report), { signal });
+    await connection.call(planAnnounceHost({ host, agentId, address }, report), { signal });
     this.#announced = { connection, address, report };
     return connection;
   }

@@ -26,7 +26,13 @@ import {
   listCurrentAddresses,
   listReachedInstances,
 } from '../hosts/host-resolution.js';
-import { findAgents, getAgentExpiry, getExpiry, isAgentUp } from '../hosts/host-table.js';
+import {
+  findAgents,
+  getAgentExpiry,
+  getExpiry,
+  isAgentUp,
+  isReplaced,
+} from '../hosts/host-table.js';
 import { AGENTS_PER_HOST_MAX, HOSTS_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
 import { denyMember, isSentBy } from './managed-instances.js';
@@ -68,7 +74,7 @@ export function authorizeHostOperation(
 
 export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Outcome {
   const { state, root, session, time, revision } = context;
-  const { host: name, address, problems, refusals } = body;
+  const { host: name, agentId: id, address, problems, refusals } = body;
   if (session === undefined) return rejected('NO_SESSION', name);
   const previous = state.hosts.get(root, name);
   const announced = state.hosts.findBySession(session.id);
@@ -77,7 +83,7 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   const denial = denyMember(context) ?? checkOwner(previous, context);
   if (denial !== undefined) return denial;
   const own = previous?.agents.find((agent) => agent.session === session.id);
-  if (own?.address === address && isSameReport(own, body)) return DONE;
+  if (own?.id === id && own.address === address && isSameReport(own, body)) return DONE;
   const others = previous?.agents.filter((agent) => isAgentUp(agent) && agent !== own) ?? [];
   if (others.length >= AGENTS_PER_HOST_MAX) {
     const text = `${others.length} agents already run as host ${name}: give each machine a name of its own`;
@@ -85,6 +91,7 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   }
   const [earlier] = isSentBy(previous, context) ? findAgents(previous, address) : [];
   const agent: StoredAgent = {
+    id,
     address,
     session: session.id,
     since: own?.since ?? time,
@@ -94,7 +101,9 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   };
   const identities = context.userIdentities!;
   const agents = [...others, agent];
-  return storeHost({ ...previous, table: 'host', root, name, agents, identities }, context) ?? DONE;
+  const row: HostRow = { ...previous, table: 'host', root, name, agents, identities };
+  const drain = row.drain?.agentIds.length === 0 && { ...row.drain, agentIds: [id] };
+  return storeHost(drain ? { ...row, drain } : row, context) ?? DONE;
 }
 
 /** Another identity may take a host over only if its agent is down and it is not drained. */
@@ -160,7 +169,8 @@ export function applyDrainHost(body: DrainHost, context: ApplyContext): Outcome 
       ? state.rbac.listOperatedServices(identities, root)
       : [ALL_SERVICES];
   const addresses = listCurrentAddresses(state, row);
-  const drain = { actor, reason, until, revision, services, identities, addresses };
+  const agentIds = row.agents.map(({ id }) => id);
+  const drain = { actor, reason, until, revision, services, identities, addresses, agentIds };
   const warning = body.force
     ? undefined
     : (checkReplacement(`host ${row.name}`, row.drain, until) ?? checkCapacity(state, nodes));
@@ -201,6 +211,7 @@ export function applyExpireHost({ root, host }: ExpireHost, context: ApplyContex
   if (stored === undefined || getExpiry(stored) > time) return DONE;
   const { drain, ...row } = stored;
   state.hosts.set({ ...row, agents: row.agents.filter((agent) => getAgentExpiry(agent) > time) });
-  if (drain !== undefined) context.audit('hostDrainExpired', qualifyName(root, row.name), drain);
+  const author = isReplaced(stored) ? { actor: '', reason: 'the host has a new agent ID' } : drain;
+  if (author !== undefined) context.audit('hostDrainExpired', qualifyName(root, row.name), author);
   return DONE;
 }

@@ -149,6 +149,6 @@ function toHost(
   { agents, instances }: Pick<Host, 'agents' | 'instances'>,
 ): Host {
   if (row?.drain === undefined) return { name, agents, instances };
-  const { identities: _, addresses: __, ...drain } = row.drain;
+  const { identities: _, addresses: __, agentIds: ___, ...drain } = row.drain;
   return { name, agents, drain, instances };
 }

@@ -208,8 +208,19 @@ export function getAgentExpiry(agent: StoredAgent): number {
   return isAgentUp(agent) ? Number.POSITIVE_INFINITY : agent.since + HOST_DOWN_RETENTION_MS;
 }
 
+/**
+ * Returns whether a new machine has the name of a drained host. An agent that starts beside the
+ * drained one does not count, because that machine must stay drained.
+ */
+export function isReplaced({ drain, agents }: HostRow): boolean {
+  const running = agents.filter(isAgentUp);
+  return running.length > 0 && running.every(({ id }) => drain?.agentIds.includes(id) === false);
+}
+
 /** Returns when the drain expires or, without one, the first agent. It is Infinity for never. */
-export function getExpiry({ drain, agents }: HostRow): number {
+export function getExpiry(row: HostRow): number {
+  const { drain, agents } = row;
+  if (isReplaced(row)) return 0;
   if (drain !== undefined) return drain.until || Number.POSITIVE_INFINITY;
   return Math.min(...agents.map(getAgentExpiry));
 }

@@ -117,6 +117,7 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
   },
   announceHost: {
     kind: 'announceHost',
+    agentId: 'first',
     host: 'node1',
     address: '10.0.0.1',
     problems: ['registration_refused'],

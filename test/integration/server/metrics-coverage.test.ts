@@ -236,7 +236,10 @@ function call(client: Client, metadata = new Metadata()): Promise<void> {
 async function expireSessions(follower: RunningMember): Promise<void> {
   const agent = new InProcessClient(follower);
   await agent.open(1);
-  agent.write({ kind: 'announceHost', host: 'h1', address: '127.0.0.1', ...EMPTY_REPORT }, 1);
+  agent.write(
+    { kind: 'announceHost', agentId: 'first', host: 'h1', address: '127.0.0.1', ...EMPTY_REPORT },
+    1,
+  );
   const dropped = new InProcessClient(follower);
   await dropped.open(2, 250);
   dropped.close('peerClosed');

@@ -408,6 +408,68 @@ describe('the drain of a host', () => {
   });
 });
 
+describe('an agent with a new ID', () => {
+  function startNewAgent(driver: HostDriver, identity?: string) {
+    const session = driver.openAs(identity);
+    driver.run({ ...announce('one', X), agentId: 'second' }, identity, { session });
+    return session;
+  }
+  function settle(driver: HostDriver): string {
+    driver.execute(expireHost('one'));
+    return driver.instance('db/a').state;
+  }
+
+  it('ends the drain once the session of the drained agent has ended, which is audited', () => {
+    const driver = setUp();
+    const { session } = driver.startAgent('one', X);
+    driver.run(drainHost('one'));
+    startNewAgent(driver);
+    expect(settle(driver)).toBe('DRAINING');
+    driver.expire(session);
+    driver.tree = reload(driver.tree);
+    expect([...driver.tree.expiringHosts()]).toMatchObject([{ name: 'one', time: 0 }]);
+    expect(settle(driver)).toBe('UP');
+    const [entry] = driver.tree.audit({ before: rev(0), limit: 1 }).entries;
+    expect(entry).toMatchObject({ action: 'hostDrainExpired', subject: 'one', actor: '' });
+  });
+
+  it('leaves the drain if it stops before the drained machine reboots', () => {
+    const driver = setUp();
+    const { session } = driver.startAgent('one', X);
+    driver.run(drainHost('one'));
+    driver.expire(startNewAgent(driver));
+    driver.expire(session);
+    expect(settle(driver)).toBe('DRAINING');
+    driver.startAgent('one', X);
+    expect(settle(driver)).toBe('DRAINING');
+  });
+
+  it('is subject to a drain from before any agent only if it is the first', () => {
+    const driver = setUp();
+    driver.run(drainHost('one'));
+    const { session } = driver.startAgent('one', X);
+    expect(settle(driver)).toBe('DRAINING');
+    driver.expire(session);
+    startNewAgent(driver);
+    expect(settle(driver)).toBe('UP');
+  });
+
+  it("ends the drain only with the identity of the host's agent", () => {
+    const driver = setUpEnforcing();
+    driver.expire(driver.startAgent('one', X, 'cert:agent').session);
+    driver.run(drainHost('one'));
+    startNewAgent(driver, 'cert:rival');
+    expect(settle(driver)).toBe('DRAINING');
+    startNewAgent(driver, 'cert:agent');
+    expect(settle(driver)).toBe('UP');
+  });
+
+  it.each(['', 'two words', 'x'.repeat(41)])('is rejected if the ID is %j', (agentId) => {
+    const request = toAnnounceRequest({ ...announce('one', X), agentId }, {} as never);
+    expect(request).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
+});
+
 it('once the index is built, an operation on a host decodes few instances of other hosts', () => {
   const driver = setUp();
   driver.checksInvariants = false;

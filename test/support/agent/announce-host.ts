@@ -25,6 +25,7 @@ export async function announceHost(
   const { signal } = controller;
   void client.announceHost({
     host,
+    agentId: 'first',
     address,
     sessionTimeoutMs: 60_000,
     graceMs: 0,

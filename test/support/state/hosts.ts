@@ -20,7 +20,7 @@ export const undrainHost = (host: string) =>
   ({ kind: 'undrainHost', host, ...AUDIT_INFO }) as const;
 export const removeHost = (host: string) => ({ kind: 'removeHost', host, ...AUDIT_INFO }) as const;
 export const announce = (host: string, address: string, report: Partial<AgentReport> = {}) =>
-  ({ kind: 'announceHost', host, address, ...EMPTY_REPORT, ...report }) as const;
+  ({ kind: 'announceHost', host, agentId: 'first', address, ...EMPTY_REPORT, ...report }) as const;
 
 export function override(name: string, action: 'drain' | 'lift') {
   const [service = '', id = ''] = name.split('/');

@@ -378,6 +378,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     name: 'node1',
     agents: [
       {
+        id: 'first',
         address: '10.0.0.1',
         session: asSessionId(9),
         since: 5,
@@ -394,6 +395,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
       services: ['web*'],
       identities: ['token:ops'],
       addresses: ['10.0.0.1'],
+      agentIds: ['first'],
     },
   },
   'a primary record': {
@@ -657,6 +659,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   'a cancelled write': { kind: 'cancel' },
   'the announcement of a host': {
     kind: 'announceHost',
+    agentId: 'first',
     host: 'node1',
     address: '10.0.0.1',
     problems: ['registration_refused'],

@@ -100,7 +100,7 @@ test('5,000 hosts are paged and filtered, with the unhealthy one first', async (
     stream.send({
       operations: [
         { id: 2, seq: 1, register: instance },
-        { id: 3, seq: 2, announceHost: { host, address: host } },
+        { id: 3, seq: 2, announceHost: { host, agentId: 'first', address: host } },
       ],
     });
     await stream.response(3);
