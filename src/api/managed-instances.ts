@@ -147,7 +147,7 @@ export class ManagedInstances {
 
   /**
    * Starts maintenance mode, or ends it if `reason` is undefined. Without a target it covers the
-   * caller's host, including the instances that it registers later.
+   * caller's host, including later instances of the services that it has.
    */
   setMaintenance(
     target: InstanceRef | undefined,

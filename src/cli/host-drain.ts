@@ -93,7 +93,7 @@ async function waitForCallers(client: Client, name: string, waitMs: number): Pro
   const uncovered = host.instances.filter(({ overridden }) => !overridden);
   if (uncovered.length > 0) {
     const names = uncovered.map(describeInstanceName).join(', ');
-    const hint = 'drain the host with a token that may operate all its services';
+    const hint = 'drain the host again, with a token that may operate all its services';
     throw new Failure(`the drain of ${name} does not cover ${names}`, hint);
   }
   printText(`${name} is drained: callers pick none of its instances`);

@@ -43,7 +43,7 @@ import {
   type RegionLinkRow,
   type RegionNameRow,
 } from './regions.js';
-import { optional, structCodec } from './struct-codec.js';
+import { listOf, optional, structCodec } from './struct-codec.js';
 
 /**
  * Maximum size of an audit actor: the operator's declared name plus the authenticated identity, as
@@ -121,7 +121,9 @@ export interface HostMaintenanceRow {
   readonly root: string;
   readonly host: string;
   readonly reason: string;
-  /** The identities of the author, whose permissions determine the instances that are covered. */
+  /** The services that it covers, in the form of `HostDrain.services`. */
+  readonly services: readonly string[];
+  /** The identities of the author, whose permissions limit the instances that are covered. */
   readonly identities: readonly string[];
 }
 
@@ -289,8 +291,9 @@ const ROW_CODECS: {
   extension: [PATH_KEY, structCodec<Pick<ExtensionRow, 'extension'>>({ extension: EXTENSION })],
   hostMaintenance: [
     structCodec<Pick<HostMaintenanceRow, 'root' | 'host'>>({ root: ANY_TEXT, host: HOST }),
-    structCodec<Pick<HostMaintenanceRow, 'reason' | 'identities'>>({
+    structCodec<Pick<HostMaintenanceRow, 'reason' | 'services' | 'identities'>>({
       reason: TEXT,
+      services: listOf(ANY_TEXT),
       identities: IDENTITIES,
     }),
   ],

@@ -405,8 +405,8 @@ export interface HostDrain {
   readonly until: number;
   readonly revision: number;
   /**
-   * The services that it covers: those that its author could operate. Each is a name, or a prefix
-   * followed by `*`.
+   * The services that it covers: those that were on a host without an agent, or else all that its
+   * author could operate. Each is a name, or a prefix followed by `*`.
    */
   readonly services: readonly string[];
 }

@@ -3,6 +3,7 @@
  * record of a host only while it has an agent or a drain; any other host exists through its instances.
  */
 import type { AgentReport } from './agent-problems.js';
+import { HOSTS_SERVICE } from './host-checks.js';
 import { type Instance, isHealthy } from './instance.js';
 import type { Override } from './node.js';
 
@@ -22,8 +23,8 @@ export interface HostAgent extends AgentReport {
 /** An operator's drain of a host. */
 export interface HostDrain extends Pick<Override, 'actor' | 'reason' | 'until' | 'revision'> {
   /**
-   * The services that it covers: those that its author could operate. Each is a name, or a prefix
-   * followed by `*`.
+   * The services that it covers: those that were on a host without an agent, or else all that its
+   * author could operate. Each is a name, or a prefix followed by `*`.
    */
   readonly services: readonly string[];
 }
@@ -98,6 +99,19 @@ export function coversService(patterns: readonly string[], service: string): boo
   return patterns.some((pattern) =>
     pattern.endsWith('*') ? service.startsWith(pattern.slice(0, -1)) : service === pattern,
   );
+}
+
+/**
+ * Returns the services that a drain or maintenance mode covers on a host without an agent, or
+ * undefined for all. Any other service may be on a new machine that has the same address.
+ */
+export function selectCoveredServices(
+  present: readonly string[],
+  covered: readonly string[] = [],
+): string[] | undefined {
+  if (present.every((service) => service === HOSTS_SERVICE)) return undefined;
+  const added = [...new Set(present)].filter((service) => !coversService(covered, service));
+  return [...covered, ...added].sort();
 }
 
 /** Returns when a host's last agent went down. Undefined if one is up, or the host has none. */

@@ -29,6 +29,7 @@ import {
   denyMember,
   isReregistration,
   isSentBy,
+  listMaintenanceServices,
 } from './commands/managed-instances.js';
 import { isSameData } from './node-row-allocator.js';
 import { isRevokedInstance } from './rbac/revocation.js';
@@ -119,7 +120,9 @@ function compareChecks(
 function previewHostMaintenance(body: SetHostMaintenance, context: ApplyContext): ManagedPreview {
   const row = context.state.hostMaintenance.get(context.root, body.host);
   const isUnchanged = body.isEnabled
-    ? row?.reason === body.reason && isSentBy(row, context)
+    ? row?.reason === body.reason &&
+      isSentBy(row, context) &&
+      row.services.join('/') === listMaintenanceServices(body.host, context).join('/')
     : row === undefined;
   return denyMember(context) ?? (isUnchanged ? UNCHANGED : CHANGED);
 }

@@ -15,7 +15,7 @@ import type {
   RemoveHost,
   UndrainHost,
 } from '../../model/host-commands.js';
-import { ALL_SERVICES, coversService } from '../../model/hosts.js';
+import { ALL_SERVICES, coversService, selectCoveredServices } from '../../model/hosts.js';
 import { qualifyName, qualifyPath } from '../../model/namespace.js';
 import { WRITE } from '../../model/node.js';
 import { lastPathSegment } from '../../model/path.js';
@@ -157,17 +157,27 @@ function isStored({ agents, drain }: HostRow): boolean {
   return agents.length > 0 || drain !== undefined;
 }
 
+function listDrainedServices(
+  { row, nodes }: HostTarget,
+  { state: { rbac }, envelope, root }: ApplyContext,
+): readonly string[] {
+  const operated =
+    rbac.mode === 'enforce' ? rbac.listOperatedServices(envelope.identities, root) : [ALL_SERVICES];
+  if (row.agents.length > 0) return operated;
+  const present = nodes
+    .map(({ parent }) => lastPathSegment(parent!.path))
+    .filter((service) => coversService(operated, service));
+  return selectCoveredServices(present, row.drain?.services) ?? operated;
+}
+
 export function applyDrainHost(body: DrainHost, context: ApplyContext): Outcome {
-  const { state, root, revision } = context;
+  const { state, revision } = context;
   const { identities } = context.envelope;
   const target = findDrainTarget(body, context);
   if ('type' in target) return target;
   const { row, nodes } = target;
   const { actor, reason, until } = body;
-  const services =
-    state.rbac.mode === 'enforce'
-      ? state.rbac.listOperatedServices(identities, root)
-      : [ALL_SERVICES];
+  const services = listDrainedServices(target, context);
   const addresses = listCurrentAddresses(state, row);
   const agentIds = row.agents.map(({ id }) => id);
   const drain = { actor, reason, until, revision, services, identities, addresses, agentIds };

@@ -36,6 +36,7 @@ import {
   checkExtension,
   denyMember,
   isProbeResult,
+  listMaintenanceServices,
   withHostMaintenance,
 } from './managed-instances.js';
 import { changeHealth } from './suspect-instances.js';
@@ -134,9 +135,10 @@ export function applySetHostMaintenance(body: SetHostMaintenance, context: Apply
   const { hostMaintenance, extensions, nodes } = state;
   const denial = denyMember(context);
   if (denial !== undefined) return denial;
+  const services = listMaintenanceServices(host, context);
   if (!body.isEnabled) hostMaintenance.remove(root, host);
   else if (hostMaintenance.get(root, host) !== undefined || hostMaintenance.hasCapacity(root))
-    hostMaintenance.set({ table: 'hostMaintenance', root, host, reason, identities });
+    hostMaintenance.set({ table: 'hostMaintenance', root, host, reason, services, identities });
   else {
     const text = `${hostMaintenance.size} hosts are in maintenance mode, and ${HOSTS_IN_MAINTENANCE_MAX} is the limit: end it for some first`;
     return rejected('TOO_LARGE', text);

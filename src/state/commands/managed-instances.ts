@@ -13,11 +13,12 @@ import {
 } from '../../model/extension-changes.js';
 import { worstStatus } from '../../model/health-check.js';
 import type { HealthCommand } from '../../model/health-commands.js';
+import { ALL_SERVICES, coversService, selectCoveredServices } from '../../model/hosts.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
-import { parentPath } from '../../model/path.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { EXTENSION_BYTES_MAX } from '../limits.js';
 
@@ -99,6 +100,15 @@ export function buildExtension(
   return withHostMaintenance(path, { ...extension, owner }, context);
 }
 
+/** Returns the services that a host's maintenance mode covers if it is started or repeated now. */
+export function listMaintenanceServices(host: string, { state, root }: ApplyContext): string[] {
+  const present = state.extensions
+    .findManaged(root, { host })
+    .map((path) => lastPathSegment(parentPath(path)!));
+  const covered = state.hostMaintenance.get(root, host)?.services;
+  return selectCoveredServices(present, covered) ?? [ALL_SERVICES];
+}
+
 /** Returns the extension of a managed instance with the current maintenance mode of its host. */
 export function withHostMaintenance(
   path: string,
@@ -107,12 +117,14 @@ export function withHostMaintenance(
 ): InstanceExtension {
   const { hostMaintenance, rbac } = context.state;
   const row = hostMaintenance.get(extractNamespaceRoot(path), extension.owner!.host);
-  const isCovered =
+  const service = parentPath(path)!;
+  const isCovered = coversService(row?.services ?? [], lastPathSegment(service));
+  const isAllowed =
     rbac.mode !== 'enforce' ||
     (['register', 'operate'] as const).some((verb) =>
-      rbac.isAllowed(row?.identities ?? [], verb, parentPath(path)!),
+      rbac.isAllowed(row?.identities ?? [], verb, service),
     );
-  const reason = isCovered ? row?.reason : undefined;
+  const reason = isCovered && isAllowed ? row?.reason : undefined;
   return withMaintenance(extension, { scope: 'host', reason }, context);
 }
 

@@ -311,6 +311,21 @@ describe('the drain of a host', () => {
     expect(driver.run(undrainHost(Y), 'cert:webops')).toBe('done');
   });
 
+  it('without an agent covers the services that were there, or all if there were none', () => {
+    const driver = setUp();
+    const register = (address: string, ...names: string[]) =>
+      names.map((name) => {
+        driver.run(registration(name, { address }));
+        return driver.instance(name).state;
+      });
+    for (const address of [X, Z]) driver.run(drainHost(address));
+    expect(register(Z, 'mail/z')).toEqual(['DRAINING']);
+    driver.run(remove('/services/web/a'));
+    expect(register(X, 'mail/a')).toEqual(['UP']);
+    driver.run(drainHost(X));
+    expect(register(X, 'web/c', 'mail/b', 'db/c')).toEqual(['DRAINING', 'DRAINING', 'UP']);
+  });
+
   it('needs force if the host is unknown', () => {
     const driver = setUp();
     expect(driver.run(drainHost('typo', { force: false }))).toBe('NO_NODE');
@@ -331,6 +346,7 @@ describe('the drain of a host', () => {
 
   it('cannot be replaced, lifted or removed by an operator who may operate less', () => {
     const driver = setUpEnforcing();
+    driver.run(registration('db/b', { address: Y }));
     driver.run(drainHost(Y), 'cert:team');
     for (const body of [drainHost(Y), undrainHost(Y), removeHost(Y)])
       expect(driver.run(body, 'cert:webops')).toBe('DENIED');

@@ -294,3 +294,15 @@ test('a Consul registration with a cross-site Origin header is rejected with 403
   const response = await consul.put('agent/service/register', { Name: 'page', Port: 1 }, headers);
   expect(response.status).toBe(403);
 });
+
+test('node maintenance covers a new service beside earlier ones only when it is enabled again', async () => {
+  const node = await ConsulHarness.start();
+  onTestFinished(() => node.stop());
+  const listPassing = async () => (await node.request('/v1/health/service/db?passing')).body;
+  await node.put('agent/service/register', { Name: 'web', Port: 1 });
+  await node.put('agent/maintenance?enable=true');
+  await node.put('agent/service/register', { Name: 'db', Port: 2 });
+  expect(await listPassing()).toHaveLength(1);
+  await node.put('agent/maintenance?enable=true');
+  expect(await listPassing()).toEqual([]);
+});

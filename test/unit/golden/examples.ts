@@ -370,6 +370,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     root: '/',
     host: '10.0.0.1',
     reason: 'kernel',
+    services: ['web'],
     identities: ['token:web'],
   },
   'a drained host': {

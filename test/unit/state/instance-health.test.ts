@@ -276,6 +276,19 @@ describe('a check of an instance with a session', () => {
 });
 
 describe("a host's maintenance mode", () => {
+  it('covers only the services that were there when it was started or repeated', () => {
+    const driver = withManaged();
+    const isDown = (service: string) => {
+      driver.execute(managed('new', {}, { service }));
+      return driver.tree.get(`/services/${service}/new`)!.extension!.health.maintenance.length > 0;
+    };
+    driver.execute(setHostMaintenance('kernel'));
+    driver.tree = reload(driver.tree);
+    expect(['web', 'db'].map(isDown)).toEqual([true, false]);
+    driver.execute(setHostMaintenance('kernel'));
+    expect(['web', 'db', 'mail'].map(isDown)).toEqual([true, true, false]);
+  });
+
   it('covers its present and later instances but not those of other hosts, until it ends', () => {
     const driver = withManaged();
     driver.execute(managed('other', { host: '10.0.0.2' }));
