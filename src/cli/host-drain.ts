@@ -13,7 +13,7 @@ import {
 import { describeDuration, describeUntil } from '../format/units.js';
 import { sleep } from '../lib/time/timeout.js';
 import { isRollcallError } from '../model/errors.js';
-import { toHostKey } from '../model/hosts.js';
+import { namesOtherHost, toHostKey } from '../model/hosts.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import type { Flags } from './command-helpers.js';
 import { Failure } from './errors.js';
@@ -46,7 +46,11 @@ export async function drainHost(client: Client, name: string, flags: DrainFlags)
   printText(`host ${preview.host}${alias} ${outcome}`);
   const host = await client.admin.host(preview.host);
   for (const instance of host?.instances ?? [])
-    if (dryRun || isHostDrained(instance))
+    if (namesOtherHost(instance, host!))
+      printText(
+        `warning: the drain does not cover ${describeInstanceName(instance)}, which has this address but names the host ${instance.host}`,
+      );
+    else if (dryRun || isHostDrained(instance))
       printText(`${describeInstanceName(instance)} ${dryRun ? 'would be' : 'is'} drained with it`);
   await printImpacts(client, impacts, dryRun);
   const warning = host && describeSharedName(host);
@@ -90,7 +94,7 @@ async function waitForCallers(client: Client, name: string, waitMs: number): Pro
   const host = await client.admin.host(name);
   if (host?.drain === undefined)
     throw new Failure(`the drain of ${name} has already ended`, 'see `rollcall events audit`');
-  const uncovered = host.instances.filter(({ overridden }) => !overridden);
+  const uncovered = host.instances.filter((it) => !it.overridden && !namesOtherHost(it, host));
   if (uncovered.length > 0) {
     const names = uncovered.map(describeInstanceName).join(', ');
     const hint = 'drain the host again, with a token that may operate all its services';

@@ -414,7 +414,7 @@ export interface HostDrain {
 export interface HostsRequest {
   /**
    * If set, lists only the host with this name or address. Its instances then include those of
-   * other hosts at its addresses, because its drain reaches them too.
+   * other hosts at its addresses.
    */
   readonly host: string;
   readonly consistency: number;

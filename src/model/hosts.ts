@@ -76,6 +76,12 @@ export function getHostName({
   return annotations?.host ?? (host || address);
 }
 
+/** Returns whether an instance at a host's address is exempt from its drain. */
+export function namesOtherHost(instance: Instance, { name }: Pick<Host, 'name'>): boolean {
+  const names = [instance.host, getHostName(instance)];
+  return Boolean(instance.host) && !names.some((it) => toHostKey(it ?? '') === toHostKey(name));
+}
+
 /**
  * Returns the form in which host names and addresses are compared. As in DNS, only ASCII letters
  * ignore case, so the result does not depend on the Unicode version of a member.

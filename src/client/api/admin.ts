@@ -140,13 +140,15 @@ export interface Admin {
   refusedHosts(service: string, options?: CallOptions): Promise<readonly Host[]>;
   /**
    * Returns the host with this name or agent address, or undefined if there is none. Its instances
-   * include those of other hosts at its addresses, because its drain reaches them too.
+   * include those of other hosts at its addresses.
    */
   host(name: string, options?: CallOptions): Promise<Host | undefined>;
   /**
    * Drains the present and later instances of a host, until `undrainHost` is called or
    * `options.until` passes. It needs `operate` on the services of the present ones, and covers only
-   * services that the client may operate. Unless `options.force` is set, it fails with NO_NODE if the
+   * services that the client may operate: without an agent, only those present, if there are any.
+   * It ends when an agent with a new data directory replaces the drained one.
+   * Unless `options.force` is set, it fails with NO_NODE if the
    * host is unknown, and with CONFIRMATION_REQUIRED if it has the last capacity of a service or is
    * already drained for longer.
    */

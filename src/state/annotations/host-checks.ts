@@ -12,6 +12,7 @@ import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
 import { comparePaths, parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
+import { listRelatedKeys } from '../hosts/host-table.js';
 import { iterateChildren, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 
@@ -86,7 +87,7 @@ function listAffected(state: TreeState, root: string, events: readonly TreeEvent
 /** Returns the paths of all instances of a host, and possibly of some others. */
 function listCandidates({ hosts, hostIndex }: TreeState, root: string, host: string): string[] {
   const row = hosts.get(root, host);
-  const keys = row === undefined ? [host] : hosts.listRelatedKeys(row);
+  const keys = row === undefined ? [host] : listRelatedKeys(row);
   return keys.flatMap((key) => [...hostIndex.find(root, key)]);
 }
 

@@ -138,7 +138,7 @@ function findTarget(
   isAffected?: (path: string) => boolean,
 ): HostTarget | RejectedOutcome {
   const row = findHostRow(context.state, { root: context.root, name });
-  const nodes = [...listReachedInstances(context.state, row, isAffected)];
+  const nodes = [...listReachedInstances(context.state, row, { isCandidate: isAffected })];
   if (nodes.every(({ parent }) => context.hasPermission(WRITE, parent!))) return { row, nodes };
   return rejected('DENIED', `the ACL of a service on host ${row.name} does not allow this`);
 }

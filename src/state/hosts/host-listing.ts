@@ -26,7 +26,7 @@ export type HostCursor = readonly [key: string, path: string];
 
 export interface HostsQuery {
   /**
-   * If not empty, only this host is listed, with every instance that its drain reaches. Otherwise
+   * If not empty, only this host is listed, also with other instances at its addresses. Otherwise
    * each instance is listed once, under its own host.
    */
   readonly name: string;
@@ -109,7 +109,11 @@ function* readInstances(
   const cursor = after === '' ? undefined : qualifyPath(root, after);
   const isCandidate = (path: string) =>
     (cursor === undefined || comparePaths(path, cursor) > 0) && isVisible(path);
-  for (const node of listReachedInstances(state, { root, name: key }, isCandidate)) {
+  for (const node of listReachedInstances(
+    state,
+    { root, name: key },
+    { isCandidate, withAddress: true },
+  )) {
     const instance = decodeInstance(toTreeNode(node, state))!;
     if (name !== '' || toHostKey(getHostName(instance)) === key) yield { node, instance };
   }

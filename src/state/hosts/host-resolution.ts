@@ -9,7 +9,7 @@ import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import { isAllowedByAcl } from '../acl.js';
 import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
-import { findAgents, type HostRef, isAgentUp } from './host-table.js';
+import { findAgents, type HostRef, isAgentUp, listRelatedKeys } from './host-table.js';
 
 export type HostAnnotations = {
   readonly [Name in 'host' | 'drainedHost']: InstanceAnnotations[Name] | undefined;
@@ -57,31 +57,22 @@ function controlsService({ rbac }: TreeState, { identities }: HostRow, service: 
 }
 
 /**
- * Returns the instance's own host first. A drain of the machine at the instance's address reaches it
- * too, because its calls go there: an agent may register a server on another machine.
+ * Returns the instance's own host first, and then others with that address. The address of an instance
+ * that names its host does not count, because an earlier machine may have had it.
  */
 function listLinks(state: TreeState, path: string, location: InstanceLocation): Link[] {
   const { hosts } = state;
   const [root, service] = [extractNamespaceRoot(path), parentPath(path)!];
-  const { address } = location;
-  const name = location.host || address;
+  const name = location.host || location.address;
   const advertiser = hosts.findByAddress(root, name);
-  const own = advertiser ?? hosts.get(root, name);
-  const isOwnAddress = findAgents(hosts.get(root, location.host), address).length > 0;
-  const others = isOwnAddress ? [] : hosts.listByAddress(root, address);
-  // The host's address may have been drained before an agent advertised it.
-  const aliases = own?.agents.filter(
-    (agent) =>
-      hosts.get(root, agent.address)?.agents.length === 0 && controlsService(state, own, service),
-  );
+  const namesAgent = hosts.get(root, location.host)?.agents.length;
+  const others = namesAgent ? [] : hosts.listByAddress(root, name);
   return [
     ...(advertiser === undefined ? [] : [{ name: advertiser.name, address: name }]),
     { name },
     ...others
-      .filter((row) => hasAddress(state, row, address, service))
-      .map((row) => ({ name: row.name, address })),
-    { name: address },
-    ...(aliases ?? []).map((agent) => ({ name: agent.address })),
+      .filter((row) => hasAddress(state, row, name, service))
+      .map((row) => ({ name: row.name, address: name })),
   ];
 }
 
@@ -131,22 +122,31 @@ function isCovered(state: TreeState, path: string, row: HostRow, address?: strin
 
 /**
  * Yields the instances that a drain of the host reaches, whatever their service, in path order. It
- * must not be called after the log entry has changed an instance.
+ * must not be called after the log entry has changed an instance. With `withAddress`, it also
+ * yields the instances of other hosts that have this host's address.
  */
 export function* listReachedInstances(
   state: TreeState,
   { root, name }: HostRef,
-  isCandidate?: (path: string) => boolean,
+  {
+    isCandidate,
+    withAddress,
+  }: {
+    readonly isCandidate?: ((path: string) => boolean) | undefined;
+    readonly withAddress?: true;
+  } = {},
 ): Iterable<NodeRecord> {
   const row = state.hosts.get(root, name);
-  const keys = row === undefined ? [name] : state.hosts.listRelatedKeys(row);
+  const keys = row === undefined ? [name] : listRelatedKeys(row);
   const paths = keys.flatMap((key) => [...state.hostIndex.find(root, key)]);
   const key = toHostKey(name);
+  const addresses = withAddress ? [key, ...(row ? listCurrentAddresses(state, row) : [])] : [];
   for (const path of [...new Set(paths)].sort(comparePaths)) {
     if (isCandidate?.(path) === false) continue;
     const node = state.nodes.get(path)!;
-    const links = listLinks(state, path, decodeLocation(node.data)!);
-    if (links.some((link) => toHostKey(link.name) === key)) yield node;
+    const location = decodeLocation(node.data)!;
+    const isReached = listLinks(state, path, location).some((link) => toHostKey(link.name) === key);
+    if (isReached || addresses.includes(toHostKey(location.address))) yield node;
   }
 }
 

@@ -85,12 +85,6 @@ export class HostTable {
     return rows.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Returns the host names and addresses of all instances that a row may affect. */
-  listRelatedKeys(row: HostRow): string[] {
-    const advertisers = row.agents.length === 0 ? this.listByAddress(row.root, row.name) : [];
-    return [row, ...advertisers].flatMap((host) => [host.name, ...listAddresses(host)]);
-  }
-
   /** The rows of which something expires at `getExpiry`, in unspecified order. */
   expiring(): Iterable<HostRow> {
     return this.#expiring;
@@ -113,7 +107,7 @@ export class HostTable {
     const isUnchanged = previous !== undefined && this.#hasSameEffect(previous, row);
     if (row.agents.length > 0 || row.drain !== undefined) this.#tracker.markCreated(this.load(row));
     if (isUnchanged) return;
-    const keys = [previous ?? row, row].flatMap((version) => this.listRelatedKeys(version));
+    const keys = [previous ?? row, row].flatMap(listRelatedKeys);
     for (const name of new Set(keys)) this.#changed.push({ root: row.root, name });
   }
 
@@ -229,6 +223,11 @@ export function getExpiry(row: HostRow): number {
 function compareClaims(a: StoredAgent, b: StoredAgent): number {
   if (isAgentUp(a) !== isAgentUp(b)) return isAgentUp(a) ? -1 : 1;
   return (isAgentUp(a) ? 0 : b.since - a.since) || a.revision - b.revision;
+}
+
+/** Returns the host names and addresses of all instances that a row may affect. */
+export function listRelatedKeys(row: HostRow): string[] {
+  return [row.name, ...listAddresses(row)];
 }
 
 function listAddresses({ agents, drain }: HostRow): string[] {

@@ -175,6 +175,13 @@ test('`drain` rejects an unknown host, and needs either instances or a host', as
   );
 });
 
+test('`drain --host` warns of an instance at its address that names another host', async () => {
+  const { client, run, listDrained } = await setUp();
+  await client.register('web', at(1, 82), { id: 'remote', host: 'idle' });
+  expect(await run(...DRAIN_ONE)).toMatch(/does not cover web\/remote.* idle/);
+  expect(await listDrained()).toEqual(['db/a', 'web/a', 'web/sdk']);
+});
+
 test('the leader lifts a drain of a host when it expires', async () => {
   const { client, listDrained } = await setUp();
   await client.admin.drainHost('one', { until: Date.now() + 200 });

@@ -223,25 +223,26 @@ describe('the drain of a host', () => {
     expect(driver.instance('web/a').revision).toBe(driver.tree.revision);
   });
 
-  it('on an address goes on applying, also to the instances of an agent that advertises it later', () => {
+  it('on an address goes on applying when an agent advertises it, except to instances that name that host', () => {
     const driver = setUp();
     driver.run(drainHost(X));
     driver.startAgent('two', X);
     driver.run(registration('web/c', { address: X, host: 'two' }));
     driver.run(registration('web/d', { address: Z, host: 'two' }));
-    expect(driver.locate('web/a', 'web/c', 'web/d')).toEqual(Array(3).fill('two:DRAINING'));
-    expect(driver.list({ name: X })).toEqual({ [X]: ['web/a', 'web/c', 'web/d'] });
+    expect(driver.locate('web/a', 'web/c', 'web/d')).toEqual(['two:DRAINING', 'two:UP', 'two:UP']);
+    expect(driver.list({ name: X })).toEqual({ [X]: ['web/a', 'web/c'] });
     driver.run(undrainHost(X));
     expect(driver.locate('web/a', 'web/c', 'web/d')).toEqual(Array(3).fill('two:UP'));
   });
 
-  it("covers another agent's instance at its address, unless that agent advertises it too", () => {
+  it('does not cover an instance at its address that names another host', () => {
     const driver = setUp();
     driver.startAgent('one', X);
     driver.startAgent('two', Y);
     driver.run(registration('web/remote', { address: X, host: 'two' }));
     driver.run(drainHost('one'));
-    expect(driver.locate('web/remote')).toEqual(['two:DRAINING']);
+    expect(driver.locate('web/remote')).toEqual(['two:UP']);
+    expect(driver.list({ name: 'one' }).one).toContain('web/remote');
     driver.startAgent('two', X);
     expect(driver.locate('web/remote')).toEqual(['two:UP']);
   });
