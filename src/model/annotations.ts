@@ -13,6 +13,11 @@ export type InstanceAnnotations = {
   readonly hostAddress?: string;
   /** The checks of the instance's host, as a JSON list of `id` and `status`, the most severe first. */
   readonly hostChecks?: string;
+  /**
+   * Set on a host's check that the cluster times: a JSON list of the services on the host at its
+   * latest report, each as SERVICE/HOST with the host that its instance named, if any.
+   */
+  readonly checkScope?: string;
   /** The host whose drain covers the instance, even while it has an override of its own. */
   readonly drainedHost?: string;
   /**

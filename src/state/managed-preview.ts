@@ -16,6 +16,7 @@ import {
 import type { CheckSpec, HealthCheck } from '../model/health-check.js';
 import type { SetHostMaintenance } from '../model/health-commands.js';
 import type { InstanceExtension } from '../model/instance-extension.js';
+import { findNewScope } from './annotations/host-checks.js';
 import { type ApplyContext, rejected } from './apply-context.js';
 import {
   confirmsRestored,
@@ -53,7 +54,9 @@ export function previewManaged(body: ManagedChange, context: ApplyContext): Mana
   const node = findHealthTarget(body, context);
   if ('type' in node) return node;
   if (confirmsRestored(body, node, context)) return CHANGED;
-  return previewHealthChange(body, extension, context);
+  const preview = previewHealthChange(body, extension, context);
+  const isHeartbeat = preview.type === 'unchanged' && preview.checks.length > 0;
+  return isHeartbeat && findNewScope(context.state, path, false) !== undefined ? CHANGED : preview;
 }
 
 function previewHealthChange(
@@ -86,6 +89,7 @@ function previewRegistration(body: Register, context: ApplyContext): ManagedPrev
   // The instance is about to be removed for its old token, unless it gets a new incarnation.
   const { state, time } = context;
   if (isRevokedInstance(path, state, { policy: state.rbac, time })) return CHANGED;
+  if (findNewScope(state, path, true) !== undefined) return CHANGED;
   // The node of a served suspect has a marker that the owner did not write.
   const { data } = suspects.get(path) ?? nodes.get(path)!;
   const [stored, requested] = [

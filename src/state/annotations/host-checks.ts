@@ -1,16 +1,18 @@
 /**
  * Maintains the annotation `hostChecks` (`model/host-checks.ts`): every instance has the checks of
  * the entries of `_hosts` that belong to its host. `deriveState` applies them for all protocols.
+ * A check that the cluster times outlives its machine, so it can fail only the services that were
+ * there at its latest report (`checkScope`).
  */
 import { decodeLocation, isInstancePath, servicePath } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { CheckStatus } from '../../model/health-check.js';
-import { HOSTS_SERVICE } from '../../model/host-checks.js';
+import { HOSTS_SERVICE, type HostCheck } from '../../model/host-checks.js';
 import { getHostName, toHostKey } from '../../model/hosts.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
-import { comparePaths, parentPath } from '../../model/path.js';
+import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
 import { listRelatedKeys } from '../hosts/host-table.js';
 import { iterateChildren, type NodeRecord } from '../node-table.js';
@@ -25,22 +27,65 @@ const BY_SEVERITY: readonly CheckStatus[] = ['critical', 'warning', 'passing'];
  */
 const hostsByEntry = new WeakMap<NodeRecord, Map<string, string>>();
 
+interface ScopedCheck extends HostCheck {
+  /** Undefined if the check applies to all instances of the host. */
+  readonly scope: ReadonlySet<string> | undefined;
+}
+
 export function annotateHostChecks(context: ApplyContext): void {
   const { state } = context;
   const events = context.events.filter((event) => isRelevant(event, state));
   if (events.length === 0) return;
   state.hostIndex.onEvents(context.events);
+  for (const { path } of events) if (isHostEntryPath(path)) annotateScope(path, context);
   for (const [root, group] of groupBy(events, ({ path }) => extractNamespaceRoot(path))) {
-    const checksByHost = new Map<string | undefined, string | undefined>();
+    const checksByHost = new Map<string | undefined, readonly ScopedCheck[]>();
     for (const path of listAffected(state, root, group)) {
       const node = state.nodes.get(path);
       if (node === undefined || isHostEntryPath(path)) continue;
       const host = findHostKey(state, path);
       if (host !== undefined && !checksByHost.has(host))
-        checksByHost.set(host, encodeChecks(state, root, host));
-      context.annotate(node, 'hostChecks', checksByHost.get(host));
+        checksByHost.set(host, listChecks(state, root, host));
+      context.annotate(node, 'hostChecks', encodeChecks(node, checksByHost.get(host)));
     }
   }
+}
+
+function annotateScope(path: string, context: ApplyContext): void {
+  const { state, revision } = context;
+  const [node, extension] = [state.nodes.get(path), state.extensions.get(path)];
+  const isWritten = [...(extension?.writes?.values() ?? [])].some((it) => it.revision === revision);
+  if (node === undefined || !isWritten) return;
+  const scope = findNewScope(state, path, node.stat.incarnation === revision);
+  if (scope !== undefined) context.annotate(node, 'checkScope', scope);
+}
+
+/**
+ * Returns the scope that a write of a host's check gives it, unless it has that already. An expired
+ * TTL and a failed probe are not reports, because they also occur once the machine is gone.
+ */
+export function findNewScope(
+  state: TreeState,
+  path: string,
+  isRegistration: boolean,
+): string | undefined {
+  const extension = isHostEntryPath(path) ? state.extensions.get(path) : undefined;
+  const isReport = extension?.health.checks.some(({ id, status, timedOut }) => {
+    const { ttlMs, probe } = extension.definitions.get(id) ?? {};
+    if (probe !== undefined) return isRegistration || status !== 'critical';
+    return Boolean(ttlMs) && (isRegistration || !timedOut);
+  });
+  const host = isReport && findHostKey(state, path);
+  if (!host) return undefined;
+  const keys = listCandidates(state, extractNamespaceRoot(path), host)
+    .filter((other) => !isHostEntryPath(other) && findHostKey(state, other) === host)
+    .map((other) => toScopeKey(state.nodes.get(other)!));
+  const scope = JSON.stringify([...new Set(keys)].sort());
+  return scope === extension?.health.annotations?.checkScope ? undefined : scope;
+}
+
+function toScopeKey({ path, data }: NodeRecord): string {
+  return `${lastPathSegment(parentPath(path)!)}/${toHostKey(decodeLocation(data)?.host ?? '')}`;
 }
 
 /** Returns whether the path is that of an entry of `_hosts`. */
@@ -98,13 +143,25 @@ function findHostKey({ nodes, extensions }: TreeState, path: string): string | u
   return location && toHostKey(getHostName({ ...location, annotations }));
 }
 
-/** Every instance carries the list, so it has only the most severe checks of a host with many. */
-function encodeChecks(state: TreeState, root: string, host: string): string | undefined {
-  const checks = [...new Set(listCandidates(state, root, host).filter(isHostEntryPath))]
+/** Returns the checks of a host, the most severe first. */
+function listChecks(state: TreeState, root: string, host: string): ScopedCheck[] {
+  return [...new Set(listCandidates(state, root, host).filter(isHostEntryPath))]
     .filter((path) => findHostKey(state, path) === host)
     .sort(comparePaths)
-    .flatMap((path) => state.extensions.get(path)?.health.checks ?? [])
-    .map(({ id, status }) => ({ id, status }))
+    .flatMap((path) => {
+      const { checks = [], annotations } = state.extensions.get(path)?.health ?? {};
+      const scope = annotations?.checkScope
+        ? new Set<string>(JSON.parse(annotations.checkScope))
+        : undefined;
+      return checks.map(({ id, status }) => ({ id, status, scope }));
+    })
     .sort((a, b) => BY_SEVERITY.indexOf(a.status) - BY_SEVERITY.indexOf(b.status));
+}
+
+/** Every instance carries the list, so it has only the most severe checks of a host with many. */
+function encodeChecks(node: NodeRecord, all: readonly ScopedCheck[] = []): string | undefined {
+  const checks = all
+    .filter(({ status, scope }) => status === 'passing' || (scope?.has(toScopeKey(node)) ?? true))
+    .map(({ id, status }) => ({ id, status }));
   return checks.length === 0 ? undefined : JSON.stringify(checks.slice(0, CHECKS_PER_INSTANCE_MAX));
 }

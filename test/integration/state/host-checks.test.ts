@@ -17,7 +17,7 @@ import {
   undrainHost,
 } from '../../support/state/hosts.js';
 import { acquire, openLockSession } from '../../support/state/key-locks.js';
-import { customCheck } from '../../support/state/managed.js';
+import { customCheck, managed, report, TCP_PROBE, ttlCheck } from '../../support/state/managed.js';
 
 const NAMES = ['_hosts/a', '_hosts/b', 'web/a', 'web/b'];
 const SESSION_ENDS = ['listed', 'unlisted', 'restore', { kind: 'closeSession' }] as const;
@@ -102,4 +102,21 @@ test('a member that restarts after every entry has the state of one that never d
     }
   });
   fc.assert(property, { numRuns: 15 });
+});
+
+test("a member's failing probe of a host covers no new service, and none under a new host name", () => {
+  const driver = new HostDriver();
+  const restart = createRestart(driver);
+  const probe = (status: 'passing' | 'critical') =>
+    driver.run({ ...report('disk', status), service: '_hosts' });
+  const { extension } = managed('a', { checks: [ttlCheck('disk', { probe: TCP_PROBE })] });
+  driver.run({ ...registration('_hosts/a', {}), extension: extension! });
+  driver.run(registration('web/a', {}));
+  probe('passing');
+  restart();
+  driver.startAgent('new', '10.0.0.1');
+  driver.run(registration('db/a', {}));
+  driver.run(registration('web/b', { host: 'new' }));
+  probe('critical');
+  expect(driver.locate('web/a', 'db/a', 'web/b')).toEqual(['new:DOWN', 'new:UP', 'new:UP']);
 });

@@ -68,6 +68,18 @@ test("a node's TTL check applies to its earlier and later services, and to no ot
   expect([await getStates('web'), await getStates('_hosts')]).toEqual([['UP', 'UP', 'UP'], []]);
 });
 
+test("a node's TTL check covers a new service from its next report, and not from its expiry", async () => {
+  await put('agent/check/register', { Name: 'load', TTL: '2s', Status: 'passing' });
+  await put('agent/service/register', { Name: 'early', Port: 4 });
+  await put('agent/check/pass/load');
+  await put('agent/service/register', { Name: 'late', Port: 5 });
+  await consul.harness.time.advance(4_000);
+  expect([await getStates('early'), await getStates('late')]).toEqual([['DOWN'], ['UP']]);
+  await put('agent/check/fail/load');
+  expect(await getStates('late')).toEqual(['DOWN']);
+  await put('agent/check/deregister/load');
+});
+
 test('a host check that moves to another host releases the first', async () => {
   const { client } = consul;
   const address = '10.0.0.3';
