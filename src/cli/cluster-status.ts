@@ -300,12 +300,39 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
 /** All fields are missing without a quorum or read permission. */
 export interface ServicesStatus {
   readonly regions?: api.Regions | undefined;
+  readonly registeredIntoDrain?: readonly DrainedRegistration[] | undefined;
   /** The unhealthy services, worst first. */
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
   readonly rollouts?: readonly ServiceRollout[] | undefined;
   /** The other services that have idle instances or an unapproved version, the latter first. */
   readonly idleVersions?: readonly (VersionSummary & { readonly service: string })[] | undefined;
+}
+
+/** An instance that is younger than its drain, which may have been meant for a predecessor. */
+export interface DrainedRegistration extends Pick<api.Instance, 'service' | 'id'> {
+  /** The drained host, or null if the drain is that of the instance's ID. */
+  readonly host: string | null;
+}
+
+/** Maximum number of services whose instances are read in parallel. */
+const PARALLEL_READS_MAX = 16;
+
+async function readRegisteredIntoDrain(
+  client: api.Client,
+  services: readonly api.ServiceSummary[],
+): Promise<DrainedRegistration[]> {
+  const filter = { ...LOCAL_ONLY.filter, states: ['DRAINING'] } as const;
+  const pending = services.filter(({ draining }) => draining > 0);
+  const found: DrainedRegistration[] = [];
+  while (pending.length > 0) {
+    const batch = pending.splice(0, PARALLEL_READS_MAX);
+    const lists = await Promise.all(batch.map((it) => client.instances(it.service, { filter })));
+    for (const { service, id, override, ...instance } of lists.flatMap((it) => it.instances))
+      if (override && Math.max(instance.createRevision, instance.incarnation) > override.revision)
+        found.push({ service, id, host: override.host ?? null });
+  }
+  return found;
 }
 
 export async function readServicesStatus(
@@ -319,6 +346,8 @@ export async function readServicesStatus(
   ]);
   return {
     regions,
+    registeredIntoDrain:
+      services && (await readRegisteredIntoDrain(client, services).catch(() => undefined)),
     unhealthy: services?.filter(({ health }) => health !== 'healthy').sort(compareHealth),
     rollouts: services
       ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))

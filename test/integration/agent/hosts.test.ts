@@ -182,6 +182,21 @@ test('`drain --host` warns of an instance at its address that names another host
   expect(await listDrained()).toEqual(['db/a', 'web/a', 'web/sdk']);
 });
 
+test('`status` lists only the instances that registered after their drain', async () => {
+  const { client, sdk, run } = await setUp();
+  await client.admin.drain('web', 'sdk');
+  await client.admin.drainHost('10.0.0.2');
+  expect(await run('status')).not.toContain('drain');
+  await sdk.close();
+  await client.register('web', at(1), { id: 'sdk' });
+  await client.register('web', at(2, 82), { id: 'c' });
+  expect(await run('status')).toMatch(/undrain web\/sdk`\n +web\/c .*undrain --host 10.0.0.2`/);
+  expect(JSON.parse(await run('status', '-o', 'json')).registeredIntoDrain).toEqual([
+    { service: 'web', id: 'sdk', host: null },
+    { service: 'web', id: 'c', host: '10.0.0.2' },
+  ]);
+});
+
 test('the leader lifts a drain of a host when it expires', async () => {
   const { client, listDrained } = await setUp();
   await client.admin.drainHost('one', { until: Date.now() + 200 });

@@ -54,6 +54,7 @@ import {
 } from '../../output.js';
 import {
   describeIdleVersions,
+  describeRegisteredIntoDrain,
   describeRollouts,
   describeUnhealthy,
   getMemberColumns,
@@ -122,7 +123,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 /** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  { unhealthy, rollouts, idleVersions, regions }: ServicesStatus,
+  { unhealthy, rollouts, idleVersions, regions, registeredIntoDrain }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -138,6 +139,7 @@ export function toStatusJson(
     endpoint,
     members,
     unhealthy: rows,
+    registeredIntoDrain: registeredIntoDrain ?? null,
     rollouts: rollouts ?? null,
     idleVersions: idleVersions ?? null,
     regions: regions ? toRegionsJson(regions) : null,
@@ -146,13 +148,21 @@ export function toStatusJson(
 
 function printStatus(
   { reference, members }: ClusterStatus,
-  { unhealthy = [], rollouts = [], idleVersions, regions }: ServicesStatus,
+  {
+    unhealthy = [],
+    rollouts = [],
+    idleVersions,
+    regions,
+    registeredIntoDrain = [],
+  }: ServicesStatus,
   isWide: boolean,
 ): void {
   printLine(`quorum      ${describeQuorum({ reference, members })}`);
   printLine(`failures    ${describeFailures(reference, members)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
+  for (const [i, line] of describeRegisteredIntoDrain(registeredIntoDrain).entries())
+    printLine(`${i === 0 ? 'drained' : '       '}     ${paint('yellow', line)}`);
   for (const [i, line] of describeRollouts(rollouts).entries()) {
     const text = rollouts[i]?.phase === 'held' ? paint('yellow', line) : line;
     printLine(`${i === 0 ? 'rollouts' : '        '}    ${text}`);

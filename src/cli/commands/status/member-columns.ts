@@ -13,7 +13,7 @@ import { describeServiceHealth } from '../../../format/service-health.js';
 import { count, describeDuration, describeSize } from '../../../format/units.js';
 import { describeVersionSummary } from '../../../format/version-policy.js';
 import type { ServiceRollout } from '../../../model/rollout.js';
-import type { ServicesStatus } from '../../cluster-status.js';
+import type { DrainedRegistration, ServicesStatus } from '../../cluster-status.js';
 import { type Column, paint, paintRole, printable } from '../../output.js';
 
 /**
@@ -81,6 +81,20 @@ export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[
     .map((summary) => describeServiceHealth(summary.service, summary));
   const omittedCount = unhealthy.length - lines.length;
   return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
+}
+
+/** Maximum number of drained instances to display. The JSON output has all of them. */
+const DRAINED_SHOWN_MAX = 10;
+
+/** Returns one line for each instance that registered into a drain, with the command that ends it. */
+export function describeRegisteredIntoDrain(instances: readonly DrainedRegistration[]): string[] {
+  const lines = instances.slice(0, DRAINED_SHOWN_MAX).map(({ service, id, host }) => {
+    const target = host === null ? `${service}/${id}` : `--host ${host}`;
+    const undo = `rollcall undrain ${target}`;
+    return printable(`${service}/${id} registered into a drain; end that with \`${undo}\``);
+  });
+  const omittedCount = instances.length - lines.length;
+  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more instance')}`] : [])];
 }
 
 /** Maximum number of rollouts to display. The JSON output has all of them. */
