@@ -88,12 +88,16 @@ export class CatalogWorkload implements Workload {
   readonly #registered = new Set<string>();
   /** The IDs of the TTL checks that were registered with the agent. Some may be gone. */
   readonly #checkIds = new Set<string>();
+  /** Node maintenance is `outdated` if a service may have registered that it does not cover. */
+  #nodeMaintenance: 'off' | 'on' | 'outdated' = 'off';
 
   constructor(random: Random) {
     this.#random = random;
   }
 
   next(): Request {
+    // This extends it to new services at a member, and does nothing in Consul.
+    if (this.#nodeMaintenance === 'outdated') return put('/v1/agent/maintenance?enable=true');
     const roll = this.#random.below(100);
     if (roll < 10 || this.#registered.size === 0) return this.#register();
     if (roll < 12) return put(`/v1/agent/service/deregister/${this.#serviceId()}`);
@@ -108,6 +112,10 @@ export class CatalogWorkload implements Workload {
   }
 
   observe({ path }: Request, { status }: Response): void {
+    if (path.startsWith('/v1/agent/maintenance'))
+      this.#nodeMaintenance = path.includes('enable=true') ? 'on' : 'off';
+    if (path.startsWith('/v1/agent/service/register') && this.#nodeMaintenance === 'on')
+      this.#nodeMaintenance = 'outdated';
     const [, kind, id] = /^\/v1\/agent\/(service|check)\/deregister\/(.*)$/.exec(path) ?? [];
     if (id === undefined || status !== 200) return;
     (kind === 'check' ? this.#checkIds : this.#registered).delete(decodeURIComponent(id));
