@@ -79,7 +79,7 @@ export function getHostName({
 /** Returns whether an instance at a host's address is exempt from its drain. */
 export function namesOtherHost(instance: Instance, { name }: Pick<Host, 'name'>): boolean {
   const names = [instance.host, getHostName(instance)];
-  return Boolean(instance.host) && !names.some((it) => toHostKey(it ?? '') === toHostKey(name));
+  return instance.host !== '' && !names.some((it) => toHostKey(it) === toHostKey(name));
 }
 
 /**
