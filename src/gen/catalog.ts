@@ -49,7 +49,8 @@ export type Catalog = {
   /** Lists hosts with their instances, sorted by name, with pagination. */
   readonly Hosts: Method<HostsRequest, HostsResponse>;
   /**
-   * Drains the present and later instances of a host, replacing its earlier drain. It needs the
+   * Drains the present and later instances of a host, replacing its earlier drain. Without an
+   * agent, it covers only the services that are there, if there are any. It needs the
    * `operate` permission on the service of each present instance, and on the services of the
    * earlier drain. Without `force`, it fails with NO_NODE if the host is unknown, and with
    * CONFIRMATION_REQUIRED if the host has the last capacity of a service or is drained for longer.
@@ -210,6 +211,7 @@ export interface Instance {
    * - host: the name of the host whose agent advertises the instance's `host` or address.
    * - hostAddress: the address of that host's agent, if the instance has another.
    * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
+   * - checkScope: on a check of a host, the services that it can fail, as a JSON list.
    * - drainedHost: the name of the host whose drain covers the instance.
    * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
    * otherwise "standby", or "superseded" if the record of Promote does not name it.

@@ -116,7 +116,8 @@ spec:
               mountPath: /etc/rollcall
               readOnly: true
       volumes:
-        # The session and the cached catalog must outlast the pod.
+        # The session, the cached catalog and the agent's ID must outlast the pod. A new ID would end
+        # a drain of the host.
         - name: data
           hostPath:
             path: /var/lib/rollcall-agent-pod

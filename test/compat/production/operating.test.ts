@@ -63,6 +63,14 @@ async function drainHost(site: Site): Promise<void> {
   await site.untilOutput('host1', CALL_OFTEN, 'node7');
 }
 
+async function replaceHost(site: Site): Promise<void> {
+  await site.run(WORKSTATION, findShellBlock('docs/operations/hosts.md', 'scale-in'));
+  await expectDrained(site);
+  const erase = 'find /var/lib/rollcall-agent/ -mindepth 1 -delete';
+  await site.run('node7', REBOOT.replace('systemctl restart web', erase));
+  await site.untilOutput('host1', CALL_OFTEN, 'node7');
+}
+
 async function drainInstance(site: Site): Promise<void> {
   const run = (prefix: string) =>
     site.run(WORKSTATION, findInlineCommand(RUNBOOK, prefix).replace('web/a', 'web/node7-8000'));
@@ -132,6 +140,7 @@ test('the routine operations have their documented effect on the production clus
   await changeConfiguration(site);
   await installAgent(site);
   await drainHost(site);
+  await replaceHost(site);
   await drainInstance(site);
   await resolveNames(site);
   await configureBalancing(site);

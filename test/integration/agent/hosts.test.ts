@@ -6,6 +6,7 @@ import { type Client, getHostName } from '../../../src/client/index.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { fileService, TestRegistry } from '../../support/agent/registry.js';
 import { connect } from '../../support/client/connect.js';
+import { findShellBlock } from '../../support/docs/blocks.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
@@ -195,6 +196,19 @@ test('`status` lists only the instances that registered after their drain', asyn
     { service: 'web', id: 'sdk', host: null },
     { service: 'web', id: 'c', host: '10.0.0.2' },
   ]);
+});
+
+test('the drain of the autoscaling guide outlasts a reboot, and not a new data directory', async () => {
+  const { cluster, client, agent, run, listDrained } = await setUp();
+  const [command] = findShellBlock('docs/operations/hosts.md', 'scale-in').split('#');
+  await run(...command!.replace('node7', 'one').trim().split(' ').slice(1));
+  await agent.registry.leave();
+  await agent.start([fileService('web')], { host: 'one' });
+  await expect.poll(() => run('status'), WAIT).toContain('web/a registered into a drain');
+  await agent.registry.leave();
+  expect((await client.admin.host('one'))!.drain!.until).toBeGreaterThan(0);
+  await new TestRegistry(cluster.endpoints).start([fileService('web')], { host: 'one' });
+  await expect.poll(listDrained, WAIT).toEqual([]);
 });
 
 test('the leader lifts a drain of a host when it expires', async () => {

@@ -26,8 +26,8 @@ function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSp
     body: (
       <>
         <p>
-          Callers stop picking its instances, including those that register later. No process is
-          stopped. <DrainWarnings impacts={impacts} />
+          Callers stop picking its instances, also after they restart. No process is stopped.{' '}
+          <DrainWarnings impacts={impacts} />
         </p>
         {impacts.length > 0 && <ImpactTable impacts={impacts} />}
         <p class="faint">A drain does not move {DRAIN_LIMITS.join('; ')}.</p>
