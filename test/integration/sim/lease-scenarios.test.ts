@@ -24,7 +24,51 @@ const startPrimary = (id: number) => start(id, 'session', { role: 'primary' });
 const CALL = at(0, { do: 'call', service: 'db', host: 'c1', via: 'dns' });
 const CALL_PRIMARY = at(0, { do: 'call', service: 'db', host: 'c1', via: 'dns', role: 'primary' });
 
+interface Machine {
+  readonly agentName?: string;
+  readonly server?: string;
+}
+
+/** A machine is drained and terminated, and a new one gets its address a second later. */
+function recycleAddress(old: Machine, next: Machine): Step[] {
+  const launch = (seconds: number, id: number, { agentName, server = `db/${id}` }: Machine) => [
+    at(seconds, {
+      do: 'launch',
+      host: `vm${id}`,
+      ...(agentName && { agentName }),
+      ...(id > 0 && { replaces: 'vm0' }),
+    }),
+    at(seconds + 0.5, start(id, agentName ? 'agent-file' : 'session', { host: `vm${id}`, server })),
+  ];
+  return [
+    CALL,
+    ...launch(0, 0, old),
+    at(18, { do: 'drain', host: 'vm0', force: true }),
+    at(40, { do: 'terminate', host: 'vm0' }),
+    ...launch(41, 1, next),
+  ];
+}
+
 const SCENARIOS: Record<string, readonly Step[]> = {
+  'a new agent gets the name of a drained one': recycleAddress(
+    { agentName: 'a' },
+    { agentName: 'a' },
+  ),
+  'a new agent gets the address of a drained one': recycleAddress(
+    { agentName: 'a' },
+    { agentName: 'b' },
+  ),
+  'an agent gets a drained address': recycleAddress({}, { agentName: 'a' }),
+  'another service gets a drained address': recycleAddress({ server: 'web/0' }, {}),
+  'one of two servers registers into a drain': [
+    at(0, start(2, 'session')),
+    ...recycleAddress({}, {}),
+  ],
+  'a restore brings back the drain of a replaced machine': [
+    ...recycleAddress({ agentName: 'a' }, { agentName: 'a' }),
+    at(39, { do: 'backup' }),
+    at(50, { do: 'restore' }),
+  ].sort((a, b) => a.atMs - b.atMs),
   'the new primary starts before the old one stops': [
     CALL_PRIMARY,
     at(0, startPrimary(0)),

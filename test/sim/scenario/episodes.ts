@@ -15,6 +15,7 @@ import {
   type ServerSpec,
   type Settings,
 } from './scenario.js';
+import { TRAITS } from './truth/servers.js';
 
 /** The plan of a scenario so far. It follows the steps, and not their outcomes. */
 export interface Plan {
@@ -187,6 +188,43 @@ function drainHost(plan: Plan): void {
   add(atMs + random.pick([8_000, 30_000]), { do: 'undrain', host });
 }
 
+/** Scale-in drains and terminates a machine. A new one gets its address, and perhaps its name. */
+function autoscale(plan: Plan): void {
+  const { random, add } = plan;
+  const old = `vm${random.below(1_000_000)}`;
+  const launch = (atMs: number, host: string, agentName: string | undefined): string => {
+    const { server: model, kind, role, ...fields } = drawServer(plan);
+    const server = `${getServiceName(model)}/${host}`;
+    add(atMs, {
+      do: 'launch',
+      host,
+      ...(agentName && { agentName }),
+      ...(host !== old && { replaces: old }),
+    });
+    add(atMs + 500, {
+      do: 'start',
+      ...fields,
+      server,
+      host,
+      port: host === old ? 7_000 : 7_001,
+      kind: agentName === undefined && TRAITS[kind].reporter === 'agent' ? 'session-check' : kind,
+      ...(role && { role: 'replica' }),
+    });
+    return server;
+  };
+  const server = launch(0, old, random.pick([old, old, undefined]));
+  add(LATER_MS, {
+    do: 'drain',
+    host: old,
+    force: true,
+    ...(random.below(4) === 0 && { forMs: 40_000 }),
+  });
+  if (random.below(3) > 0) add(2 * LATER_MS, { do: 'stop', server });
+  add(2 * LATER_MS + 2_000, { do: 'terminate', host: old });
+  const atMs = 2 * LATER_MS + 2_000 + random.pick(BRIEF_MS);
+  launch(atMs, `${old}b`, random.pick([old, old, `${old}b`, undefined]));
+}
+
 function cutRoutes({ random, add }: Plan): void {
   const hosts =
     random.below(2) === 0 ? SERVER_HOSTS : drawSome(random, [...SERVER_HOSTS, ...CALLER_HOSTS]);
@@ -287,6 +325,7 @@ export const EPISODES: readonly (readonly [episode: (plan: Plan) => void, weight
   [drainServer, 2],
   [drainInParallel, 2],
   [drainHost, 4],
+  [autoscale, 2],
   [cutRoutes, 4],
   [failMembers, 2],
   [failOver, 4],

@@ -10,6 +10,7 @@ import {
   describeCaller,
   isCallerBound,
   isHealthy,
+  isListed,
   isServing,
   type Observation,
   type Violation,
@@ -19,6 +20,7 @@ import { listPossibleRegions, mayBeUp } from './region-capacity.js';
 import { followsFailover } from './region-invariants.js';
 import { CALLER_HOSTS, type Region } from './scenario.js';
 import { serveConsul } from './system/consul.js';
+import { getCatalogName } from './system/registrants.js';
 import type { System } from './system/system.js';
 import { getEndpoint, getName, type Server, type Service } from './truth/servers.js';
 
@@ -41,6 +43,8 @@ interface Reports {
   readonly unhealthy: readonly string[];
   /** The services for which it reports idle instances or an unapproved version. */
   readonly idle: readonly string[];
+  /** The instances that it lists as having registered into a drain, as SERVICE/ID. */
+  readonly registeredIntoDrain: readonly string[];
   /** The reason in the health metric, by service. */
   readonly reasons: ReadonlyMap<string, string>;
   /** The number of instances that are UP in the metric, by service. */
@@ -66,6 +70,7 @@ const INSPECTION_RULES: readonly InspectionRule[] = [
   { invariant: 'H', rule: 'unreported-shortage', check: findUnreportedShortage },
   { invariant: 'I', rule: 'unreported-failover', check: findUnreportedFailover },
   { invariant: 'I', rule: 'copy-as-capacity', check: findCountedCopy },
+  { invariant: 'J', rule: 'unreported-drain', check: findUnreportedDrain },
 ];
 
 /** The findings count only if `isUnchanged` still returns true when all reports have been read. */
@@ -94,8 +99,12 @@ async function readReports(system: System): Promise<Reports | undefined> {
     system.run.outsideTime(createSnapshotReader(member, world)),
   ]);
   // `status` fails while a member is down, but prints its report.
-  const { unhealthy, rollouts, idleVersions }: Record<string, { service: string }[] | null> =
-    JSON.parse(status.stdout || '{}');
+  const {
+    unhealthy,
+    rollouts,
+    registeredIntoDrain,
+    idleVersions,
+  }: Record<string, { service: string; id?: string }[] | null> = JSON.parse(status.stdout || '{}');
   if (!unhealthy || hosts.outcome !== 'ok') return undefined;
   const samples = METRIC_TABLE.service_health!.values(snapshot);
   const toPhases = (rows: readonly Record<string, unknown>[]) =>
@@ -107,6 +116,7 @@ async function readReports(system: System): Promise<Reports | undefined> {
     },
     unhealthy: unhealthy.map(({ service }) => service),
     idle: idleVersions!.map(({ service }) => service),
+    registeredIntoDrain: (registeredIntoDrain ?? []).map(({ service, id }) => `${service}/${id}`),
     reasons: new Map(
       samples.map(({ labels }) => [String(labels!.service), String(labels!.reason)]),
     ),
@@ -121,15 +131,25 @@ async function readReports(system: System): Promise<Reports | undefined> {
 }
 
 function findUnlistedHost({ truth }: System, { hosts }: Reports): string | undefined {
-  // A clone may not have reached the cluster, or may be newer than a restored backup.
+  // A machine that ran for a while may not have reached the cluster, or be newer than a backup.
   const host = [...truth.hosts.values()].find(
-    ({ name, agentName, isClone }) => agentName && !isClone && !hosts.includes(name),
+    ({ agentName, isClone, isUp, launchedAtMs }) =>
+      agentName && !isClone && (isUp || launchedAtMs === undefined) && !hosts.includes(agentName),
   );
   return host && `rollcall hosts does not list ${host.name}`;
 }
 
 function findDuplicateHost({ truth }: System, { hosts, consulNodes }: Reports): string | undefined {
-  for (const { name, agentName, address, isClone } of truth.hosts.values()) {
+  for (const {
+    name,
+    agentName,
+    address,
+    isClone,
+    predecessor,
+    successor,
+  } of truth.hosts.values()) {
+    // Two machines have had the address, and the record of the first one stays.
+    if ((predecessor ?? successor) !== undefined) continue;
     if (isClone || hasNamesake(truth, { host: truth.hosts.get(name)! })) continue;
     const names = new Set([
       ...hosts.filter((listed) => listed === agentName || listed === address),
@@ -209,6 +229,18 @@ function findUnreportedClaim({ truth }: System, reports: Reports): string | unde
       return `${isClaiming.map(getName).join(' and ')} claim to be the primary, but ${silence}`;
   }
   return undefined;
+}
+
+/** A new machine that is subject to the drain of its predecessor must be reported. */
+function findUnreportedDrain({ truth }: System, reports: Reports): string | undefined {
+  const server = truth.servers.find(
+    (it) =>
+      it.host.predecessor !== undefined &&
+      isListed(truth, it) &&
+      truth.drains.getServerState(it) === 'drained' &&
+      !reports.registeredIntoDrain.includes(getCatalogName(it)),
+  );
+  return server && `${getName(server)} has registered into a drain, but rollcall status omits it`;
 }
 
 function findUnreportedRollout({ truth }: System, { phases }: Reports): string | undefined {

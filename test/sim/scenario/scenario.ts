@@ -92,6 +92,10 @@ export interface OperationArguments {
   'stop-agent': { host: string; signal: 'TERM' | 'KILL'; forMs: number };
   /** Boots a copy of a host's disk at a new address. The copy is powered off after `forMs`. */
   clone: { host: string; as: string; keepsName: boolean; forMs: number };
+  /** Boots a new machine with an empty disk, at a new address or at that of a terminated one. */
+  launch: { host: string; agentName?: string; replaces?: string };
+  /** Powers a launched machine off for good. */
+  terminate: { host: string };
   /** Cuts the routes between the hosts and the members. */
   cut: { hosts: readonly string[]; members: readonly string[]; forMs: number };
   /** Cuts the routes of a link to these remote members. With all of them, calls fail too. */

@@ -1,11 +1,11 @@
 /** The commands of operators, with the part of invariant E that judges what they report. */
 import { hasNamesake } from '../exceptions.js';
-import { isCandidate, isHealthy, isRegistered } from '../invariants.js';
+import { isCandidate, isHealthy, isListed, isRegistered } from '../invariants.js';
 import { AGENT_TOKEN, type Operation, type Settings } from '../scenario.js';
 import type { CommandResult } from '../system/operator.js';
 import { getCatalogName } from '../system/registrants.js';
 import type { System } from '../system/system.js';
-import type { DrainSubject } from '../truth/drains.js';
+import type { Drain, DrainSubject } from '../truth/drains.js';
 import { getPeriod, type Server, type Service } from '../truth/servers.js';
 import { PROPAGATION_MS } from '../truth/timing.js';
 import type { Truth } from '../truth/truth.js';
@@ -68,6 +68,26 @@ function resolveDrain(truth: Truth, operation: DrainOperation) {
   return { subject, line: `${formatDrain(operation, target)} --reason test` };
 }
 
+/** Call it before a drain, and its result afterwards: the drain takes effect at some time between. */
+function observeCoverage(truth: Truth, subject: DrainSubject): () => Drain['getCoverage'] {
+  if ('service' in subject) return () => () => 'drained';
+  if (subject.agentName !== undefined) {
+    const isAnnounced = subject.launchedAtMs === undefined || truth.acceptsCommands;
+    return () => () => (isAnnounced ? 'drained' : 'unknown');
+  }
+  const listServers = () => truth.servers.filter(({ host }) => host.address === subject.address);
+  const listed = listServers().filter((server) => isListed(truth, server));
+  const isFirst = truth.drains.getState(subject) === 'undrained';
+  return () => {
+    const possible = listServers().map(({ service }) => service);
+    const certain = listed.filter((it) => isListed(truth, it)).map(({ service }) => service);
+    return (service) => {
+      if (possible.length === 0 || certain.includes(service)) return 'drained';
+      return isFirst && certain.length > 0 && !possible.includes(service) ? 'undrained' : 'unknown';
+    };
+  };
+}
+
 async function runDrain(system: System, operation: Operation<'drain'>): Promise<void> {
   const { truth } = system;
   const drain = resolveDrain(truth, operation);
@@ -79,6 +99,7 @@ async function runDrain(system: System, operation: Operation<'drain'>): Promise<
     (server) => truth.isSettled(server.service) && isHealthy(server) && isCandidate(truth, server),
   );
   const [wasSettled, startedAtMs] = [truth.acceptsCommands, truth.nowMs()];
+  const finishObserving = observeCoverage(truth, subject);
   const record = truth.drains.beginCommand(subject);
   const { outcome, error } = await system.operator.run(line);
   // The command also fails if its drain has expired before all callers were notified.
@@ -86,7 +107,12 @@ async function runDrain(system: System, operation: Operation<'drain'>): Promise<
   const wasAlone = record(
     outcome === 'refused' && !hasExpired
       ? undefined
-      : { state: outcome === 'ok' ? 'drained' : 'unknown', isForced, forMs },
+      : {
+          state: outcome === 'ok' ? 'drained' : 'unknown',
+          isForced,
+          forMs,
+          getCoverage: finishObserving(),
+        },
   );
   const isKnownHost = 'agentName' in subject && subject.agentName !== undefined;
   if (
@@ -121,7 +147,8 @@ function isEmptiedBy(truth: Truth, service: Service, subject: DrainSubject): boo
   const { drains } = truth;
   const own = drains.get(subject);
   const isInForce = (other: DrainSubject): boolean => {
-    const { state, isForced, startedAtMs, endedAtMs, forMs } = drains.get(other);
+    const { state, isForced, startedAtMs, endedAtMs, forMs, getCoverage } = drains.get(other);
+    if (getCoverage(service) !== 'drained' || 'successor' in other) return false;
     const isCurrent =
       state === 'drained' && !drains.isChanging(other) && truth.nowMs() < startedAtMs + forMs;
     return isCurrent && (!isForced || endedAtMs < own.startedAtMs);

@@ -4,7 +4,35 @@ import { getPeriod, type Host, type Server, TRAITS } from '../truth/servers.js';
 import { type Definitions, formatSeconds } from './definition.js';
 import { addServer, exitProcess, startProcess } from './servers.js';
 
-export const HOST_OPERATIONS: Definitions<'reboot' | 'stop-agent' | 'clone'> = {
+export const HOST_OPERATIONS: Definitions<
+  'reboot' | 'stop-agent' | 'clone' | 'launch' | 'terminate'
+> = {
+  launch: {
+    describe: ({ host, agentName, replaces }) =>
+      `launch ${host} ${agentName ? `with the agent ${agentName}` : 'without an agent'}${replaces ? `, at the address of ${replaces}` : ''}`,
+    run(system, { host: name, agentName, replaces = '' }) {
+      const { truth } = system;
+      const predecessor = truth.hosts.get(replaces);
+      if (truth.hosts.has(name) || predecessor?.isUp || predecessor?.successor) return;
+      const host = truth.addHost({
+        name,
+        address: predecessor?.address ?? `${truth.network}.2.${truth.hosts.size}`,
+        agentName,
+        isClone: false,
+        launchedAtMs: truth.nowMs(),
+        predecessor,
+      });
+      if (predecessor !== undefined) predecessor.successor = host;
+      system.startAgent(host);
+    },
+  },
+  terminate: {
+    describe: ({ host }) => `terminate ${host}`,
+    run(system, { host: name }) {
+      const host = system.truth.hosts.get(name);
+      if (host?.isUp) powerOff(system, host);
+    },
+  },
   reboot: {
     describe: ({ host, forMs }) => `${host} loses power, and boots after ${formatSeconds(forMs)}`,
     async run(system, { host: name, forMs }) {

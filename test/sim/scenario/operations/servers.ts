@@ -144,7 +144,8 @@ export const SERVER_OPERATIONS: Definitions<
 export function addServer(system: System, spec: ServerSpec): void {
   const { truth } = system;
   const { port, kind, version = 1, weight = 100, role, defect } = spec;
-  const host = truth.hosts.get(spec.host)!;
+  const host = truth.hosts.get(spec.host);
+  if (host === undefined) return;
   const earlier = truth.getServersAt(getEndpoint({ host, port }));
   const service = truth.getService(getServiceName(spec.server));
   const isTaken = earlier.some(

@@ -1,6 +1,6 @@
 /** The drains of the ground truth: those that a command has acknowledged. */
-import type { Host, Server } from './servers.js';
-import { PROPAGATION_MS } from './timing.js';
+import { type Host, type Server, type Service, TRAITS } from './servers.js';
+import { PROPAGATION_MS, SETTLE_MS } from './timing.js';
 
 /** A drain is `unknown` while it changes, and after a command that did not report its outcome. */
 export type DrainState = 'drained' | 'undrained' | 'unknown';
@@ -12,6 +12,8 @@ export interface Drain {
   readonly startedAtMs: number;
   readonly endedAtMs: number;
   readonly forMs: number;
+  /** Returns the effect on a service. Without an agent, a host's drain does not cover them all. */
+  getCoverage(service: Service): DrainState;
 }
 
 export type DrainSubject = Server | Host;
@@ -22,6 +24,7 @@ const NO_DRAIN: Drain = {
   startedAtMs: Number.NEGATIVE_INFINITY,
   endedAtMs: Number.NEGATIVE_INFINITY,
   forMs: Number.POSITIVE_INFINITY,
+  getCoverage: () => 'drained',
 };
 
 export class Drains {
@@ -47,16 +50,47 @@ export class Drains {
     return nowMs < endedAtMs + forMs + PROPAGATION_MS ? 'unknown' : 'undrained';
   }
 
-  /** Combines the drain of a server with that of its host. */
+  /** Combines the drain of a server with those of its host and of that host's predecessor. */
   getServerState(server: Server): DrainState {
-    const states = [this.getState(server), this.getState(server.host)];
+    const states = [
+      this.getState(server),
+      this.#getHostState(server),
+      this.#getInheritedState(server),
+    ];
     if (states.includes('drained')) return 'drained';
     return states.includes('unknown') ? 'unknown' : 'undrained';
   }
 
+  #getServiceState(host: Host, service: Service): DrainState {
+    const state = this.getState(host);
+    return state === 'drained' ? this.get(host).getCoverage(service) : state;
+  }
+
+  /** A successor's agent may end the drain of what a terminated machine has left registered. */
+  #getHostState({ host, service }: Server): DrainState {
+    const state = this.#getServiceState(host, service);
+    return state === 'drained' && host.successor?.agentName !== undefined ? 'unknown' : state;
+  }
+
+  /** A drain is in force for a new machine only if that cannot be told from a reboot. */
+  #getInheritedState({ host, service, kind }: Server): DrainState {
+    const { predecessor, agentName, launchedAtMs = 0 } = host;
+    if (predecessor === undefined) return 'undrained';
+    const state = this.#getServiceState(predecessor, service);
+    if (this.get(predecessor).endedAtMs >= launchedAtMs) return 'unknown';
+    if (state !== 'drained' || agentName === undefined) return state;
+    if (predecessor.agentName === undefined)
+      return TRAITS[kind].reporter === 'agent' ? 'undrained' : state;
+    return this.#nowMs() < launchedAtMs + SETTLE_MS ? 'unknown' : 'undrained';
+  }
+
   /** Returns whether neither the server nor its host has been drained since that time. */
   isUndrainedSince(server: Server, sinceMs: number): boolean {
-    return [server, server.host].every((subject) => {
+    const { predecessor, launchedAtMs = 0 } = server.host;
+    const isClean =
+      this.#getInheritedState(server) === 'undrained' && sinceMs >= launchedAtMs + SETTLE_MS;
+    const mayInherit = predecessor && (!isClean || Number.isFinite(this.get(predecessor).forMs));
+    return [server, server.host, ...(mayInherit ? [predecessor] : [])].every((subject) => {
       const { state, endedAtMs, forMs } = this.get(subject);
       const undrainedAtMs = state === 'undrained' ? endedAtMs : endedAtMs + forMs;
       return !this.isChanging(subject) && undrainedAtMs <= sinceMs;

@@ -8,6 +8,11 @@ export interface Host {
   readonly agentName: string | undefined;
   readonly address: string;
   readonly isClone: boolean;
+  /** Set if the machine was launched during the scenario. */
+  readonly launchedAtMs?: number;
+  /** The machines that had its address before it, and have it after it. */
+  readonly predecessor?: Host | undefined;
+  successor?: Host;
   isUp: boolean;
   isAgentRunning: boolean;
   /** When the host or its agent last started or stopped. */

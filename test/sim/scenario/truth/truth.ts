@@ -80,7 +80,7 @@ export class Truth {
     return [...this.services.values()].flatMap(({ servers }) => servers);
   }
 
-  addHost(identity: Pick<Host, 'name' | 'address' | 'agentName' | 'isClone'>): Host {
+  addHost(identity: Omit<Host, 'isUp' | 'isAgentRunning' | 'changedAtMs'>): Host {
     const state = { isUp: true, isAgentRunning: false, changedAtMs: LONG_AGO_MS };
     const host = { ...identity, ...state };
     this.hosts.set(host.name, host);
@@ -220,10 +220,10 @@ export class Truth {
     return host.isUp && this.quorum.some((member) => this.hasRoute(host, member));
   }
 
-  /** Returns the other hosts that are up and report the same name. */
+  /** Returns the hosts at other addresses that are up and report the same name. */
   getNamesakes(host: Host): readonly Host[] {
     return [...this.hosts.values()].filter(
-      (other) => other !== host && other.agentName === host.agentName && other.isUp,
+      (other) => other.address !== host.address && other.agentName === host.agentName && other.isUp,
     );
   }
 
