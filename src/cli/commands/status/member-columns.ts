@@ -74,46 +74,39 @@ function colorizeRole(text: string, row: MemberView): string {
  */
 const UNHEALTHY_SHOWN_MAX = 5;
 
-/** Returns one line for each unhealthy service. */
-export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
-  const lines = unhealthy
-    .slice(0, UNHEALTHY_SHOWN_MAX)
-    .map((summary) => describeServiceHealth(summary.service, summary));
-  const omittedCount = unhealthy.length - lines.length;
-  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
+/** The same for the other sections. The JSON output has all rows. */
+const ROWS_SHOWN_MAX = 10;
+
+function limitLines(lines: readonly string[], noun: string, max = ROWS_SHOWN_MAX): string[] {
+  const shown = lines.slice(0, max).map((line) => printable(line));
+  return lines.length > max
+    ? [...shown, `and ${count(lines.length - max, `more ${noun}`)}`]
+    : shown;
 }
 
-/** Maximum number of drained instances to display. The JSON output has all of them. */
-const DRAINED_SHOWN_MAX = 10;
+/** Returns one line for each unhealthy service. */
+export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
+  const lines = unhealthy.map((summary) => describeServiceHealth(summary.service, summary));
+  return limitLines(lines, 'service', UNHEALTHY_SHOWN_MAX);
+}
 
 /** Returns one line for each instance that registered into a drain, with the command that ends it. */
 export function describeRegisteredIntoDrain(instances: readonly DrainedRegistration[]): string[] {
-  const lines = instances.slice(0, DRAINED_SHOWN_MAX).map(({ service, id, host }) => {
+  const lines = instances.map(({ service, id, host }) => {
     const target = host === null ? `${service}/${id}` : `--host ${host}`;
-    const undo = `rollcall undrain ${target}`;
-    return printable(`${service}/${id} registered into a drain; end that with \`${undo}\``);
+    return `${service}/${id} registered into a drain; end that with \`rollcall undrain ${target}\``;
   });
-  const omittedCount = instances.length - lines.length;
-  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more instance')}`] : [])];
+  return limitLines(lines, 'instance');
 }
-
-/** Maximum number of rollouts to display. The JSON output has all of them. */
-const ROLLOUTS_SHOWN_MAX = 10;
 
 /** Returns one line for each rollout in progress. */
 export function describeRollouts(rollouts: readonly ServiceRollout[]): string[] {
-  const lines = rollouts
-    .slice(0, ROLLOUTS_SHOWN_MAX)
-    .map((rollout) => printable(`${rollout.service}: ${describeRolloutSummary(rollout)}`));
-  const omittedCount = rollouts.length - lines.length;
-  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more rollout')}`] : [])];
+  const lines = rollouts.map((it) => `${it.service}: ${describeRolloutSummary(it)}`);
+  return limitLines(lines, 'rollout');
 }
 
 /** Returns one line for each service that has idle instances or an unapproved version. */
 export function describeIdleVersions(services: ServicesStatus['idleVersions'] = []): string[] {
-  const lines = services
-    .slice(0, ROLLOUTS_SHOWN_MAX)
-    .map((it) => printable(`${it.service}: ${describeVersionSummary(it.service, it)}`));
-  const omittedCount = services.length - lines.length;
-  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
+  const lines = services.map((it) => `${it.service}: ${describeVersionSummary(it.service, it)}`);
+  return limitLines(lines, 'service');
 }
