@@ -309,6 +309,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     diskLatencyMs: COUNT,
     hasClients: FLAG,
     sessionStreams: COUNT,
+    isSaturated: FLAG,
     isOverloaded: FLAG,
     hasQuorum: FLAG,
     term: COUNT,

@@ -227,6 +227,8 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly hasClients: boolean;
   /** Number of session streams, which the members balance among each other. */
   readonly sessionStreams: number;
+  /** True if the member's event loop has almost no idle time. */
+  readonly isSaturated: boolean;
   /** True if clients may be waiting for the member. The leader then postpones expiry. */
   readonly isOverloaded: boolean;
   /** True if a leader with a quorum has recently confirmed the member. */

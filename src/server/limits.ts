@@ -52,6 +52,15 @@ export const SATURATED_UTILIZATION = 0.9;
  * well below the default grace period.
  */
 export const UTILIZATION_WINDOW_MS = 500;
+/**
+ * Event loop lag from which a saturated member counts as overloaded. A request takes several
+ * iterations, and a throttled container is paused for less than its CPU period of 100 ms.
+ */
+export const OVERLOAD_LAG_MS = 50;
+/** Silence after which a follower's clients may be leaving it. The SDK waits 450 ms at least. */
+export const RESPONSIVE_SILENCE_MS_MAX = 300;
+/** For this long after a member has recovered, it may read heartbeats of clients that have left. */
+export const RESPONSIVE_AFTER_MS = 1_000;
 /** Maximum number of handshakes of one class in a batch, which takes a few milliseconds to apply. */
 export const HANDSHAKE_BATCH_MAX = 256;
 /** While sessions reattach, a saturated member opens one new session for this many of them. */
@@ -71,9 +80,9 @@ export const HANDSHAKE_RETRY_AFTER_MS = 2_000;
 export const REBALANCE_INTERVAL_MS = 1_000;
 /**
  * Share of its session streams that a member moves per interval. A move costs many heartbeats, so it
- * hurries only if it is overloaded, as when it has collected all clients during a quorum loss.
+ * hurries only if it is saturated, as when it has collected all clients during a quorum loss.
  */
-export const REBALANCE_SHARE = { normal: 0.002, overloaded: 0.05 } as const;
+export const REBALANCE_SHARE = { normal: 0.002, saturated: 0.05 } as const;
 /** A member moves clients only while it has this many times the streams of another. */
 export const REBALANCE_RATIO = 1.5;
 /** A difference of fewer streams than this does not justify moving. */

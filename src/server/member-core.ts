@@ -142,6 +142,7 @@ export class Core {
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
       hasClients: this.parts.clients.connections.size > 0,
       sessionStreams: this.parts.clients.ticker.sessionStreams,
+      isSaturated: this.parts.overload.isSaturated,
       isOverloaded: this.parts.overload.isOverloaded,
       hasQuorum: this.hasQuorum,
       term,
@@ -198,11 +199,12 @@ export class Core {
     return Math.max(1, Math.min(ticks, raft.ticksUntilDue));
   }
 
-  /** Runs `count` Raft ticks, and a session tick when that is due. */
-  tick(count = 1): void {
+  /** Runs `count` Raft ticks, `lateMs` later than planned, and a session tick when that is due. */
+  tick(count = 1, lateMs = 0): void {
     const { raft, leadership, integrity, readIndexRounds, forwarding, clients } = this.parts;
     const { memberChanges, membershipForwarder, upgrades } = this.parts;
     const nowMs = this.#nowMs;
+    this.parts.overload.recordLag(lateMs);
     // An election needs two writes in sequence. On slow disks it would time out and start again
     // forever, so the election timer does not count the time that is spent waiting for them.
     const isElectionWaiting = raft.leader === undefined && this.parts.disks.areVotesDelayed;
@@ -230,15 +232,22 @@ export class Core {
 
   #sessionTick(nowMs: number): void {
     const { leaderDuties, clients, integrity, overload } = this.parts;
-    const wasOverloaded = overload.isOverloaded;
+    const { isOverloaded: wasOverloaded, isSaturated: wasSaturated } = overload;
     clients.handshakes.releaseBatch(nowMs);
-    overload.tick(nowMs, clients.handshakes.length > 0);
-    if (overload.isOverloaded !== wasOverloaded) this.#broadcastStatus();
+    overload.tick(nowMs, { handshakes: clients.handshakes, isConfirmed: this.hasQuorum });
+    if (overload.isOverloaded !== wasOverloaded || overload.isSaturated !== wasSaturated)
+      this.#broadcastStatus();
     // Send the session reports before running the leader's duties, so that a leader confirms its
     // own report in the same tick as those of the other members.
     this.#sendSessionReports(nowMs);
     this.#sendCheckHeartbeats(nowMs);
-    leaderDuties.tick(overload.isOverloaded || this.peers.isAnyOverloaded(nowMs));
+    leaderDuties.tick(
+      overload.isOverloaded || this.peers.isAnyOverloaded(nowMs),
+      // The clients of every member wait for an overloaded leader.
+      overload.isOverloaded || !this.hasQuorum
+        ? []
+        : [this.#options.self, ...this.peers.listResponsive(nowMs)],
+    );
     this.parts.rollouts.tick();
     clients.ticker.sessionTick(nowMs);
     clients.authzRecheck.tick();
@@ -319,6 +328,7 @@ export class Core {
    */
   connected(peer: MemberId): void {
     const { digestMarkers, originQueue, raft, outgoing } = this.parts;
+    this.parts.leaderDuties.onPeerConnected(peer);
     digestMarkers.requestSoon();
     outgoing.send(peer, this.status());
     if (peer === raft.leader) originQueue.rewind();

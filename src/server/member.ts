@@ -140,7 +140,8 @@ export class Member implements MemberApi, TransportHandler {
       },
       { limitMs, tickMs, getPeerLatencyMs: () => this.core.parts.disks.peerQuorumLatencyMs },
     );
-    this.core = new Core({ ...options, wake: () => this.#wake() });
+    const acceptedConnections = () => deps.connections.opened + deps.connections.refused;
+    this.core = new Core({ ...options, acceptedConnections, wake: () => this.#wake() });
     this.#ticks = new TickScheduler(
       {
         time: deps.clock,
@@ -148,7 +149,7 @@ export class Member implements MemberApi, TransportHandler {
           this.#disk.health.isIdle ? this.core.ticksUntilDue(tickedAtMs) : 1,
         tick: (count, lateMs) => {
           deps.ticked?.(lateMs);
-          this.#runOrStop(() => this.core.tick(count));
+          this.#runOrStop(() => this.core.tick(count, lateMs));
           this.#wake();
           if (!this.#isStopped) this.#disk.tick(deps.clock.nowMs());
           conditionLogger.tick(this.core);

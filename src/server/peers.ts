@@ -25,7 +25,11 @@ import type {
 import type { Configuration, ConfiguredMember } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import type { Raft } from '../raft/raft.js';
-import { DRAIN_WAIT_MS_MAX, POLLED_SERVICES_REPORTED_MAX } from './limits.js';
+import {
+  DRAIN_WAIT_MS_MAX,
+  POLLED_SERVICES_REPORTED_MAX,
+  RESPONSIVE_SILENCE_MS_MAX,
+} from './limits.js';
 import type { PollerTracker } from './member-api.js';
 
 interface ReceivedStatus {
@@ -257,6 +261,15 @@ export class Peers {
     return false;
   }
 
+  /** Returns the followers whose clients have no reason to move to another member. */
+  listResponsive(nowMs: number): readonly MemberId[] {
+    return this.others.filter((id) => {
+      const status = this.#statuses.get(id)?.status;
+      const silentMs = nowMs - (this.#lastContactMs.get(id) ?? Number.NEGATIVE_INFINITY);
+      return status !== undefined && isServing(status) && silentMs <= RESPONSIVE_SILENCE_MS_MAX;
+    });
+  }
+
   isQuarantined(id: MemberId): boolean {
     return this.#statuses.get(id)?.status.role === 'quarantined';
   }
@@ -302,6 +315,7 @@ export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): 
     diskLatencyMs: 0,
     hasClients: false,
     sessionStreams: 0,
+    isSaturated: false,
     isOverloaded: false,
     hasQuorum: false,
     term: NO_TERM,
@@ -426,3 +440,8 @@ export class SlowReaders implements PollerTracker {
 }
 
 const NO_SLOW_READERS: readonly PollerDelay[] = [];
+
+/** Returns whether a member reports that it serves its clients without delay. */
+export function isServing({ hasQuorum, isOverloaded, disk, role }: MemberStatus): boolean {
+  return hasQuorum && !isOverloaded && disk === 'ok' && role !== 'quarantined';
+}

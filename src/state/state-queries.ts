@@ -347,6 +347,11 @@ export class TreeView {
     return findExpiringTokens(this.state, now);
   }
 
+  isTtlSession(id: SessionId): boolean {
+    const session = this.state.sessions.get(id);
+    return session !== undefined && isTtlSessionName(session.secretHash);
+  }
+
   /** Returns the session that owns the node, if it belongs to a TTL registration. */
   ttlSessionAt(path: string): TtlSession | undefined {
     const node = this.state.nodes.get(path);

@@ -116,7 +116,7 @@ export const MEMBER_DASHBOARD = {
     graph({
       title: 'Overload and postponed expiry',
       description:
-        'As a fraction of the time. While any member is overloaded, the leader postpones each expiry by up to 30 s.',
+        'As a fraction of the time. While any member is overloaded, the leader can postpone an expiry by up to 30 s.',
       queries: [
         [`avg_over_time(rollcall_overloaded{${MEMBER_SELECTOR}}[2m])`, '{{instance}} overloaded'],
         [

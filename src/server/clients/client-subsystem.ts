@@ -375,14 +375,14 @@ export class ConnectionTicker {
   }
 
   /**
-   * Returns whether confirmations still arrive, but late because the leader is overloaded. They are
+   * Returns whether confirmations still arrive, but late because the leader is saturated. They are
    * then late on every member, and clients that look for a better one would overload the others too.
    */
   #isLeaderBusy(members: readonly MemberView[], nowMs: number): boolean {
     const { reports, isUnhealthy } = this.#deps;
     if (isUnhealthy() || reports.confirmationAgeMs(nowMs) > TOUCH_AGE_MS_MAX) return false;
     return members.some(
-      ({ reachable, status }) => reachable && status.role === 'leader' && status.isOverloaded,
+      ({ reachable, status }) => reachable && status.role === 'leader' && status.isSaturated,
     );
   }
 

@@ -30,6 +30,8 @@ export class HandshakeQueue {
   readonly #counts = { attach: new UsageCounter(), open: new UsageCounter() };
   /** Number of handshakes that were rejected because their queue was full. */
   shedCount = 0;
+  /** Number of handshakes that were admitted. */
+  arrivals = 0;
 
   constructor(overload: { readonly isSaturated: boolean }) {
     this.#overload = overload;
@@ -49,6 +51,7 @@ export class HandshakeQueue {
 
   /** Calls `propose` now or with a later batch, unless the client has given up by then. */
   add(kind: HandshakeClass, slot: Slot, propose: () => void): void {
+    this.arrivals++;
     if (this.length === 0 && !this.#overload.isSaturated) return propose();
     const { quotaKey } = slot.connection.binding;
     this.#queues[kind].push(quotaKey, { slot, quotaKey, propose });

@@ -5,6 +5,7 @@
 import type { MemberId } from '../../model/id-types.js';
 import { REBALANCE_MARGIN_STREAMS, REBALANCE_RATIO, REBALANCE_SHARE } from '../limits.js';
 import type { MemberView } from '../member-api.js';
+import { isServing } from '../peers.js';
 
 export interface RebalancePlan {
   /** The client address of the healthy voter with the fewest session streams. */
@@ -27,12 +28,10 @@ export function planRebalance(
   if (target === undefined) return undefined;
   if (ownStreams < REBALANCE_RATIO * target.sessionStreams + REBALANCE_MARGIN_STREAMS)
     return undefined;
-  const share = own?.isOverloaded ? REBALANCE_SHARE.overloaded : REBALANCE_SHARE.normal;
+  const share = own?.isSaturated ? REBALANCE_SHARE.saturated : REBALANCE_SHARE.normal;
   return { address: target.clientAddress, streams: ownStreams * share };
 }
 
 function canTakeClients({ reachable, isVoter, status }: MemberView): boolean {
-  const { hasQuorum, isOverloaded, disk, role } = status;
-  const isHealthy = hasQuorum && !isOverloaded && disk === 'ok' && role !== 'quarantined';
-  return reachable && isVoter && isHealthy;
+  return reachable && isVoter && isServing(status) && !status.isSaturated;
 }

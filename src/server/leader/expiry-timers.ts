@@ -12,7 +12,7 @@
 import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
 import type { ExpireOverride, LeaderCommand } from '../../model/command.js';
 import type { ExpireHost } from '../../model/host-commands.js';
-import type { SessionId } from '../../model/id-types.js';
+import type { MemberId, SessionId } from '../../model/id-types.js';
 import { MASS_DISCONNECT_SESSIONS_MIN, MASS_DISCONNECT_SHARE } from '../../model/limits.js';
 import { qualifyName } from '../../model/namespace.js';
 import type { InstanceOverride } from '../../model/node.js';
@@ -24,16 +24,21 @@ import {
   EXPIRED_NODES_PER_TICK_MAX,
   EXPIRIES_PER_TICK_MAX,
   REAPS_PER_TICK_MAX,
+  RESPONSIVE_AFTER_MS,
 } from '../limits.js';
 import { CreditedClock, type Instant, TimerWheel, type WheelTimer } from './timer-wheel.js';
 
 export type TimedSession = Pick<
   SessionInfo,
   'id' | 'epoch' | 'timeoutMs' | 'graceMs' | 'detached' | 'lastRevision' | 'lockCount'
->;
+> & {
+  /** The member of its last connection. Unset if its client can renew it through any member. */
+  readonly attachedTo?: MemberId;
+};
 
 interface ExpiryTimer extends WheelTimer {
   readonly session: SessionId;
+  readonly attachedTo: MemberId | undefined;
   epoch: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
@@ -76,6 +81,8 @@ export class SessionExpiryWheel {
   readonly #closedWithoutGrace = new Set<SessionId>();
   /** Lock sessions have no connection, so they do not count toward a mass disconnect. */
   readonly #lockSessions = new Set<SessionId>();
+  /** For each responsive member, the time from which a heartbeat shows that the client is there. */
+  #responsiveSince = new Map<MemberId | undefined, number>();
   #massCloseUntil = 0;
   #graceSessions = 0;
   #longestGraceMs = 0;
@@ -156,14 +163,14 @@ export class SessionExpiryWheel {
    * leader.
    */
   start(session: TimedSession): void {
-    const { epoch, timeoutMs, graceMs } = session;
+    const { epoch, timeoutMs, graceMs, attachedTo } = session;
     this.end(session.id);
     if (timeoutMs === 0) return;
     if (session.lockCount !== undefined) this.#lockSessions.add(session.id);
     const touchedAt = this.#wheel.instant;
     const graceStartedAt = session.detached && graceMs > 0 ? touchedAt : undefined;
     const state = { session: session.id, slot: 0, isExpiring: false, droppedEpoch: 0 };
-    const timer = { epoch, timeoutMs, graceMs, touchedAt, graceStartedAt, ...state };
+    const timer = { epoch, timeoutMs, graceMs, attachedTo, touchedAt, graceStartedAt, ...state };
     this.#timers.set(session.id, timer);
     if (graceStartedAt !== undefined) this.#closed.add(session.id);
     if (graceMs > 0) {
@@ -235,6 +242,18 @@ export class SessionExpiryWheel {
     this.#wheel.advance(elapsedMs, isOverloaded);
   }
 
+  /** Records which members serve their clients without delay. */
+  setResponsive(members: readonly MemberId[]): void {
+    const since = this.now + RESPONSIVE_AFTER_MS;
+    this.#responsiveSince = new Map(
+      members.map((id) => [id, this.#responsiveSince.get(id) ?? since]),
+    );
+  }
+
+  resetResponsive(member: MemberId): void {
+    this.#responsiveSince.delete(member);
+  }
+
   /**
    * Returns up to `limit` sessions whose timer has expired. They remain due until they are ended or
    * touched. If `admit` rejects a session, the next call starts with that one.
@@ -257,13 +276,22 @@ export class SessionExpiryWheel {
     return true;
   }
 
-  #getExpiryTime({ touchedAt, timeoutMs }: ExpiryTimer): number {
-    return this.#wheel.getDeadline(touchedAt, timeoutMs);
+  #getExpiryTime(timer: ExpiryTimer): number {
+    return this.#getDeadline(timer, timer.touchedAt, timer.timeoutMs);
   }
 
-  #getGraceDeadline({ graceStartedAt, graceMs }: ExpiryTimer): number {
-    if (graceStartedAt === undefined) return Infinity;
-    return this.#wheel.getDeadline(graceStartedAt, graceMs);
+  #getGraceDeadline(timer: ExpiryTimer): number {
+    if (timer.graceStartedAt === undefined) return Infinity;
+    return this.#getDeadline(timer, timer.graceStartedAt, timer.graceMs);
+  }
+
+  /**
+   * A client whose member has been responsive since its last heartbeat had no reason to leave, so
+   * it is not waiting for an overloaded one (S19).
+   */
+  #getDeadline({ attachedTo, touchedAt }: ExpiryTimer, start: Instant, timeoutMs: number): number {
+    const mayHaveMoved = touchedAt.now < (this.#responsiveSince.get(attachedTo) ?? Infinity);
+    return mayHaveMoved ? this.#wheel.getDeadline(start, timeoutMs) : start.now + timeoutMs;
   }
 
   #getExpiryCause(timer: ExpiryTimer): 'expiry' | 'grace' | undefined {
@@ -294,6 +322,7 @@ export class SessionExpiryWheel {
     if (!this.#isMassDisconnect(closed.size, total)) return;
     for (const closedSession of closed) this.#closed.delete(closedSession);
     closed.clear();
+    this.#responsiveSince.clear();
     this.#massCloseUntil = this.now + timeoutMs;
   }
 
@@ -314,6 +343,7 @@ export class SessionExpiryWheel {
         timer.graceStartedAt = undefined;
         if (timer.graceMs > 0) this.#closed.delete(session);
       }
+    this.#responsiveSince.clear();
     this.#graceSuspendedUntil = this.now + this.#longestTimeoutMs;
   }
 }

@@ -220,12 +220,13 @@ export class LeaderDuties {
 
   /**
    * Runs the leader's periodic work. Called once per session tick. `isOverloaded` is true if any
-   * reachable member is overloaded.
+   * reachable member is overloaded. That does not postpone the sessions of `responsiveMembers`.
    */
-  tick(isOverloaded = false): void {
+  tick(isOverloaded = false, responsiveMembers: readonly MemberId[] = []): void {
     this.#isOverloaded = isOverloaded;
     if (!this.#isOpen) return;
     this.advance();
+    this.#sessionTimers.setResponsive(responsiveMembers);
     this.#reaper.tick(this.#advancedAtMs - this.#tickedAtMs, isOverloaded);
     this.#tickedAtMs = this.#advancedAtMs;
     this.#reviewSessions();
@@ -269,6 +270,11 @@ export class LeaderDuties {
       owner === NO_SESSION
         ? this.#checkTimers.hasReportedAfter(path, since)
         : (this.#sessionTimers.getLastTouchTime(owner) ?? since) > since;
+  }
+
+  /** A peer that connects may have restarted, and then has lost its clients. */
+  onPeerConnected(peer: MemberId): void {
+    this.#sessionTimers.resetResponsive(peer);
   }
 
   sessionStarted(session: SessionId): void {
@@ -350,7 +356,9 @@ export class LeaderDuties {
    * minute so that the instances can re-register.
    */
   #toTimedSession(sessionInfo: SessionInfo): TimedSession {
-    if (!sessionInfo.isPlaceholder) return sessionInfo;
+    const { id, member, lockCount, isPlaceholder } = sessionInfo;
+    if (lockCount !== undefined || this.#deps.state.tree.isTtlSession(id)) return sessionInfo;
+    if (!isPlaceholder) return { ...sessionInfo, attachedTo: member };
     const remainingMs = sessionInfo.openedTime + sessionInfo.timeoutMs - this.#deps.log.stampMs();
     return { ...sessionInfo, timeoutMs: Math.max(remainingMs, RESTORED_SESSION_MS) };
   }

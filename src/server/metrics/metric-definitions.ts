@@ -92,7 +92,7 @@ const GAUGES: UnlabelledMetrics = {
     () => PENDING_BYTES_MAX,
   ],
   overloaded: [
-    '1 while the event loop is saturated or session handshakes are queued, otherwise 0.',
+    '1 while load delays heartbeats or keeps handshakes queued, otherwise 0.',
     (r) => (r.stats.isOverloaded ? 1 : 0),
   ],
   reads_unconfirmed: [

@@ -1,5 +1,6 @@
 /** Tests what members do under overload: postponed expiry (S19) and the admission of handshakes. */
 import { describe, expect, it } from 'vitest';
+import type { MemberId } from '../../../src/model/id-types.js';
 import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/model/limits.js';
 import { HANDSHAKE_RETRY_AFTER_MS, HANDSHAKES_QUEUED_MAX } from '../../../src/server/limits.js';
 import { create } from '../../support/state/driver.js';
@@ -21,6 +22,12 @@ const TIMERS: Record<string, TimerStart> = {
     client.attachment.close('peerClosed');
     return () => trio.sessionEndCauses.includes('grace');
   },
+  'TTL registration': (trio, client) => {
+    const request = { type: 'openSession', id: 1, timeoutMs: 0, graceMs: 0, label: '' } as const;
+    const secretHash = new Uint8Array(32).fill(0xff);
+    client.submit({ ...request, secretHash, requestedTimeoutMs: 2_000 });
+    return () => trio.sessionEndCauses.includes('expiry');
+  },
   'TTL node': (trio, client) => {
     client.write(create('/t', { nodeKind: 'ttl', ttlMs: 2_000 }));
     return () => trio.leader.parts.leaderDuties.reaps > 0;
@@ -39,15 +46,25 @@ function setUp(saturated: 'leader' | 'follower') {
   return { trio, core, client: trio.connect(trio.followers[1]!, OWNER) };
 }
 
-describe.each(Object.entries(TIMERS))('the expiry of a %s', (_, start) => {
+describe.each(Object.entries(TIMERS))('the expiry of a %s', (name, start) => {
   it('waits until a saturated follower has recovered', () => {
-    const { trio, client } = setUp('follower');
-    const hasExpired = start(trio, client);
+    const { trio, core, client } = setUp('follower');
+    // The client of a TTL can send its next heartbeat to any member.
+    const hasExpired = start(trio, name.startsWith('TTL') ? client : trio.connect(core, OWNER));
     trio.advance(6_000);
     trio.saturated.clear();
     trio.advance(900);
     expect(hasExpired()).toBe(false);
     trio.advance(4_000);
+    expect(hasExpired()).toBe(true);
+  });
+
+  it('is not postponed by members that are busy, but keep no client waiting', () => {
+    const trio = new ThreeMemberCluster();
+    for (const core of trio.cores) trio.busy.add(core);
+    trio.advance(1_200);
+    const hasExpired = start(trio, trio.connect(trio.leader, OWNER));
+    trio.advance(4_500);
     expect(hasExpired()).toBe(true);
   });
 
@@ -61,9 +78,46 @@ describe.each(Object.entries(TIMERS))('the expiry of a %s', (_, start) => {
   });
 });
 
+describe.each(['session', 'grace period'])('beside a saturated follower, a %s', (name) => {
+  it.each(['leader', 'other follower'])('at the %s expires on time', (member) => {
+    const { trio, client } = setUp('follower');
+    const hasExpired = TIMERS[name]!(
+      trio,
+      member === 'leader' ? trio.connect(trio.leader) : client,
+    );
+    trio.advance(2_500);
+    expect(hasExpired()).toBe(true);
+  });
+
+  const FAULTS: Record<string, (trio: ThreeMemberCluster, member: MemberId) => void> = {
+    'has failed': (trio, member) => trio.partitioned.add(member),
+    'has restarted': (trio, member) => trio.leader.connected(member),
+    'was silent for a moment': (trio, member) => {
+      trio.delayed.add(member);
+      trio.advance(600);
+      trio.delayed.clear();
+    },
+    'has lost all its connections': (trio) => {
+      const clients = Array.from({ length: 30 }, () => trio.connect(trio.followers[1]!));
+      for (const [i, client] of clients.entries()) client.open(2 + i, 1_000);
+      trio.advance(150);
+      for (const client of clients) client.attachment.close('peerClosed');
+    },
+  };
+  it.each(Object.entries(FAULTS))('is postponed if its member %s', (_, inject) => {
+    const { trio, client } = setUp('follower');
+    TIMERS[name]!(trio, client);
+    trio.advance(150);
+    inject(trio, trio.idOf(trio.followers[1]!));
+    trio.advance(6_000);
+    expect(trio.sessionEndCauses).toEqual([]);
+  });
+});
+
 it('a member that became unreachable while it was saturated stops postponing expiry', () => {
-  const { trio, core, client } = setUp('follower');
-  const hasExpired = TIMERS.session!(trio, client);
+  const { trio, core } = setUp('follower');
+  const hasExpired = TIMERS.session!(trio, trio.connect(core));
+  trio.advance(150);
   trio.partitioned.add(trio.idOf(core));
   trio.advance(4_500);
   expect(hasExpired()).toBe(true);

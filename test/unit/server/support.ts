@@ -29,6 +29,7 @@ import { Tree } from '../../../src/state/state-machine.js';
 import { secretHash } from '../../support/state/driver.js';
 import { settleAndApply } from './settle-and-apply.js';
 
+export const SATURATED_LAG_MS = 200;
 export const SELF = asMemberId('1'.repeat(16));
 export const OTHER = asMemberId('2'.repeat(16));
 
@@ -144,7 +145,7 @@ export class SingleMemberCluster {
   readonly denials: AccessDenial[] = [];
   /** When false, nothing becomes durable, so nothing commits. */
   isPersisting = true;
-  /** When true, the event loop has no idle time. */
+  /** When true, the event loop has no idle time, and runs late. */
   isSaturated = false;
   #busyMs = 0;
   #unpersisted: number[] = [];
@@ -229,7 +230,7 @@ export class SingleMemberCluster {
     for (let remainingMs = ms; remainingMs > 0; remainingMs -= stepMs) {
       this.nowMs += Math.min(stepMs, remainingMs);
       if (this.isSaturated) this.#busyMs += Math.min(stepMs, remainingMs);
-      this.core.tick();
+      this.core.tick(1, this.isSaturated ? SATURATED_LAG_MS : 0);
       this.turn();
     }
   }

@@ -10,7 +10,7 @@ import { Core, type Effects } from '../../../src/server/member-core.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { settleAndApply } from './settle-and-apply.js';
-import { TestClient } from './support.js';
+import { SATURATED_LAG_MS, TestClient } from './support.js';
 
 const VOTERS = [1, 2, 3].map((n) => ({
   id: asMemberId(`${n}`.repeat(16)),
@@ -32,8 +32,10 @@ export class ThreeMemberCluster {
   readonly inboundBlocked = new Set<MemberId>();
   /** Members whose outgoing messages stay in their sockets until they leave this set. */
   readonly delayed = new Set<MemberId>();
-  /** Members whose event loop has no idle time. */
+  /** Members whose event loop has no idle time, and runs late. */
   readonly saturated = new Set<Core>();
+  /** Members whose event loop has no idle time, but runs on time. */
+  readonly busy = new Set<Core>();
   readonly #idleMs = VOTERS.map(() => 0);
   #inFlight: {
     readonly from: MemberId;
@@ -68,8 +70,8 @@ export class ThreeMemberCluster {
     for (let remainingMs = ms; remainingMs > 0; remainingMs -= STEP_MS) {
       this.nowMs += STEP_MS;
       for (const [i, core] of this.cores.entries()) {
-        if (!this.saturated.has(core)) this.#idleMs[i]! += STEP_MS;
-        core.tick();
+        if (!this.saturated.has(core) && !this.busy.has(core)) this.#idleMs[i]! += STEP_MS;
+        core.tick(1, this.saturated.has(core) ? SATURATED_LAG_MS : 0);
       }
       this.turn();
     }

@@ -56,12 +56,14 @@ const BACKLOG_MAX = Math.round(LISTEN_BACKLOG / CLIENT_SCALE);
 export abstract class MemberListener<E extends MemberSide> {
   readonly process: SimProcess;
   readonly environment: ProtocolEnvironment;
+  readonly #connections: MemberApi['connections'];
   readonly #links = new Set<Link<E>>();
   /** The waiting connections, oldest first. */
   readonly #backlog: { readonly link: Link<E>; readonly open: () => void }[] = [];
   isDead = false;
 
-  constructor({ world, random, process }: ListenerOptions) {
+  constructor({ world, random, process, service }: ListenerOptions) {
+    this.#connections = service.connections;
     this.process = process;
     const entropy = (count: number) => Uint8Array.from({ length: count }, () => random.below(256));
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
@@ -87,7 +89,9 @@ export abstract class MemberListener<E extends MemberSide> {
    */
   #acceptNext(iterations: number): void {
     this.process.run(() => {
-      const cost = this.#backlog[0]!.link.wasDialAborted ? COSTS.discard : COSTS.accept;
+      const { wasDialAborted } = this.#backlog[0]!.link;
+      if (!wasDialAborted) this.#connections.opened++;
+      const cost = wasDialAborted ? COSTS.discard : COSTS.accept;
       this.process.charge(cost / CLIENT_SCALE);
       if (iterations > 1) return this.#acceptNext(iterations - 1);
       this.#backlog.shift()!.open();
