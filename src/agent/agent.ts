@@ -271,7 +271,8 @@ export class Agent {
     const { instances } = this.#registry;
     const getReadiness = () => this.#notReadyReason;
     return {
-      proxy: async (listen) => (await import('./proxy/proxy.js')).startProxy(context, { listen }),
+      proxy: async (listen) =>
+        (await import('./proxy/proxy.js')).startProxy(context, { listen, catalog }),
       consul: async (listen) => {
         const { startConsulApi } = await import('./apis/consul.js');
         return startConsulApi(context, { listen, catalog, instances, identities });

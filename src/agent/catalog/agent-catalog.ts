@@ -146,9 +146,18 @@ export class AgentCatalog implements CatalogReader<Principal> {
     requireServiceName(name);
     if (this.hasInstances(name, principal?.region)) return name;
     const { names } = await this.readServiceNames();
-    if (names.has(name)) return name;
     const lowerCaseName = name.toLowerCase();
-    return [...names].find((candidate) => candidate.toLowerCase() === lowerCaseName) ?? name;
+    const spellings = [...names]
+      .filter((candidate) => candidate.toLowerCase() === lowerCaseName)
+      .sort((a, b) => Number(b === name) - Number(a === name));
+    if (spellings.length < 2) return spellings[0] ?? name;
+    // A name stays listed, and in the disk cache, after its last instance has left.
+    const reader = { identities: [], region: principal?.region };
+    for (const spelling of spellings) {
+      const state = await readOnce(this.#openService(spelling, reader)).catch(() => undefined);
+      if (state?.instances.length) return spelling;
+    }
+    return spellings[0]!;
   }
 
   /** Returns whether the service is subscribed to and has instances. */

@@ -28,7 +28,7 @@ export interface CallHandler {
 }
 
 export class Call {
-  readonly service: Service;
+  service: Service;
   /** The instance of the latest attempt. */
   instance: Instance | undefined;
   readonly #runtime: ProxyRuntime;
@@ -49,6 +49,30 @@ export class Call {
   }
 
   start(): void {
+    const { resolveServiceName } = this.#runtime;
+    if (resolveServiceName === undefined || this.service.hasInstances)
+      return this.#startWhenLoaded();
+    const { otherSpelling } = this.service;
+    const name = otherSpelling?.hasInstances
+      ? Promise.resolve(otherSpelling.discovery.service)
+      : resolveServiceName(this.#options.service);
+    name
+      .then((spelling) => this.#startAs(spelling))
+      .catch((error: unknown) => this.#fail(toProxyError(error)));
+  }
+
+  #startAs(spelling: string): void {
+    if (this.#hasEnded) return;
+    const requested = this.service;
+    if (spelling !== this.#options.service) {
+      this.service = this.#runtime.services.retain(spelling);
+      requested.otherSpelling = this.service;
+      requested.release();
+    }
+    this.#startWhenLoaded();
+  }
+
+  #startWhenLoaded(): void {
     const { discovery } = this.service;
     if (discovery.state !== 'PENDING') return this.#startAttempt(false);
     discovery.ready({ min: 0, timeoutMs: LOAD_TIMEOUT_MS }).then(
@@ -62,7 +86,7 @@ export class Call {
     if (this.#pick === undefined) return;
     this.#pick.report(result, latencyMs);
     this.#pick = undefined;
-    this.#runtime.metrics.attempts.inc({ service: this.#options.service, result });
+    this.#runtime.metrics.attempts.inc({ service: this.service.discovery.service, result });
   }
 
   classifyAbort(waitedMs?: number): CallResult {
@@ -75,7 +99,7 @@ export class Call {
     this.report(isLocalFailure ? 'cancelled' : 'error');
     if (outcome === 'unsent') this.#refusedCount++;
     const attempts = { made: this.#triedIds.length, refused: this.#refusedCount };
-    const message = `${this.#options.service}, instance ${this.instance!.id}: ${cause.message}`;
+    const message = `${this.service.discovery.service}, instance ${this.instance!.id}: ${cause.message}`;
     const error = new ProxyError(cause.reason, message);
     if (
       outcome === 'final' ||
@@ -96,7 +120,8 @@ export class Call {
 
   #startAttempt(repeated: boolean, previousError?: ProxyError): void {
     if (this.#hasEnded) return;
-    const { service, selection, connectOnly } = this.#options;
+    const { service } = this.service.discovery;
+    const { selection, connectOnly } = this.#options;
     const tried = this.#triedIds;
     const attempt = tried.length + 1;
     try {

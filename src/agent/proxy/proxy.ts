@@ -3,13 +3,19 @@ import type { AgentContext, Listener } from '../context.js';
 import { ProxyListener } from './proxy-listener.js';
 import { getRuntime } from './runtime.js';
 
-/** Starts the proxy. `listen` is HOST:PORT. */
+interface ProxyOptions {
+  /** HOST:PORT. */
+  readonly listen: string;
+  readonly catalog: { resolveServiceName(name: string): Promise<string> };
+}
+
 export async function startProxy(
   context: AgentContext,
-  { listen }: { readonly listen: string },
+  { listen, catalog }: ProxyOptions,
 ): Promise<Listener> {
   const runtime = getRuntime(context);
-  const listener = new ProxyListener(runtime);
+  const resolveServiceName = (name: string) => catalog.resolveServiceName(name);
+  const listener = new ProxyListener({ ...runtime, resolveServiceName });
   listener.activate({ protocol: 'http' });
   await listener.bind(listen);
   return {

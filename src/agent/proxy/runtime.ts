@@ -26,6 +26,8 @@ export interface ProxyRuntime {
   readonly dialer: Dialer;
   readonly services: ServiceTable;
   readonly writeBatch: WriteBatch;
+  /** Set for a listener whose callers name a service by a host name, which has no letter case. */
+  readonly resolveServiceName?: (name: string) => Promise<string>;
 }
 
 const runtimes = new WeakMap<AgentContext, ProxyRuntime>();

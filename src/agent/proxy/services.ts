@@ -14,6 +14,8 @@ import { SocketPool } from './socket-pool.js';
 
 export class Service {
   readonly discovery: Discovery;
+  /** The service that this name last resolved to, because it had no instances of its own. */
+  otherSpelling: Service | undefined;
   readonly #lease: DiscoveryLease;
   readonly #time: Time;
   readonly #pools = new Map<string, SocketPool>();
@@ -28,6 +30,10 @@ export class Service {
     this.#lease = lease;
     this.#time = time;
     lease.subscribe(({ instances }) => this.#retainPools(instances));
+  }
+
+  get hasInstances(): boolean {
+    return this.discovery.instances.length > 0 && this.discovery.state !== 'CLOSED';
   }
 
   get config(): ServiceConfig {

@@ -30,6 +30,7 @@ import {
   NODE_SELECTORS,
   SERVICE_SELECTORS,
 } from './filter/selectors.js';
+import { NAME_RECHECK_MS } from './limits.js';
 import {
   checksBody,
   type Endpoint,
@@ -83,15 +84,31 @@ function toReader(request: CompatRequest): InRegion<Principal> {
 
 async function readService(
   request: CompatRequest,
-  { catalogCache }: CatalogDeps,
+  { catalogCache, time }: CatalogDeps,
 ): Promise<ServiceState> {
   const [principal, wait] = [toReader(request), parseWaitOptions(request.query, Math.random())];
+  const resolveName = () => catalogCache.resolveServiceName(request.pathParams.name!, principal);
   try {
-    const name = await catalogCache.resolveServiceName(request.pathParams.name!, principal);
+    const name = await resolveName();
     if (wait === undefined) return await catalogCache.read(name, principal);
-    return await request.longPoll((signal) =>
-      catalogCache.waitForChange(name, principal, { ...wait, signal }),
-    );
+    return await request.longPoll(async (signal) => {
+      const dueMs = time.nowMs() + wait.waitMs;
+      // The first call does not wait. Unlike `read`, it does not count as a poll.
+      for (let waitMs = 0; ; ) {
+        const state = await catalogCache.waitForChange(name, principal, {
+          ...wait,
+          waitMs,
+          signal,
+        });
+        waitMs = dueMs - time.nowMs();
+        if (state.lastChangeRevision !== wait.after || waitMs <= 0 || signal.aborted) return state;
+        if (state.instances.length > 0) continue;
+        // The first instance may have registered under another spelling.
+        const currentName = await resolveName();
+        if (currentName !== name) return catalogCache.read(currentName, principal);
+        waitMs = Math.min(waitMs, NAME_RECHECK_MS);
+      }
+    });
   } catch (error) {
     throw validateName(request.pathParams.name!) ? error : toLookupError(error, principal);
   }

@@ -5,11 +5,9 @@ import https from 'node:https';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
 import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
-import { RecentIdentities } from '../../../src/agent/registry/identities.js';
 import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/traffic-split.js';
 import {
   connectRaw,
@@ -389,7 +387,7 @@ describe('load balancing', () => {
   test('the proxy and the local APIs share one subscription, which ends with its last user', async () => {
     await addInstance(echoRequest);
     await fixture.send();
-    const catalog = new AgentCatalog(fixture.context, new RecentIdentities());
+    const { catalog } = fixture;
     const { instances } = await catalog.read('web', { identities: [], namespace: '' });
     const countViews = () => fixture.context.client.describe().discoveries.length;
     expect([instances.length, countViews()]).toEqual([1, 1]);
@@ -568,7 +566,9 @@ describe('bad input', () => {
   });
 
   test('the proxy does not listen on an address that other hosts can reach', async () => {
-    await expect(startProxy(fixture.context, { listen: '0.0.0.0:0' })).rejects.toMatchObject({
+    await expect(
+      startProxy(fixture.context, { catalog: fixture.catalog, listen: '0.0.0.0:0' }),
+    ).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
   });

@@ -5,10 +5,12 @@ import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { Registry } from 'prom-client';
 import { onTestFinished } from 'vitest';
+import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
 import type { AgentContext } from '../../../src/agent/context.js';
 import { FixedPorts } from '../../../src/agent/proxy/fixed-ports.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
+import { RecentIdentities } from '../../../src/agent/registry/identities.js';
 import type { InternalClient } from '../../../src/client/api/internal.js';
 import type { Client, Instance } from '../../../src/client/index.js';
 import { TestTime } from '../client/test-time.js';
@@ -43,7 +45,9 @@ export async function startProxyFixture() {
     client: cluster.connect() as InternalClient,
     connect: (options) => cluster.connect(options) as InternalClient,
   };
-  const proxy = await startProxy(context, { listen: '127.0.0.1:0' });
+  const catalog = new AgentCatalog(context, new RecentIdentities());
+  onTestFinished(() => catalog.close());
+  const proxy = await startProxy(context, { listen: '127.0.0.1:0', catalog });
   const fixedPorts = new FixedPorts(context);
   onTestFinished(async () => void (await Promise.all([proxy.close(0), fixedPorts.close(0)])));
   const port = Number(proxy.address.split(':')[1]);
@@ -51,6 +55,7 @@ export async function startProxyFixture() {
     cluster,
     client,
     context,
+    catalog,
     time,
     warnings,
     proxy,

@@ -1,0 +1,55 @@
+/** Tests that the protocols whose names ignore case find a service under any spelling. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
+import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
+import { startAgentApis } from '../../support/agent/apis.js';
+import { connectRaw, send, serveHttp } from '../../support/agent/proxy.js';
+import { connect } from '../../support/client/connect.js';
+import { startMembers } from '../../support/protocols/all-protocols.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+
+const POLL = { timeout: WAIT_TIMEOUT_MS };
+
+async function setUp() {
+  const member = (await startMembers(1)).listeners[0]!;
+  const agent = await startAgentApis([member.grpc]);
+  const client = connect(member.grpc);
+  onTestFinished(() => client.close().then(agent.close));
+  const port = await serveHttp((_, response) => response.end('served'));
+  const register = (service: string) => client.register(service, { address: '127.0.0.1', port });
+  return { member, agent: agent.at, register };
+}
+
+test.each([
+  ['member', CatalogCache],
+  ['agent', AgentCatalog],
+] as const)(
+  'a blocking query at the %s returns the first instance of another spelling',
+  async (target, Catalog) => {
+    const fixture = await setUp();
+    await (await fixture.register('ORDERS')).close();
+    const url = `http://${fixture[target].consul}/v1/health/service/ORDERS`;
+    const index = (await fetch(url)).headers.get('x-consul-index');
+    using spy = vi.spyOn(Catalog.prototype, 'waitForChange');
+    const response = fetch(`${url}?index=${index}&wait=10m`);
+    await vi.waitFor(() => expect(spy).toHaveBeenCalled(), POLL);
+    await fixture.register('Orders');
+    expect(await (await response).json()).toMatchObject([{ Service: { Service: 'Orders' } }]);
+  },
+);
+
+test('the proxy reaches a service with capitals in its name, also after its spelling changes', async () => {
+  const { agent, register } = await setUp();
+  const port = Number(agent.proxy.split(':')[1]);
+  const call = async (name: string) =>
+    (await send(port, { headers: { host: `${name}.localhost` } })).status;
+  const first = await register('OrderService');
+  expect([await call('OrderService'), await call('orderservice')]).toEqual([200, 200]);
+  await first.close();
+  await expect.poll(() => call('OrderService'), POLL).toBe(503);
+  await register('orderService');
+  await expect.poll(() => call('OrderService'), POLL).toBe(200);
+  const tunnel = connectRaw(port);
+  tunnel.socket.write('CONNECT ORDERSERVICE.localhost:443 HTTP/1.1\r\n\r\n');
+  await tunnel.waitFor('HTTP/1.1 200');
+});
