@@ -23,7 +23,6 @@ import { getConsulServiceData } from '../../protocols/consul-common/metadata.js'
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import {
-  getRegistrationTime,
   type InstanceRecord,
   isFromServiceFile,
   isTtlCheck,
@@ -235,7 +234,7 @@ export class ApiInstances implements LocalInstances {
     const stamp = this.#stamp;
     const keeps = replaceChecks ? {} : ({ keepsOtherChecks: true } as const);
     return {
-      spec: { ...spec, registeredAt: getRegistrationTime(previous, stamp.time) },
+      spec: { ...spec, registeredAt: previous?.spec.registeredAt ?? stamp.time },
       file: undefined,
       token,
       incarnation: this.#table.nextIncarnation(),

@@ -4,11 +4,9 @@ import { invalidArgument } from '../../model/errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import {
   fromDefinition,
-  getRegistrationTime,
   hasCommandCheck,
   type InstanceRecord,
   isFromServiceFile,
-  isSameEndpoint,
   toKey,
   validateRecord,
 } from './instance-record.js';
@@ -98,7 +96,7 @@ export class FileServices {
     }
     for (const service of services) {
       try {
-        void table.set(this.#toRecord(service, services));
+        void table.set(this.#toRecord(service));
       } catch (error) {
         this.#logRejection(service, (error as Error).message);
       }
@@ -115,7 +113,7 @@ export class FileServices {
     await instanceFiles.flush();
   }
 
-  #toRecord(service: ServiceDefinition, services: readonly ServiceDefinition[]): InstanceRecord {
+  #toRecord(service: ServiceDefinition): InstanceRecord {
     const { table, context } = this.#deps;
     const key = toKey(service.spec);
     const current = table.get(key)?.record;
@@ -128,16 +126,7 @@ export class FileServices {
     const previous = isTakeover ? undefined : (current ?? this.#stored?.get(key));
     const incarnation = previous?.incarnation ?? table.nextIncarnation();
     const time = context.time.wallMs();
-    const record = fromDefinition(service, previous, { incarnation, time });
-    // Files that name the same port state that one process serves both services.
-    const isShared = services.some(
-      (other) => other !== service && isSameEndpoint(other.spec, service.spec),
-    );
-    if (!isShared) return record;
-    return {
-      ...record,
-      spec: { ...record.spec, registeredAt: getRegistrationTime(previous, time) },
-    };
+    return fromDefinition(service, previous, { incarnation, time });
   }
 
   #logRejection({ file, spec }: ServiceDefinition, error: string): void {

@@ -18,11 +18,10 @@ import {
   type CheckSpec,
   type HealthCheck,
   hasNoResponse,
-  isProbe,
   pickResult,
 } from '../../model/health-check.js';
 import { asRevision, NO_INDEX } from '../../model/id-types.js';
-import { hasPort, type Instance, type InstanceSpec } from '../../model/instance.js';
+import type { Instance, InstanceSpec } from '../../model/instance.js';
 import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
 import { validateName } from '../../model/path.js';
 import { toIdentity } from './identities.js';
@@ -90,29 +89,6 @@ export function fromDefinition(
     extension: applyExtensionSpec(previous?.extension, extensionSpec, toStamp(time)),
     commands: new Map(checks.flatMap(({ id, command }) => (command ? [[id, command]] : []))),
   };
-}
-
-/**
- * Returns the time of a registration that continues `previous`. A new time tells the cluster that
- * the process at the address is the instance's own, which is in doubt only after a probe has changed.
- */
-export function getRegistrationTime(previous: InstanceRecord | undefined, time: number): number {
-  if (previous === undefined) return time;
-  const { registeredAt } = previous.spec;
-  const hasChanged = (check: HealthCheck) => isProbe(check) && check.since > registeredAt;
-  return previous.extension.health.checks.some(hasChanged) ? time : registeredAt;
-}
-
-/** Returns whether two instances of this host have the same address and port. */
-export function isSameEndpoint(
-  a: Pick<InstanceSpec, 'address' | 'port'>,
-  b: Pick<InstanceSpec, 'address' | 'port'>,
-): boolean {
-  return (
-    hasPort(a) &&
-    a.port === b.port &&
-    (a.address === b.address || a.address === '' || b.address === '')
-  );
 }
 
 /** Returns the same record if the check is gone, or the result does not change it. */
