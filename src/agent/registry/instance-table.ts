@@ -355,13 +355,14 @@ export class InstanceTable {
 }
 
 /**
- * Returns whether a container's new token can replace its registration without a gap, which the
+ * Returns whether a new token can replace the registration without a gap, which the
  * cluster allows at the same address. One that still retries could replace its successor in turn.
  */
 function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boolean {
-  const isSameContainer =
-    next.container !== undefined && next.container.id === record.container?.id;
-  return isSameContainer && registration?.isSynced === true;
+  const { address, port } = record.spec;
+  return (
+    address === next.spec.address && port === next.spec.port && registration?.isSynced === true
+  );
 }
 
 function isServed(registration: Registration | undefined): boolean {

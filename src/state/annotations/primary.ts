@@ -19,6 +19,8 @@ import { toTreeNode } from '../node-listing.js';
 import { isInstance, iterateInstances, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 
+type DecodedSpec = NonNullable<ReturnType<typeof decodeSpec>>;
+
 export function updatePrimaries(context: ApplyContext): void {
   const { events, state } = context;
   const claims = events.filter(
@@ -71,6 +73,7 @@ function classifyClaim(
   const before = previous && decodeSpec('', '', previous.data);
   if (previous === undefined || before === undefined) return 'registered';
   const isUpdate = node.stat.incarnation !== revision;
+  if (hasPrimaryTag(before.tags) && isSameRegistration(before, after)) return 'kept';
   if (!isUpdate && !(hasSameEndpoint(before, after) && hasSameOwner(previous, node, state)))
     return 'registered';
   if (hasPrimaryTag(before.tags)) return 'kept';
@@ -79,6 +82,12 @@ function classifyClaim(
     node.owner === NO_SESSION && previous.extension?.health.checks.some(hasNoResponse);
   const isStarting = before.state === 'STARTING' || after.state === 'STARTING';
   return isStarting || isRetained(before) || (wasSilent && !isUpdate) ? 'registered' : 'gained';
+}
+
+/** A registration keeps its time when it moves to another session, as for a rotated token. */
+function isSameRegistration(before: DecodedSpec, after: DecodedSpec): boolean {
+  const hasSameTime = before.registeredAt > 0 && before.registeredAt === after.registeredAt;
+  return hasSameTime && hasSameEndpoint(before, after) && !isRetained(before);
 }
 
 function hasSameEndpoint(a: InstanceSpec, b: InstanceSpec): boolean {
@@ -93,13 +102,7 @@ function hasSameOwner({ owner, extension }: PreviousVersion, node: NodeRecord, s
 }
 
 /** Returns whether the cluster has kept the data after a lost session or a restore. */
-function isRetained({
-  suspect,
-  isProbeSuspect,
-}: {
-  readonly suspect?: true;
-  readonly isProbeSuspect?: true;
-}) {
+function isRetained({ suspect, isProbeSuspect }: DecodedSpec): boolean {
   return suspect === true && isProbeSuspect !== true;
 }
 

@@ -138,6 +138,27 @@ test('a rotated token takes over its instance by registering it again, and a for
   expect(await agent.list()).toEqual(['chat:UP']);
 });
 
+test.each(['file', 'api'])(
+  'a primary that is registered by %s stays listed, and keeps its role, when its token is rotated',
+  async (source) => {
+    const [service, fields] = [`db-${source}`, { tags: { role: 'primary' } }];
+    const agent = await startAgent();
+    const rotate = async () => {
+      const token = await admin.admin.access.createToken(service, { service, overlapMs: HOUR_MS });
+      if (source === 'file') await agent.reload([{ ...fileService(service, [], fields), token }]);
+      else await agent.instances.register(apiService(service, [], fields), agent.caller(token));
+      await poll(() => agent.countSynced()).toBe(1);
+      await poll(() => listSessionFiles(agent)).toHaveLength(2);
+      return (await read(service)).find(({ id }) => id === 'a')!;
+    };
+    const { createRevision, incarnation } = await rotate();
+    await admin.register(service, { address: '10.0.0.2', port: 80, ...fields }, { id: 'standby' });
+    const rotated = await rotate();
+    expect(rotated).toMatchObject({ createRevision, annotations: { primary: 'current' } });
+    expect(rotated.incarnation).not.toBe(incarnation);
+  },
+);
+
 test('a token that was rotated without an overlap registers its instance again at once', async () => {
   const agent = await startAgent();
   await agent.instances.register(apiService('feed'), agent.caller(await createToken('feed')));
