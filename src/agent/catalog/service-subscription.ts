@@ -78,7 +78,8 @@ export class ServiceSubscription extends SharedView<ServiceState> {
       state === 'CONFIRMED_EMPTY' ||
       (this.state !== undefined && !this.region);
     const settings = discovery.settings ?? UNSET_SETTINGS;
-    if (state !== 'PENDING' && isKnown) {
+    // After an error, a client keeps its previous list. A partial list would replace it.
+    if (state !== 'PENDING' && isKnown && !instanceSet.mayBePartial) {
       const hasRecovered = this.#hasServedStale && state !== 'STALE';
       if (hasRecovered) this.#hasServedStale = false;
       if (hasRecovered || !isUnchanged(this.state, instanceSet, settings))

@@ -351,6 +351,12 @@ export interface InstanceSet extends InstanceList {
    * @internal
    */
   readonly changes?: readonly InstanceChange[];
+  /**
+   * Set if the list's only source is a member that no leader has confirmed since it started, and
+   * that may therefore have applied only a part of its log.
+   * @internal
+   */
+  readonly mayBePartial?: true;
 }
 
 /** Options for `Client.discover`. */

@@ -277,6 +277,10 @@ export class WatchSet implements WatchConnection {
     return this.#options.time.nowMs() - this.#options.activity.confirmedAtMs;
   }
 
+  get isMemberUnconfirmed(): boolean {
+    return this.#staleNotice?.ageMs === Number.MAX_SAFE_INTEGER;
+  }
+
   /** Handles the notice that the member has had no leader confirmation for `ageMs`. */
   onStale(ageMs: number): void {
     this.#staleNotice = { ageMs, receivedAtMs: this.#options.time.nowMs() };

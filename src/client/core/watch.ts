@@ -29,6 +29,8 @@ export interface WatchConnection {
   stopWatch(watch: TreeWatch): void;
   /** Marks watches stale if the last leader confirmation is too old. */
   checkStaleness(): void;
+  /** True if no leader has confirmed the member since it started. */
+  readonly isMemberUnconfirmed?: boolean;
 }
 
 export interface TreeWatchOptions extends api.WatchOptions {
@@ -145,6 +147,10 @@ export class TreeWatch implements api.Watch {
    */
   checkStaleness(): void {
     this.#connection.checkStaleness();
+  }
+
+  get isMemberUnconfirmed(): boolean {
+    return this.#connection.isMemberUnconfirmed === true;
   }
 
   /** Notifies the listener of a permission error. The watch keeps retrying. */

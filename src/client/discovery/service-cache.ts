@@ -86,6 +86,8 @@ export class ServiceCache {
   #cacheState: CacheState = INITIAL_CACHE_STATE;
   /** The list of the latest snapshot, even if that snapshot was withheld. */
   #lastList = NO_LIST;
+  /** True once the disk cache or a member has supplied a list that a leader had confirmed. */
+  #hasConfirmedSource = false;
   readonly #staleListDelay: StaleListDelay;
   /** Time at which the list was last known to be current. */
   #currentAtMs: number;
@@ -165,6 +167,10 @@ export class ServiceCache {
     return state === 'LIVE' || state === 'CONFIRMED_EMPTY';
   }
 
+  get #mayBePartial(): boolean {
+    return this.#isFromCluster && !this.#hasConfirmedSource && !this.#cacheState.hasSeenLeader;
+  }
+
   get #isWithheld(): boolean {
     return this.#staleListDelay.isActive && toDiscoveryState(this.#cacheState) === 'STALE';
   }
@@ -218,7 +224,10 @@ export class ServiceCache {
   }
 
   #onDiskCacheLoaded(cachedList: CachedInstanceList): void {
+    const wasPartial = this.#mayBePartial;
+    this.#hasConfirmedSource = true;
     this.#dispatch({ type: 'saved', cachedList, isBehind: this.#isBehind(cachedList) });
+    if (wasPartial && this.#isFromCluster && !this.#isWithheld) this.#publishWithheldList();
     if (this.#cacheState.isClosed || this.#cacheState.source.type !== 'saved') return;
     const { time } = this.#deps;
     this.#currentAtMs = time.nowMs() - Math.max(0, time.wallMs() - cachedList.currentAt);
@@ -236,6 +245,7 @@ export class ServiceCache {
    */
   #onSnapshot(event: api.WatchEvent & { readonly type: 'snapshot' }): void {
     const { clusterEpoch } = this.#sourceList;
+    this.#hasConfirmedSource ||= !this.#watch.isMemberUnconfirmed;
     const isDifferentCluster = !isSameCluster(clusterEpoch, event.clusterEpoch);
     const isEmptied = this.#nodes.replace(event);
     const isRestoreActive = this.#detectRestore(clusterEpoch, event.epochAgeMs);
@@ -433,7 +443,14 @@ export class ServiceCache {
     this.#lastList = { instances, revision, clusterEpoch };
     const { lastError } = this.#authErrors;
     const state = toDiscoveryState(this.#cacheState);
-    return { instances, revision, clusterEpoch, state, ...(lastError && { error: lastError }) };
+    return {
+      instances,
+      revision,
+      clusterEpoch,
+      state,
+      ...(lastError && { error: lastError }),
+      ...(this.#mayBePartial && { mayBePartial: true }),
+    };
   }
 
   /**
@@ -443,7 +460,7 @@ export class ServiceCache {
   #getListForDiskCache(): CachedInstanceList | undefined {
     const { type } = this.#cacheState.source;
     const isEmpty = this.#view.instances.length === 0 && type !== 'confirmed';
-    const isUnconfirmed = isEmpty || type === 'restored';
+    const isUnconfirmed = isEmpty || type === 'restored' || this.#mayBePartial;
     if (!this.#isFromCluster || isUnconfirmed) return undefined;
     const { instances, revision, clusterEpoch } = this.#view;
     // The file format requires an integer. Round down, so that the list never appears newer than it

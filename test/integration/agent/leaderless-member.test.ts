@@ -1,8 +1,11 @@
 /** A member without a leader may have missed registrations, so its empty list proves nothing. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { connect } from '../../support/client/connect.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { startMembers } from '../../support/protocols/all-protocols.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 test('the agent serves the stale list of a member without a leader, unless it is empty', async () => {
   const { time, members, listeners } = await startMembers(2);
@@ -29,4 +32,32 @@ test('the agent serves the stale list of a member without a leader, unless it is
     .toMatchObject({ status: 200, isStale: true, body: { instances: [{ id: 'a' }] } });
   expect(await lookUp('api')).toMatchObject({ status: 200, isStale: true });
   expect(await lookUp('missed')).toMatchObject({ status: 503 });
+});
+
+test('the agent neither lists nor saves the instances of a member that has restarted without a leader', async () => {
+  const cluster = await startTestCluster({ members: 3 });
+  onTestFinished(() => cluster.close());
+  const endpoints = cluster.endpoints.slice(0, 1);
+  const client = connect(endpoints, { learnMembers: false });
+  for (const port of [1, 2, 3])
+    await client.register('web', { address: '127.0.0.1', port }, { static: true });
+  await client.close();
+  for (const name of ['r1', 'r2', 'r3']) await cluster.kill(name);
+  // The member has not stored that its last entries are committed.
+  await cluster.restart('r1');
+
+  const options = { cacheDir: temporaryDirectory(), learnMembers: false };
+  const count = async ({ consul }: { readonly consul: string }) => {
+    const response = await fetch(`http://${consul}/v1/health/service/web`);
+    return response.ok ? ((await response.json()) as unknown[]).length : 'error';
+  };
+  await using first = await startAgentApis(endpoints, options);
+  // For a caller, some instances are better than none.
+  await first.context.client.discover('web').ready();
+  expect(await count(first.at)).toBe('error');
+  await first.close();
+  await using second = await startAgentApis(endpoints, options);
+  expect(await count(second.at)).toBe('error');
+  await cluster.restart('r2');
+  await expect.poll(() => count(second.at), { timeout: WAIT_TIMEOUT_MS }).toBe(3);
 });
