@@ -4,17 +4,18 @@ import { runCheck, runPeriodically } from '../../health/check-loop.js';
 import { ResultStreak } from '../../health/result-streak.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import type { CheckResult, HealthCheck, Probe } from '../../model/health-check.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import type { InstanceRecord } from './instance-record.js';
 import type { RegistryDeps } from './registry-deps.js';
 import type { CommandProbe } from './service-definition.js';
 
 export interface InstanceChecksDeps extends Pick<RegistryDeps, 'loadCheck' | 'checkTimers'> {
-  readonly time: Pick<Time, 'after'>;
+  readonly time: Pick<Time, 'after' | 'nowMs'>;
   /** Records a result, unless `isCurrent` returns false by the time of the change. */
   onResult(checkId: string, result: CheckResult, isCurrent: () => boolean): Promise<void>;
   /** Returns whether the cluster serves the instance as a suspect, which defers its deregistration. */
   isServed(): boolean;
+  /** Returns the service's suspect timeout. Never rejects. */
+  readSuspectTimeoutMs(): Promise<number>;
   /** Called when a check has been critical for its `deregisterAfterMs`. */
   onCriticalTooLong(checkId: string, isCurrent: () => boolean): void;
   /** Called when a probe begins to have no result, because the agent lacks a resource. */
@@ -126,14 +127,19 @@ export class InstanceChecks {
    * As on a member, a check that gets no response gets the suspect timeout in addition.
    */
   #startDeregistration(id: string, running: RunningCheck, ms: number, wasServed: boolean): void {
+    const { time } = this.#deps;
+    const extend = async (expired: Timer): Promise<void> => {
+      const dueMs = time.nowMs() + (await this.#deps.readSuspectTimeoutMs());
+      if (running.deregistration === expired) startTimer(Math.max(0, dueMs - time.nowMs()), true);
+    };
     const startTimer = (delayMs: number, isExtension: boolean): void => {
       const expire = (): void => {
         const isServed = this.#deps.isServed();
         if (isServed || wasServed) this.#startDeregistration(id, running, ms, isServed);
-        else if (running.timedOut && !isExtension) startTimer(SUSPECT_TIMEOUT_MS_DEFAULT, true);
+        else if (running.timedOut && !isExtension) void extend(timer);
         else this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
       };
-      const timer: Timer = { ms, cancel: this.#deps.time.after(delayMs, expire) };
+      const timer: Timer = { ms, cancel: time.after(delayMs, expire) };
       running.deregistration = timer;
     };
     startTimer(ms, false);

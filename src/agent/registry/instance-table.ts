@@ -6,6 +6,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isRoutable } from '../../catalog/routing.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
+import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
+import { servicePath } from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/service-settings.js';
 import type { Check } from '../../health/check-loop.js';
 import { overloadedError, RollcallError } from '../../model/errors.js';
 import { getMaintenanceReason } from '../../model/extension-changes.js';
@@ -214,6 +217,7 @@ export class InstanceTable {
           if (isCurrent()) void this.recordResult(entry, checkId, result);
         }),
       isServed: () => isServed(entry.registration),
+      readSuspectTimeoutMs: () => readSuspectTimeoutMs(this.#deps.context, service),
       onCriticalTooLong: (checkId, isCurrent) =>
         void this.#changeEntry(entry, () => {
           if (isCurrent())
@@ -363,6 +367,12 @@ function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boo
   return (
     address === next.spec.address && port === next.spec.port && registration?.isSynced === true
   );
+}
+
+/** Returns the default if the agent cannot read the service's settings. */
+async function readSuspectTimeoutMs({ client }: RegistryContext, service: string): Promise<number> {
+  const node = await client.get(servicePath(service)).catch(() => undefined);
+  return getSuspectTimeoutMs((node && decodeSettings(node.data))?.fields ?? {});
 }
 
 function isServed(registration: Registration | undefined): boolean {

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'v
 import { IDENTITIES_MAX, INSTANCES_MAX } from '../../../src/agent/registry/limits.js';
 import type { LocalCheck } from '../../../src/agent/registry/service-definition.js';
 import type { Client } from '../../../src/client/index.js';
-import { FAIL_OPEN_FIELD } from '../../../src/codec/balancing-fields.js';
+import { FAIL_OPEN_FIELD, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { DEFAULT_PROBE_SETTINGS } from '../../../src/health/probe-target.js';
 import type { ProbeTarget } from '../../../src/model/health-check.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
@@ -145,6 +145,15 @@ describe('checks', () => {
     await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT);
     await poll(readStates).toEqual([]);
     await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
+  });
+
+  test("a check without a response has the service's own suspect timeout in addition", async () => {
+    await client.admin.setService('web', withFields(NO_SETTINGS, { [SUSPECT_TIMEOUT_FIELD]: '0' }));
+    await agent.start();
+    await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
+    await agent.instances.report(BEAT, PASSING, agent.caller());
+    await agent.time.advance(HOUR_MS + 1_000);
+    await poll(readStates).toEqual([]);
   });
 
   test('a served instance that is replaced is still deregistered by its critical check', async () => {
