@@ -238,6 +238,7 @@ export class ApiInstances implements LocalInstances {
       file: undefined,
       token,
       incarnation: this.#table.nextIncarnation(),
+      ...(previous?.isReplaced && { isReplaced: true }),
       extension: applyExtensionSpec(previous?.extension, { checks, protocolData, ...keeps }, stamp),
       commands: new Map(),
     };

@@ -38,6 +38,8 @@ export interface InstanceRecord {
   readonly token: string | undefined;
   /** Orders the registrations of this agent. It is unrelated to the cluster's revisions. */
   readonly incarnation: number;
+  /** Set while another registration has taken over the ID. */
+  readonly isReplaced?: boolean;
   readonly extension: InstanceExtension;
   /** The command checks, by check ID. */
   readonly commands: ReadonlyMap<string, CommandProbe>;
@@ -86,6 +88,7 @@ export function fromDefinition(
     file,
     token,
     incarnation,
+    ...(previous?.isReplaced && { isReplaced: true }),
     extension: applyExtensionSpec(previous?.extension, extensionSpec, toStamp(time)),
     commands: new Map(checks.flatMap(({ id, command }) => (command ? [[id, command]] : []))),
   };

@@ -230,7 +230,8 @@ export class InstanceTable {
         ),
     });
     const predecessor = this.#removals.get(toKey(record.spec));
-    const pendingRegistration = session.add(record.spec, this.#toDesired(record), predecessor);
+    const desired = { ...this.#toDesired(record), ifFree: record.isReplaced };
+    const pendingRegistration = session.add(record.spec, desired, predecessor);
     const entry: Entry = { record, session, pendingRegistration, checks };
     void this.#watchRegistration(entry);
     return entry;
@@ -284,10 +285,19 @@ export class InstanceTable {
     entry.registration = await entry.pendingRegistration;
     for await (const { state, error } of entry.registration?.states() ?? []) {
       this.#applyRefusedHostChecks(entry);
+      if (state === 'REPLACED' || state === 'REGISTERED')
+        this.#setReplaced(entry, state === 'REPLACED');
       if (error === undefined) continue;
       if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
       else this.#onRegistrationError(entry, error);
     }
+  }
+
+  #setReplaced(entry: Entry, isReplaced: boolean): void {
+    void this.#changeEntry(entry, () => {
+      const { isReplaced: _, ...record } = entry.record;
+      void this.set({ ...record, ...(isReplaced && { isReplaced }) });
+    });
   }
 
   /** A session instance has one maintenance mode. That of the host takes precedence. */

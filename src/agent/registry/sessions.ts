@@ -71,7 +71,7 @@ export class IdentitySession {
    */
   add(
     { service, id }: InstanceRef,
-    { port, ...desired }: DesiredInstance,
+    { port, ...desired }: DesiredInstance & { readonly ifFree?: boolean | undefined },
     predecessor: Promise<void> = Promise.resolve(),
   ): PendingRegistration {
     const options = { ...desired, ...this.#sessionOptions, id, retry: 'always' } as const;

@@ -86,9 +86,14 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
   readonly advertise?: number | string | undefined;
   /**
    * If true, takes over the ID from its current holder, even a healthy server, which is then
-   * deregistered.
+   * deregistered. It does not apply when the instance registers again after a lost session.
    */
   readonly takeover?: boolean | undefined;
+  /**
+   * If true, the first registration fails with ID_IN_USE even if the ID's holder has the same address
+   * and port. Use it to continue a registration that was replaced.
+   */
+  readonly ifFree?: boolean | undefined;
   /**
    * If true, the instance stays registered until it is explicitly deregistered, even after this
    * process exits.

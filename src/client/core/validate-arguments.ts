@@ -265,6 +265,7 @@ const OPTIONS_BY_CALL = {
     id: true,
     advertise: true,
     takeover: true,
+    ifFree: true,
     static: true,
     sessionTimeoutMs: true,
     graceMs: true,

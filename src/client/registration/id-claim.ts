@@ -31,6 +31,7 @@ export interface ClaimOptions {
   /** Registration time, in Unix milliseconds. */
   readonly registeredAt: number;
   readonly takeover: boolean;
+  readonly ifFree?: boolean | undefined;
   readonly static: boolean;
   /** Returns the IDs to try in order, starting with `id`. Unset if the caller specified the ID. */
   readonly generateIds?: ((spec: InstanceSpec) => readonly string[]) | undefined;
@@ -42,6 +43,7 @@ export class IdClaim {
   readonly options: ClaimOptions;
   id: string;
   #registeredAt: number;
+  #awaitsFreeId: boolean;
   /** The IDs to try. They depend on the address, so the first attempt generates them. */
   #ids: readonly string[] | undefined;
   /** The spec of the last register request. */
@@ -52,16 +54,23 @@ export class IdClaim {
   hasInheritedRollback = false;
   /** Set while another registration has taken over the ID, which this claim must not displace. */
   replacement: RollcallError | undefined;
+  /** True once the registration was lost. Any other holder of the ID is then its successor. */
+  wasLost = false;
 
   constructor(options: ClaimOptions) {
     this.options = options;
     this.id = options.id;
+    this.#awaitsFreeId = options.ifFree === true;
     this.#registeredAt = options.registeredAt;
   }
 
   /** Number of alternative generated IDs. It is 0 if the caller specified the ID. */
   get alternativeIdCount(): number {
     return (this.#ids?.length ?? 1) - 1;
+  }
+
+  get isWaitingForId(): boolean {
+    return this.replacement !== undefined || this.#awaitsFreeId;
   }
 
   takeNextId(): void {
@@ -93,6 +102,7 @@ export class IdClaim {
         const result = await this.#adoptOrRegister(connection, { ...write, spec }, getOptions);
         this.mayBeRegistered = false;
         this.replacement = undefined;
+        this.#awaitsFreeId = false;
         // An adopted instance keeps its registration time.
         this.#registeredAt = result.instance.registeredAt;
         return result;
@@ -148,13 +158,13 @@ export class IdClaim {
     options: CallOptions,
   ): Promise<WatchedRegisterResult> {
     const { takeover, static: isStatic } = this.options;
-    const ifFree = this.replacement !== undefined;
+    const ifFree = this.isWaitingForId;
     const plan = planRegister(spec, {
       checks,
       maintenance,
       isHostMaintenance,
       protocolData,
-      takeover: takeover && !ifFree,
+      takeover: takeover && !ifFree && !this.wasLost,
       ifFree,
       static: isStatic,
     });

@@ -231,7 +231,7 @@ export class Registrations {
 
   #createClaimOptions(
     service: string,
-    { id, takeover, static: isStatic }: api.RegisterOptions,
+    { id, takeover, ifFree, static: isStatic }: api.RegisterOptions,
     { fields }: ResolvedTarget,
   ): ClaimOptions {
     return {
@@ -240,6 +240,7 @@ export class Registrations {
       generateIds: id === undefined ? generateIds : undefined,
       registeredAt: this.#deps.time.wallMs(),
       takeover: takeover === true,
+      ifFree,
       static: isStatic === true,
       resumableSession: isStatic === true ? undefined : this.#resumableSession,
     };

@@ -495,7 +495,7 @@ export class ServiceRegistration implements api.Registration {
     this.#connection = connection;
     if (previous !== undefined && !isUsable) void this.#deps.releaseConnection(previous);
     // An earlier attempt with an unknown outcome must not be mistaken for the successor.
-    if (this.state === 'REPLACED') {
+    if (this.#claim.isWaitingForId) {
       await this.#claim.rollBack(connection, () => this.#findOtherClaim());
       if (this.#isEnded || this.#isClosing) throw clientClosedError();
     }
@@ -747,6 +747,7 @@ export class ServiceRegistration implements api.Registration {
       );
     }
     this.#written = undefined;
+    this.#claim.wasLost = true;
     this.#failures = 0;
     this.#publish('REGISTERING');
     this.#backoffController?.abort();

@@ -99,6 +99,7 @@ export interface ServeOptions
     | 'drainOnSigterm'
     | 'protocolData'
     | 'registeredAt'
+    | 'ifFree'
     | 'maintenance'
     | 'isHostMaintenance'
     | 'retry'

@@ -518,3 +518,19 @@ describe('state files', () => {
     expect(await agent.list()).toEqual(['web:UP']);
   });
 });
+
+test('a replaced instance still waits for its ID after the agent has restarted', async () => {
+  const files = [fileService('web')];
+  await agent.start(files);
+  await poll(() => agent.countSynced()).toBe(1);
+  const successor = await client.register('web', { address: '10.0.0.1', port: 80 }, { id: 'a' });
+  await poll(() => agent.countSynced()).toBe(0);
+  await agent.registry.close();
+  await agent.start(files);
+  await poll(async () => agent.registry.listRefused().length + (await agent.countSynced())!).toBe(
+    1,
+  );
+  expect(await read()).toMatchObject([{ incarnation: successor.instance.incarnation }]);
+  await successor.close();
+  await poll(() => agent.countSynced()).toBe(1);
+});
