@@ -63,17 +63,22 @@ export interface RegistrationStream {
  */
 type CloseReason = 'left' | 'peerClosed' | 'local';
 
-interface RegistrationConfig {
+interface StreamCaller {
+  readonly principal: Principal;
+  /** HOST:PORT of the client's connection. */
+  readonly peer: string;
+}
+
+interface RegistrationConfig extends StreamCaller {
   /**
-   * The client's latest instance spec, and whether another registration has taken over the ID. It is
-   * shared by all registration attempts.
+   * The client's latest instance spec, whether another registration has taken over the ID, and
+   * whether this one may, which ends with its first success. It is shared by all attempts.
    */
-  readonly desired: { spec: InstanceSpec; isReplaced?: boolean };
+  readonly desired: { spec: InstanceSpec; isReplaced: boolean; takeover: boolean };
   /** The client's latest check results, shared by all registration attempts. */
   readonly checks: ReportedChecks;
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
   readonly ids: readonly string[];
-  readonly takeover: boolean;
   /**
    * Hash of the session secret. All registration attempts use the same one, so that several
    * attempts that were waiting for a leader open one session rather than one each.
@@ -81,14 +86,13 @@ interface RegistrationConfig {
   readonly secretHash: Uint8Array;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  readonly principal: Principal;
   readonly label: string;
 }
 
 /** The stream registrations of one member process. */
 export class StreamRegistrations {
   readonly #context: StreamRegistrationContext;
-  /** Active registrations, keyed by service, instance ID and principal. */
+  /** Active registrations, by the keys of `toRegistrationKeys`. */
   readonly #byKey = new Map<string, StreamRegistration>();
 
   constructor(context: StreamRegistrationContext) {
@@ -101,7 +105,7 @@ export class StreamRegistrations {
    */
   open(
     message: wire.RegisterStreamRequest,
-    { principal, address }: { readonly principal: Principal; readonly address: string },
+    { principal, peer, address }: StreamCaller & { readonly address: string },
     stream: RegistrationStream,
   ): StreamRegistration | RollcallError {
     const { service, deps } = this.#context;
@@ -111,12 +115,12 @@ export class StreamRegistrations {
     const checks = parseChecks(message.checks);
     if (checks instanceof RollcallError) return checks;
     const config = {
-      desired: { spec },
+      desired: { spec, isReplaced: message.ifFree, takeover: message.takeover },
       checks: new ReportedChecks(checks),
       ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
       principal,
       label: message.label || address,
-      takeover: message.takeover,
+      peer,
       secretHash: createHash('sha256').update(deps.entropy(32)).digest(),
       timeoutMs: message.sessionTimeoutMs || SESSION_TIMEOUT_MS_DEFAULT,
       graceMs: message.graceMs ?? SESSION_GRACE_MS_DEFAULT,
@@ -132,29 +136,30 @@ export class StreamRegistrations {
    */
   setState(
     { service, id, state: stateValue }: wire.SetStateRequest,
-    principal: Principal,
+    caller: StreamCaller,
     onUpdated: UpdateCallback,
   ) {
     const state = fromStateEnum(stateValue);
     if (state === undefined) return onUpdated(invalidArgument(`unknown state ${stateValue}`));
-    const registration = this.#find(principal, { service, id });
+    const registration = this.#find(caller, { service, id });
     if (registration instanceof RollcallError) return onUpdated(registration);
     registration.update({ state }, onUpdated);
   }
 
   /** Reports a check of an instance that the same principal has registered through this member. */
-  reportCheck(message: wire.ReportCheckRequest, principal: Principal, onUpdated: UpdateCallback) {
+  reportCheck(message: wire.ReportCheckRequest, caller: StreamCaller, onUpdated: UpdateCallback) {
     if (message.check === undefined) return onUpdated(invalidArgument('check must be set'));
-    const registration = this.#find(principal, message);
+    const registration = this.#find(caller, message);
     if (registration instanceof RollcallError) return onUpdated(registration);
     registration.reportCheck(message.check, onUpdated);
   }
 
   #find(
-    principal: Principal,
+    caller: StreamCaller,
     { service, id }: Pick<InstanceSpec, 'service' | 'id'>,
   ): StreamRegistration | RollcallError {
-    const registration = this.#byKey.get(registrationKey(principal, { service, id }));
+    const [connectionKey, holderKey] = toRegistrationKeys(caller, { service, id });
+    const registration = this.#byKey.get(connectionKey) ?? this.#byKey.get(holderKey);
     if (registration !== undefined) return registration;
     const text = `this member has no stream registration of ${service}/${id} for this client: use the same channel as for RegisterStream`;
     return new RollcallError('NO_NODE', text);
@@ -162,24 +167,22 @@ export class StreamRegistrations {
 }
 
 /**
- * Returns the lookup key of a stream registration. It includes the client's identities, so that
- * other clients cannot find the registration or tell whether it exists.
+ * Returns the lookup keys of a stream registration. Both include the client's identities, so that
+ * other clients cannot find the registration or tell whether it exists. The first also includes the
+ * connection, which distinguishes a replaced registration from its successor.
  */
-function registrationKey(
-  { identities, namespace }: Principal,
+function toRegistrationKeys(
+  { principal, peer }: StreamCaller,
   { service, id }: { readonly service: string; readonly id: string },
-): string {
-  return JSON.stringify([service, id, namespace, ...identities]);
+): [connectionKey: string, holderKey: string] {
+  const key = JSON.stringify([service, id, principal.namespace, ...principal.identities]);
+  return [key + peer, key];
 }
 
-function validateConfig({
-  desired,
-  takeover,
-  ...session
-}: RegistrationConfig): RollcallError | undefined {
+function validateConfig({ desired, ...session }: RegistrationConfig): RollcallError | undefined {
   const header = { id: 0, seq: 0, timeoutMs: 0 };
   const registerRequest = toWriteRequest(
-    toRegisterCommand(desired.spec, { isStatic: false, takeover }),
+    toRegisterCommand(desired.spec, { isStatic: false, takeover: desired.takeover }),
     header,
   );
   if (registerRequest instanceof RollcallError) return registerRequest;
@@ -194,7 +197,7 @@ export class StreamRegistration {
   readonly #config: RegistrationConfig;
   readonly #stream: RegistrationStream;
   readonly #byKey: Map<string, StreamRegistration>;
-  #key = '';
+  #keys: readonly string[] = [];
   #attempt: RegistrationAttempt;
   /** Number of consecutive failed attempts, used for the retry backoff. */
   #failures = 0;
@@ -213,6 +216,8 @@ export class StreamRegistration {
     this.#config = config;
     this.#stream = stream;
     this.#byKey = byKey;
+    if (config.desired.isReplaced)
+      this.#index([toRegistrationKeys(config, config.desired.spec)[0]]);
     this.#stopQuorumChecks = context.ticker.add(config.timeoutMs / 4, () => this.#checkQuorum());
     this.#attempt = this.#startAttempt();
   }
@@ -262,7 +267,8 @@ export class StreamRegistration {
       registered: (instance, revision) => {
         this.#failures = 0;
         this.#config.desired.isReplaced = false;
-        this.#index(instance);
+        this.#config.desired.takeover = false;
+        this.#index(toRegistrationKeys(this.#config, instance));
         this.#sendStatus(instance, revision, RegistrationStatus.REGISTERED);
       },
       replaced: (instance, revision) => {
@@ -284,16 +290,15 @@ export class StreamRegistration {
   /**
    * Indexes this registration under the ID that it was assigned, so that its client can update it.
    */
-  #index(instance: Instance): void {
-    const key = registrationKey(this.#config.principal, instance);
+  #index(keys: readonly string[]): void {
     this.#unindex();
-    this.#key = key;
-    this.#byKey.set(key, this);
+    this.#keys = keys;
+    for (const key of keys) this.#byKey.set(key, this);
   }
 
   /** Removes this registration from the index, unless a newer one has taken over the key. */
   #unindex(): void {
-    if (this.#byKey.get(this.#key) === this) this.#byKey.delete(this.#key);
+    for (const key of this.#keys) if (this.#byKey.get(key) === this) this.#byKey.delete(key);
   }
 
   #scheduleRetry(): void {
@@ -493,16 +498,16 @@ class RegistrationAttempt implements CallSink {
   }
 
   #register(): void {
-    const { desired, takeover } = this.#config;
+    const { desired } = this.#config;
     this.#submittedSpec = desired.spec;
     const checks = this.#config.checks.all;
     this.#submittedChecks = checks;
-    const ifFree = desired.isReplaced === true;
+    const ifFree = desired.isReplaced;
     this.#write(
       REGISTER_ID,
       toRegisterCommand(desired.spec, {
         isStatic: false,
-        takeover: takeover && !ifFree,
+        takeover: desired.takeover && !ifFree,
         ifFree,
         checks,
       }),

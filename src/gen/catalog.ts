@@ -956,6 +956,11 @@ export interface RegisterStreamRequest {
   readonly checks: readonly CheckReport[];
   /** Name of the host on which the instance runs. Default: the host that has its address. */
   readonly host: string;
+  /**
+   * If true, waits until no other registration holds the ID, even at the same address and port. Set it
+   * when you reopen a stream whose last status was REPLACED. It overrides `takeover`.
+   */
+  readonly ifFree: boolean;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */

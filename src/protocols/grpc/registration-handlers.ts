@@ -35,7 +35,7 @@ export function handleRegisterStream(
   };
   const result = streamRegistrations.open(
     call.request,
-    { principal: getPrincipal(call), address: getPeerAddress(call) },
+    { ...toStreamCaller(call), address: getPeerAddress(call) },
     {
       send: (message) => writer.write(codec('RegisterStreamResponse').encode(message)),
       fail: longCall.fail,
@@ -49,10 +49,14 @@ export function handleRegisterStream(
   return undefined;
 }
 
+function toStreamCaller(call: Parameters<typeof getPrincipal>[0]) {
+  return { principal: getPrincipal(call), peer: call.getPeer() };
+}
+
 export function setState(context: GrpcContext) {
   return (call: ServerCall<wire.SetStateRequest>, reply: AnyReply): void => {
     const finish = createCallFinisher(context, reply, 'Catalog/SetState');
-    context.streamRegistrations.setState(call.request, getPrincipal(call), (result) =>
+    context.streamRegistrations.setState(call.request, toStreamCaller(call), (result) =>
       finish(
         typeof result === 'number'
           ? {
@@ -72,7 +76,7 @@ export function setState(context: GrpcContext) {
 export function reportCheck(context: GrpcContext) {
   return (call: ServerCall<wire.ReportCheckRequest>, reply: AnyReply): void => {
     const finish = createCallFinisher(context, reply, 'Catalog/ReportCheck');
-    context.streamRegistrations.reportCheck(call.request, getPrincipal(call), (result) =>
+    context.streamRegistrations.reportCheck(call.request, toStreamCaller(call), (result) =>
       finish(typeof result === 'number' ? { revision: result } : result),
     );
   };

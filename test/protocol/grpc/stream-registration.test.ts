@@ -5,11 +5,11 @@
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { connect as openSocket } from 'node:net';
-import { status } from '@grpc/grpc-js';
+import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { InstanceState, RegistrationStatus } from '../../../src/gen/index.js';
 import { codec, services } from '../../../src/rpc/service-definitions.js';
-import { Harness } from '../../support/protocols/grpc/harness.js';
+import { callOn, Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog, Sessions } = services;
 const DRAINING = 3;
@@ -144,6 +144,41 @@ test('a registration stream reports the instance that took over its id, and retu
     instance: { id: 'x', port: 1 },
   });
   registration.cancel();
+});
+
+test('a stream that is reopened with if_free waits for a successor at the same address and port', async () => {
+  const successor = registerStream('reopened', { id: 'x', weight: 2 });
+  await successor.next();
+  const { revision } = harness.member.service;
+  const registration = registerStream('reopened', { id: 'x', weight: 1, ifFree: true });
+  // The first attempt opens a session and registers.
+  await harness.advanceUntil(async () => harness.member.service.revision >= revision + 2);
+  expect(await listInstances('reopened')).toMatchObject([{ weight: 2 }]);
+  successor.cancel();
+  expect(await registration.next()).toMatchObject({ status: REGISTERED, instance: { weight: 1 } });
+  registration.cancel();
+});
+
+test('the updates of a replaced stream do not change its successor', async () => {
+  const instance = { service: 'twice', id: 'x' };
+  const registration = registerStream('twice', instance);
+  await registration.next();
+  const ownConnection = { 'grpc.use_local_subchannel_pool': 1 };
+  const other = new Client(harness.address, credentials.createInsecure(), ownConnection);
+  onTestFinished(() => other.close());
+  const { path, requestSerialize, responseDeserialize } = Catalog.RegisterStream;
+  const request = { ...instance, ...ENDPOINT, ...LONG_TIMEOUTS };
+  const call = other.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request);
+  const successor = new MessageQueue(call as never);
+  await Promise.all([successor.next(), registration.next()]);
+  const drain = { ...instance, state: DRAINING };
+  await expect(harness.call(Catalog.SetState, drain)).rejects.toMatchObject({
+    code: status.UNAVAILABLE,
+  });
+  expect(await listInstances('twice')).toMatchObject([{ state: InstanceState.UP }]);
+  await callOn(other, Catalog.SetState, drain);
+  registration.cancel();
+  successor.cancel();
 });
 
 test('a generated instance id that is in use gets a suffix, but an explicit one fails with ID_IN_USE', async () => {
