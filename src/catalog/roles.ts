@@ -47,6 +47,6 @@ export function withoutExcludedClaimants<T extends RoleFields>(
 }
 
 /** Returns whether an instance has the primary tag without being the primary. */
-function isExcludedClaimant({ annotations }: RoleFields): boolean {
-  return (annotations?.primary ?? 'current') !== 'current';
+function isExcludedClaimant({ annotations, tags }: RoleFields): boolean {
+  return (annotations?.primary ?? 'current') !== 'current' && hasPrimaryTag(tags);
 }

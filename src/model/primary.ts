@@ -20,7 +20,10 @@ const PRIMARY_PATTERN = /^primary$/i;
  * with the valueless tag `primary` that Consul clients such as Patroni set.
  */
 export function hasPrimaryTag(tags: Readonly<Record<string, string>>): boolean {
-  if (tags.role !== undefined) return PRIMARY_PATTERN.test(tags.role);
+  return tags.role === undefined ? hasValuelessPrimaryTag(tags) : PRIMARY_PATTERN.test(tags.role);
+}
+
+export function hasValuelessPrimaryTag(tags: Readonly<Record<string, string>>): boolean {
   for (const name in tags) if (tags[name] === '' && PRIMARY_PATTERN.test(name)) return true;
   return false;
 }

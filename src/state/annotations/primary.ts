@@ -3,7 +3,7 @@
  * `rollcall promote` has recorded an instance ID, only that instance has it. Otherwise it is the
  * claimant that last gained the tag, or else the longest-registered healthy one.
  *
- * Invariant: exactly the instances with the tag have the annotation `primary`, and at most one of
+ * Invariant: only instances with the tag have the annotation `primary`, and at most one of
  * them is `current`. Only the record outlives a registration.
  */
 import { decodeInstance, decodeSpec, isInstancePath } from '../../codec/instance.js';
@@ -13,7 +13,7 @@ import { hasNoResponse } from '../../model/health-check.js';
 import { NO_SESSION } from '../../model/id-types.js';
 import { type InstanceSpec, isHealthy } from '../../model/instance.js';
 import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
-import { hasPrimaryTag, type PrimaryStatus } from '../../model/primary.js';
+import { hasPrimaryTag, hasValuelessPrimaryTag, type PrimaryStatus } from '../../model/primary.js';
 import type { ApplyContext, PreviousVersion } from '../apply-context.js';
 import { toTreeNode } from '../node-listing.js';
 import { isInstance, iterateInstances, type NodeRecord } from '../node-table.js';
@@ -139,9 +139,17 @@ export function decideClaims(
   const recordedId = state.primaries.get(service);
   const primaryId = recordedId ?? claimants.sort(compareClaimants)[0]?.id;
   const otherStatus = recordedId === undefined ? 'standby' : 'superseded';
-  return new Map(
+  const statuses = new Map<NodeRecord, PrimaryStatus>(
     claimants.map(({ node, id }) => [node, id === primaryId ? 'current' : otherStatus]),
   );
+  if (recordedId === undefined) return statuses;
+  // Beside another role the valueless tag is no claim, but names under `.consul` select it.
+  for (const node of nodes) {
+    if (statuses.has(node) || !isInstance(node) || !mayHavePrimaryTag(node.data)) continue;
+    if (hasValuelessPrimaryTag(decodeSpec('', '', node.data)?.tags ?? {}))
+      statuses.set(node, 'superseded');
+  }
+  return statuses;
 }
 
 interface Claimant {

@@ -32,6 +32,7 @@ test.each<Case>([
   ['a replica gains the tag', (db) => db.update('b', PRIMARY), 'a standby, b current'],
   ['a replica gains the valueless tag', (db) => db.update('b', { tags: { Primary: '' } }), 'a standby, b current'],
   ['a replica has the valueless tag beside its role', (db) => db.update('b', { tags: { primary: '', role: 'replica' } }), 'a current'],
+  ['it is promoted, and a replica has the valueless tag', (db) => db.promote('a').update('b', { tags: { primary: '', role: 'replica' } }), 'a current, b superseded'],
   ['a replica that is DOWN gains the tag', (db) => db.update('b', DOWN), 'a standby, b current'],
   ['a replica replaces its registration with one that has the tag', (db) => db.registerAgain('b', PRIMARY), 'a standby, b current'],
   ['a replica restarts with the tag', (db) => db.start('b', PRIMARY), 'a current, b standby'],
