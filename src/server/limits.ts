@@ -57,6 +57,8 @@ export const UTILIZATION_WINDOW_MS = 500;
  * iterations, and a throttled container is paused for less than its CPU period of 100 ms.
  */
 export const OVERLOAD_LAG_MS = 50;
+/** Limits the time for which a burst of connections counts as queued to 100 session ticks, or 10 s. */
+export const PENDING_ARRIVALS_MAX = 100;
 /** Silence after which a follower's clients may be leaving it. The SDK waits 450 ms at least. */
 export const RESPONSIVE_SILENCE_MS_MAX = 300;
 /** For this long after a member has recovered, it may read heartbeats of clients that have left. */

@@ -2,7 +2,12 @@
  * Detects that clients wait for a member. A saturated event loop alone does not show that: a few
  * fast readers leave it no idle time, and yet every heartbeat is handled within milliseconds.
  */
-import { OVERLOAD_LAG_MS, SATURATED_UTILIZATION, UTILIZATION_WINDOW_MS } from './limits.js';
+import {
+  OVERLOAD_LAG_MS,
+  PENDING_ARRIVALS_MAX,
+  SATURATED_UTILIZATION,
+  UTILIZATION_WINDOW_MS,
+} from './limits.js';
 
 export interface OverloadDetectorDeps {
   /** Returns the total time for which the process had nothing to do. Omitted if it is unknown. */
@@ -27,6 +32,8 @@ export class OverloadDetector {
   #isSaturated = false;
   #isDelayingClients = false;
   #hasBacklog = false;
+  /** A leaky bucket of new connections and handshakes, which loses one per tick. */
+  #pendingArrivals = 0;
 
   constructor(deps: OverloadDetectorDeps) {
     this.#deps = deps;
@@ -62,8 +69,10 @@ export class OverloadDetector {
     const utilization = 1 - (idleMs - window.idleMs) / (nowMs - window.atMs);
     this.#isSaturated = utilization >= SATURATED_UTILIZATION;
     // Node.js cannot read the length of an accept queue. One that is not empty yields a connection
-    // in every event-loop iteration, and therefore at least one per tick.
-    const mayHaveQueue = arrivals - window.arrivals >= window.ticks;
-    this.#isDelayingClients = window.isLate || !isConfirmed || mayHaveQueue;
+    // in every event-loop iteration, and therefore at least one per tick. The surplus is carried
+    // over, because accepted connections still wait for their TLS and HTTP/2 handshakes.
+    const surplus = this.#pendingArrivals + arrivals - window.arrivals - window.ticks;
+    this.#pendingArrivals = Math.min(Math.max(0, surplus), PENDING_ARRIVALS_MAX);
+    this.#isDelayingClients = window.isLate || !isConfirmed || surplus >= 0;
   }
 }

@@ -27,3 +27,23 @@ test.each([
   }
   expect(detector.isOverloaded).toBe(expected);
 });
+
+test.each([
+  [32, 3_000],
+  [2_000, 10_500],
+])(
+  'a busy member that has accepted %i connections at once is overloaded for %i ms',
+  (burst, ms) => {
+    let ticks = 0;
+    const detector = new OverloadDetector({
+      idleMs: () => 0,
+      acceptedConnections: () => (ticks > 0 ? burst : 0),
+    });
+    let overloadedMs = 0;
+    for (; ticks <= 300; ticks++) {
+      detector.tick(100 * ticks, { handshakes: { length: 0, arrivals: 0 }, isConfirmed: true });
+      if (detector.isOverloaded) overloadedMs += 100;
+    }
+    expect(overloadedMs).toBe(ms);
+  },
+);
