@@ -115,7 +115,8 @@ export function selectCoveredServices(
   present: readonly string[],
   covered: readonly string[] = [],
 ): string[] | undefined {
-  if (present.every((service) => service === HOSTS_SERVICE)) return undefined;
+  if (covered.length === 0 && present.every((service) => service === HOSTS_SERVICE))
+    return undefined;
   const added = [...new Set(present)].filter((service) => !coversService(covered, service));
   return [...covered, ...added].sort();
 }
