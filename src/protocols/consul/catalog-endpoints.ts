@@ -93,6 +93,7 @@ async function readService(
     if (wait === undefined) return await catalogCache.read(name, principal);
     return await request.longPoll(async (signal) => {
       const dueMs = time.nowMs() + wait.waitMs;
+      let intervalMs: number = NAME_RECHECK_MS.initial;
       // The first call does not wait. Unlike `read`, it does not count as a poll.
       for (let waitMs = 0; ; ) {
         const state = await catalogCache.waitForChange(name, principal, {
@@ -106,7 +107,8 @@ async function readService(
         // The first instance may have registered under another spelling.
         const currentName = await resolveName();
         if (currentName !== name) return catalogCache.read(currentName, principal);
-        waitMs = Math.min(waitMs, NAME_RECHECK_MS);
+        waitMs = Math.min(waitMs, intervalMs);
+        intervalMs = Math.min(2 * intervalMs, NAME_RECHECK_MS.max);
       }
     });
   } catch (error) {

@@ -44,7 +44,7 @@ export const CONSUL_FORWARDED_BYTES_MAX = 15 * 1024 * 1024;
 /** Maximum number of member lists that are cached for one catalog. Each endpoint uses one of two. */
 export const CONSUL_CACHED_POOLS_MAX = 4;
 /**
- * Interval at which a blocking query for a service without instances resolves its name again. On an
- * agent, all such queries share one request for the list of services.
+ * Interval at which a blocking query for a service without instances resolves its name again. It
+ * doubles, because an agent requests the list of all services each time.
  */
-export const NAME_RECHECK_MS = 3_000;
+export const NAME_RECHECK_MS = { initial: 3_000, max: 30_000 } as const;

@@ -38,6 +38,18 @@ test.each([
   },
 );
 
+test('a blocking query for an empty service resolves its name with exponential backoff', async () => {
+  const { agent, register } = await setUp();
+  const url = `http://${agent.consul}/v1/health/service/empty`;
+  const index = (await fetch(url)).headers.get('x-consul-index');
+  using spy = vi.spyOn(AgentCatalog.prototype, 'waitForChange');
+  const response = fetch(`${url}?index=${index}&wait=10m`);
+  await vi.waitFor(() => expect(spy.mock.calls.length).toBeGreaterThan(2), POLL);
+  await register('empty');
+  await (await response).json();
+  expect(spy.mock.calls.slice(1, 3).map(([, , { waitMs }]) => waitMs)).toEqual([3_000, 6_000]);
+});
+
 test('the proxy reaches a service with capitals in its name, also after its spelling changes', async () => {
   const { agent, register } = await setUp();
   const port = Number(agent.proxy.split(':')[1]);
