@@ -375,14 +375,15 @@ export class ConnectionTicker {
   }
 
   /**
-   * Returns whether confirmations still arrive, but late because the leader is saturated. They are
+   * Returns whether confirmations still arrive, but late because the leader is busy. They are
    * then late on every member, and clients that look for a better one would overload the others too.
    */
   #isLeaderBusy(members: readonly MemberView[], nowMs: number): boolean {
     const { reports, isUnhealthy } = this.#deps;
     if (isUnhealthy() || reports.confirmationAgeMs(nowMs) > TOUCH_AGE_MS_MAX) return false;
     return members.some(
-      ({ reachable, status }) => reachable && status.role === 'leader' && status.isSaturated,
+      ({ reachable, status }) =>
+        reachable && status.role === 'leader' && (status.isSaturated || status.isOverloaded),
     );
   }
 
@@ -416,8 +417,8 @@ export class ConnectionTicker {
     for (const connection of this.#deps.connections) {
       if (this.#movesDue < 1) return;
       // Skip clients that have not been sent the member addresses, such as those without a role.
-      if (connection.members === undefined || connection.wasAskedToMove) continue;
-      connection.wasAskedToMove = true;
+      if (connection.members === undefined || connection.askedToMoveAtMs !== undefined) continue;
+      connection.askedToMoveAtMs = nowMs;
       connection.push({ type: 'moveTo', address: plan.address });
       this.#movesDue--;
     }
