@@ -62,7 +62,7 @@ export function describeVersionSummary(
   { idle, requiresRollout, unapproved }: VersionSummary,
 ): string {
   const advice = requiresRollout
-    ? 'stop them, or start their rollout'
+    ? `stop them, or ${unapproved === '' ? 'start their rollout' : 'approve their version instead'}`
     : 'stop them unless they await a rollout, because they receive traffic once the other version is gone';
   return [
     unapproved !== '' &&

@@ -129,6 +129,10 @@ test('`status` and `rollout start` give the command that approves a hotfix', asy
   await rollcall('drain web/a --force --reason broken');
   expect(await rollcall('status')).toContain(`\`rollcall ${approval}\``);
   await expect(rollcall(START)).rejects.toMatchObject({ hint: expect.stringContaining(approval) });
+  await register('c', 9);
+  await expect(rollcall(START.replace('=8', '=9'))).rejects.toMatchObject({
+    hint: expect.stringMatching(/require-rollout version=8.*require-rollout version=9/),
+  });
   await rollcall(approval);
   await rollcall('undrain web/a');
   expect(await listServing()).toEqual(['b']);

@@ -135,7 +135,7 @@ function createInitialSplit(
   { version, steps, isForced }: RolloutPlan,
 ): Split {
   const { settings } = snapshot;
-  checkApproved(snapshot);
+  checkApproved(snapshot, version);
   const previous = parseFinishedSplit(settings) ? undefined : parseSplit(settings);
   const split = setVersionWeight(version, steps[0]!, isForced)(snapshot, previous)!;
   checkVersionIsUp(snapshot, split);
@@ -152,13 +152,15 @@ function createInitialSplit(
 }
 
 /** Throws while an unapproved version serves, because a rollback would have no version to return to. */
-function checkApproved({ service, instances, settings }: ServiceSnapshot): void {
+function checkApproved({ service, instances, settings }: ServiceSnapshot, requested: string): void {
   const { unapproved } = route(instances, parseVersionPolicy(settings));
   if (unapproved === undefined) return;
   const version = formatVersionTag(unapproved);
   throw new Failure(
     `cannot start a rollout: ${service} has no available instance of its approved version, and ${version} serves all users`,
-    `approve it with \`${formatApproval(service, version)}\``,
+    version === requested
+      ? `approve it with \`${formatApproval(service, version)}\``
+      : `to roll out in steps, first run \`${formatApproval(service, version)}\`; to give ${requested} all traffic at once, run \`${formatApproval(service, requested)}\``,
   );
 }
 
