@@ -160,8 +160,8 @@ test('a copy with protocol data requires the operate permission', async () => {
 
 test('a service without a port is copied, and a node check only as the state of its instances', async () => {
   const [source, target] = [await startMember(), await startMember()];
-  await source.consul.send('PUT', '/v1/agent/check/register', '{"Name":"disk","TTL":"1h"}');
   await source.consul.send('PUT', '/v1/agent/service/register', '{"ID":"a","Name":"web"}');
+  await source.consul.send('PUT', '/v1/agent/check/register', '{"Name":"disk","TTL":"1h"}');
   const stop = startMirror(target.client, new ClusterSource([source.address]));
   expect(await waitForCopy(target.client, 'old-a@127.0.0.1')).toMatchObject({
     port: 0,
