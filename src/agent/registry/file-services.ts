@@ -108,7 +108,7 @@ export class FileServices {
         else void instanceFiles.tryWrite(key, undefined);
       }
       this.#stored = undefined;
-      sessions.prune();
+      void sessions.prune(() => table.entries.map(({ registration }) => registration));
     }
     await instanceFiles.flush();
   }

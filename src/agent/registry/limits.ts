@@ -14,6 +14,8 @@ export const RECENT_TOKENS_MAX = 1_024;
 
 /** How long a reload waits for the cluster. It must also finish while the cluster is down. */
 export const RELOAD_CONFIRM_MS = 5_000;
+/** How long pruning waits for registrations. Meanwhile, old instances stay listed without checks. */
+export const PRUNE_WAIT_MS = 15_000;
 
 /** How often a passing path check reads its service's settings. A failing one always does. */
 export const SETTING_REFRESH_MS = 60_000;

@@ -9,10 +9,12 @@ import { sleep } from '../../lib/time/timeout.js';
 import { type AgentReport, EMPTY_REPORT } from '../../model/agent-problems.js';
 import { isRejection, toRollcallError } from '../../model/registration-errors.js';
 import { formatAgentLabel } from '../../model/session.js';
+import { PRUNE_WAIT_MS } from './limits.js';
 import type { RegistryContext } from './registry-deps.js';
 import type { StateFiles } from './state-files.js';
 
 const PRUNE_BACKOFF: Backoff = { baseMs: 200, maxMs: 5_000 };
+const PRUNE_POLL_MS = 100;
 
 /** A registration that may still wait for its predecessor. Undefined if it could not be made. */
 export type PendingRegistration = Promise<Registration | undefined>;
@@ -191,7 +193,16 @@ export class Sessions {
     return session;
   }
 
-  prune(): void {
+  /**
+   * Prunes once no registration is pending, because one with a new token takes over its instance
+   * from another session. The time limit does not run while the cluster is unreachable.
+   */
+  async prune(listRegistrations: () => (Registration | undefined)[]): Promise<void> {
+    for (let waitedMs = 0; waitedMs < PRUNE_WAIT_MS && !this.#isStopped; ) {
+      if (listRegistrations().every((current) => current && !isPending(current))) break;
+      if (this.get(undefined).connectionFault !== 'unreachable') waitedMs += PRUNE_POLL_MS;
+      await sleep(this.#context.time, PRUNE_POLL_MS);
+    }
     for (const [token, session] of this.#sessions)
       void session.prune().then(() => this.closeIfUnused(token));
   }

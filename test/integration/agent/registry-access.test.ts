@@ -159,6 +159,48 @@ test.each(['file', 'api'])(
   },
 );
 
+/** Starts and stops an agent that registers a primary, and returns its file with a new token. */
+async function stopAndRotate(service: string) {
+  const rotate = async () => ({
+    ...fileService(service, [], { tags: { role: 'primary' } }),
+    token: await admin.admin.access.createToken(service, { service, overlapMs: HOUR_MS }),
+  });
+  const agent = await startAgent([await rotate()]);
+  await poll(() => agent.countSynced()).toBe(1);
+  await agent.registry.close();
+  return { agent, file: await rotate() };
+}
+
+test('a primary stays listed, and keeps its role, when its token is rotated across a restart', async () => {
+  const { agent, file } = await stopAndRotate('pg');
+  const { createRevision } = (await read('pg'))[0]!;
+  await admin.register('pg', { address: '10.0.0.2', port: 80, tags: file.spec.tags }, { id: 'b' });
+  await agent.start([file], SETTINGS);
+  await poll(() => agent.countSynced()).toBe(1);
+  await poll(() => listSessionFiles(agent)).toHaveLength(2);
+  expect((await read('pg'))[0]).toMatchObject({
+    createRevision,
+    annotations: { primary: 'current' },
+  });
+});
+
+test("the previous token's instance is pruned after a restart if the new token is refused", async () => {
+  const { agent, file } = await stopAndRotate('refused');
+  await agent.start([{ ...file, token: 'wrong' }], SETTINGS);
+  await poll(() => read('refused')).toEqual([]);
+});
+
+test('a registration that gets no response delays pruning for a limited time', async () => {
+  const { agent, file } = await stopAndRotate('slow');
+  agent.endpointsByToken.set(file.token, ['127.0.0.1:1']);
+  await agent.start([file, fileService('fast')], SETTINGS);
+  await poll(() => agent.countSynced()).toBe(1);
+  await agent.time.advance(5_000);
+  expect(await read('slow')).toHaveLength(1);
+  await agent.time.advance(20_000);
+  await poll(() => read('slow')).toEqual([]);
+});
+
 test('a token that was rotated without an overlap registers its instance again at once', async () => {
   const agent = await startAgent();
   await agent.instances.register(apiService('feed'), agent.caller(await createToken('feed')));

@@ -51,6 +51,8 @@ export class TestRegistry {
   readonly time = new FastForwardClock();
   /** The warnings and errors of all runs. */
   readonly logs: Record<string, unknown>[] = [];
+  /** Replaces the cluster's endpoints for the clients of a token. */
+  readonly endpointsByToken = new Map<string | undefined, readonly string[]>();
   metrics = new MetricsRegistry();
   registry!: Registry;
   context!: AgentContext;
@@ -104,7 +106,8 @@ export class TestRegistry {
     const log = (fields: object, message: string) => void this.logs.push({ ...fields, message });
     const open = (options: ClientOptions) => {
       const token = options.token ?? this.#clientOptions.token;
-      return connect(this.#endpoints, { ...this.#clientOptions, ...options, token });
+      const endpoints = this.endpointsByToken.get(token) ?? this.#endpoints;
+      return connect(endpoints, { ...this.#clientOptions, ...options, token });
     };
     this.metrics = new MetricsRegistry();
     return {
