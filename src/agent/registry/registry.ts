@@ -110,7 +110,7 @@ async function loadAgentId(
   { random }: RegistryContext,
   files: StateFiles<string>,
 ): Promise<string> {
-  const [stored] = await files.load();
+  const [stored] = await files.load({ allowsAnyHost: true, failsIfUnreadable: true });
   if (stored !== undefined) return stored;
   const id = Array.from({ length: 32 }, () => random.below(16).toString(16)).join('');
   await files.tryWrite('id', id);

@@ -38,16 +38,22 @@ export class StateFiles<Value> {
   }
 
   /** Creates the directory and reads all files. A file that cannot be used is renamed. */
-  async load(): Promise<Value[]> {
+  async load({ allowsAnyHost = false, failsIfUnreadable = false } = {}): Promise<Value[]> {
     const { files } = this.#context;
     const values: Value[] = [];
     for (const name of await this.#list()) {
       const path = join(this.#directory, name);
       if (name.includes('.unfinished-')) await files.remove(path);
       if (!name.endsWith('.state')) continue;
+      let content: string | undefined;
       try {
-        values.push(this.#parse(await files.read(path)));
+        content = await files.read(path);
+        values.push(this.#parse(content, allowsAnyHost));
       } catch (error) {
+        if (content === undefined && failsIfUnreadable) {
+          const text = `cannot read ${path}: ${(error as Error).message}; check the disk and the permissions`;
+          throw new RollcallError('UNAVAILABLE', text, { cause: error });
+        }
         this.#context.logger.error(
           { event: 'agent.state_damaged', file: path },
           `ignoring the state file ${path}: ${(error as Error).message}; what it held must be registered or set again`,
@@ -101,13 +107,14 @@ export class StateFiles<Value> {
     }
   }
 
-  #parse(text: string): Value {
+  #parse(text: string, allowsAnyHost: boolean): Value {
     const [checksum, json = ''] = text.split('\n');
     if (checksum !== hash(json)) throw new Error('its checksum does not match');
     const { version, host, value } = JSON.parse(json) as Envelope<Value>;
     if (version !== FORMAT_VERSION)
       throw new Error(`it has format ${version}, and this version reads ${FORMAT_VERSION}`);
-    if (host !== this.#context.settings.host) throw new Error(`it belongs to the host ${host}`);
+    if (!allowsAnyHost && host !== this.#context.settings.host)
+      throw new Error(`it belongs to the host ${host}`);
     return value;
   }
 

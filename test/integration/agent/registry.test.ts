@@ -1,6 +1,6 @@
 /** Tests the agent's registry against an in-process cluster without access control. */
 import { once } from 'node:events';
-import { cp, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -488,6 +488,36 @@ describe('state files', () => {
     await agent.start([], { host: 'clone' });
     expect(await agent.list()).toEqual([]);
     expect(agent.logs[0]).toMatchObject({ message: mentioning('host1') });
+  });
+
+  test('the agent ID outlasts a start under another host name', async () => {
+    const startAndLeave = async (host: string) => {
+      await agent.start([], { host });
+      await poll(() => client.admin.host(host)).toMatchObject({ agents: [{ isUp: true }] });
+      await agent.registry.leave();
+    };
+    await startAndLeave('host1');
+    const path = (await listStateFiles('id'))[0]!;
+    const stored = await readFile(path, 'utf8');
+    await startAndLeave('other');
+    await startAndLeave('host1');
+    expect(await readFile(path, 'utf8')).toBe(stored);
+    expect(getEvents()).toEqual([]);
+  });
+
+  test('an unreadable ID file fails the start and is kept, and a damaged one is replaced', async () => {
+    await agent.start();
+    await agent.registry.close();
+    const path = (await listStateFiles('id'))[0]!;
+    // Unlike missing permissions, a symbolic link loop also fails for root.
+    await rm(path);
+    await symlink(path, path);
+    await expect(agent.start()).rejects.toEqual(errorWith('UNAVAILABLE', path));
+    expect(await listStateFiles('id')).toEqual([path]);
+    await rm(path);
+    await writeFile(path, '');
+    await agent.start();
+    expect(getEvents()).toEqual(['agent.state_damaged']);
   });
 
   test('a check result that could not be stored is stored later, without a stop', async () => {
