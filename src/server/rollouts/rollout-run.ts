@@ -37,6 +37,8 @@ export class RolloutRun {
     this.#rollout = rollout;
     this.#stepSinceMs = nowMs - (inheritedMs ?? 0);
     this.#stageSinceMs = rollout.split.round ? nowMs : this.#stepSinceMs;
+    // A failure that the first observation finds has the same deadline as the step.
+    this.#unhealthySinceMs = nowMs;
     this.#completeAtMs = nowMs + (inheritedMs === undefined ? 0 : ALL_REPORTED_MS);
   }
 
