@@ -235,7 +235,7 @@ function findUnreportedClaim({ truth }: System, reports: Reports): string | unde
 function findUnreportedDrain({ truth }: System, reports: Reports): string | undefined {
   const server = truth.servers.find(
     (it) =>
-      it.host.predecessor !== undefined &&
+      [it, it.host].every((own) => truth.drains.getState(own) === 'undrained') &&
       isListed(truth, it) &&
       truth.drains.getServerState(it) === 'drained' &&
       !reports.registeredIntoDrain.includes(getCatalogName(it)),
