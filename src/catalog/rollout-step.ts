@@ -18,7 +18,9 @@ import {
   countTimed,
   FAILURE_RATIO_MAX,
   failsMore,
+  failureDeviance,
   RESPONSES_MIN,
+  SIGNIFICANT_DEVIANCE,
   sumReports,
   updateBaseline,
 } from './rollout-baseline.js';
@@ -104,7 +106,8 @@ function decideFailure(step: Step): StepDecision | undefined {
       ? verification.failure
       : step.hasStayedUnhealthy && `${describeUnhealthy(step)} at the progress deadline`;
   const wasHeld = wait?.cause === 'no_fallback';
-  if (!directFailure && !wasHeld && evaluation.verdict !== 'failing') return undefined;
+  const hasFailed = evaluation.verdict === 'failing' && !mayShareFailure(step);
+  if (!directFailure && !wasHeld && !hasFailed) return undefined;
   // At 0 %, a rollback moves no traffic.
   if (!step.hasRollbackTarget && split.weight > 0) {
     const failure = directFailure || `the new version ${describeRegressions(evaluation.worse)}`;
@@ -115,6 +118,24 @@ function decideFailure(step: Step): StepDecision | undefined {
   // Calls that fail while the old version has none may have a cause that harms both versions.
   if (wasHeld || (split.weight === 100 && !hasSteppedBack)) return compareAgain(step);
   return { action: 'rollBack', reason: describeRollback(step) };
+}
+
+/**
+ * In a repeated step, the baseline predates a failure of both versions that may continue. Failed
+ * calls then count only if they also stand out against the old version's calls in this step.
+ */
+function mayShareFailure(step: Step): boolean {
+  const { rollout, evaluation, totals } = step;
+  if (rollout.wait?.cause !== 'shared_failure') return false;
+  if (evaluation.worse.some((metric) => metric !== 'failures')) return false;
+  return (
+    !hasCurrentReference(step) || failureDeviance(totals.new, totals.old) < SIGNIFICANT_DEVIANCE
+  );
+}
+
+/** Returns whether the old version has had enough calls in this step to replace the baseline. */
+function hasCurrentReference({ totals, rollout }: Step): boolean {
+  return totals.old.requests >= Math.min(RESPONSES_MIN, rollout.baseline.shared.requests);
 }
 
 /** Discards the step's call results, and gives the old version a share if it has none. */
@@ -262,11 +283,11 @@ function describeRegressions(worse: readonly Metric[]): string {
   return worse.map((metric) => REGRESSION_TEXTS[metric]).join(' and ');
 }
 
-function describeRollback({ rollout: { baseline }, evaluation, totals }: Step): string {
-  const oldVersionText =
-    totals.old.requests >= Math.min(RESPONSES_MIN, baseline.shared.requests)
-      ? `old version: ${describeResults(totals.old)}`
-      : `old version before this step: ${describeResults(baseline.shared)}`;
+function describeRollback(step: Step): string {
+  const { rollout, evaluation, totals } = step;
+  const oldVersionText = hasCurrentReference(step)
+    ? `old version: ${describeResults(totals.old)}`
+    : `old version before this step: ${describeResults(rollout.baseline.shared)}`;
   return `it ${describeRegressions(evaluation.worse)}: ${describeResults(totals.new)}; ${oldVersionText}`;
 }
 
