@@ -80,8 +80,6 @@ export const HANDSHAKE_RETRY_AFTER_MS = 2_000;
 // ---- Rebalancing of clients ----
 /** Interval at which a member asks clients to move. The peers report their counts in between. */
 export const REBALANCE_INTERVAL_MS = 1_000;
-/** For this long after a request to move, the close of a connection starts no grace period. */
-export const REBALANCE_MOVE_MS_MAX = 10_000;
 /**
  * Share of its session streams that a member moves per interval. A move costs many heartbeats, so it
  * hurries only if it is saturated, as when it has collected all clients during a quorum loss.

@@ -417,8 +417,8 @@ export class ConnectionTicker {
     for (const connection of this.#deps.connections) {
       if (this.#movesDue < 1) return;
       // Skip clients that have not been sent the member addresses, such as those without a role.
-      if (connection.members === undefined || connection.askedToMoveAtMs !== undefined) continue;
-      connection.askedToMoveAtMs = nowMs;
+      if (connection.members === undefined || connection.wasAskedToMove) continue;
+      connection.wasAskedToMove = true;
       connection.push({ type: 'moveTo', address: plan.address });
       this.#movesDue--;
     }

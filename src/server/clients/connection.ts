@@ -100,8 +100,8 @@ export class ClientConnection implements Attachment, Subscriber {
   bookmarkDueMs = 0;
   /** The number of the client's last heartbeat, until it is acknowledged. */
   pendingTouch: number | undefined;
-  /** When the client was asked to move to another member, if it was. */
-  askedToMoveAtMs: number | undefined;
+  /** True once the client has been asked to move to another member. */
+  wasAskedToMove = false;
   /** True while a client that authenticates after connecting has no role that could be revoked. */
   awaitsRole = false;
   readonly binding: SessionBinding;

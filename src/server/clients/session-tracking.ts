@@ -16,7 +16,6 @@ import {
 import type { SessionChange, State } from '../../state/state-machine.js';
 import {
   CONFIRMATION_AGE_MS_MAX,
-  REBALANCE_MOVE_MS_MAX,
   SESSION_REPORT_ATTACHMENTS_MAX,
   TOUCH_AGE_MS_MAX,
 } from '../limits.js';
@@ -65,10 +64,7 @@ export class SessionTracker {
   closed(connection: ClientConnection): void {
     this.#removeConnection(connection);
     const { session, epoch } = connection.binding;
-    // A client that follows a request to move has not crashed, and may wait at the other member.
-    const sinceRequestMs = this.#deps.clock.nowMs() - (connection.askedToMoveAtMs ?? -Infinity);
-    if (connection.wasPeerClosed && sinceRequestMs > REBALANCE_MOVE_MS_MAX)
-      this.#reportClosed(session, epoch);
+    if (connection.wasPeerClosed) this.#reportClosed(session, epoch);
   }
 
   /** Called when a request of the session was applied, whether or not it succeeded. */

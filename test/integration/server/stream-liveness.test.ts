@@ -82,31 +82,3 @@ it.each([
   trio.advance(3_255);
   expect(clients.filter((client) => count(client, 'moveTo') === 1)).toHaveLength(moves);
 });
-
-it.each([
-  [0, []],
-  [10_500, ['grace']],
-])(
-  'a stream that closes %i ms after a request to move ends its session by %j',
-  (afterMs, causes) => {
-    const trio = new ThreeMemberCluster();
-    const [client] = Array.from({ length: 200 }, () => openStream(trio.leader)) as [TestClient];
-    const request = {
-      type: 'openSession',
-      id: 1,
-      timeoutMs: 0,
-      graceMs: 1_000,
-      label: '',
-    } as const;
-    client.submit({
-      ...request,
-      secretHash: new Uint8Array(32).fill(1),
-      requestedTimeoutMs: 30_000,
-    });
-    trio.advance(4_500 + afterMs);
-    expect(count(client, 'moveTo')).toBe(1);
-    client.attachment.close('peerClosed');
-    trio.advance(3_000);
-    expect(trio.sessionEndCauses.slice(0, 1)).toEqual(causes);
-  },
-);
