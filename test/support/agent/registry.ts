@@ -52,7 +52,7 @@ export class TestRegistry {
   /** The warnings and errors of all runs. */
   readonly logs: Record<string, unknown>[] = [];
   /** Replaces the cluster's endpoints for the clients of a token. */
-  readonly endpointsByToken = new Map<string | undefined, readonly string[]>();
+  readonly endpointsByToken = new Map<ClientOptions['token'], readonly string[]>();
   metrics = new MetricsRegistry();
   registry!: Registry;
   context!: AgentContext;
