@@ -7,6 +7,7 @@ import {
   checkObservation,
   describeCaller,
   isCallerBound,
+  isCandidate,
   isListed,
   matchesTags,
   type Observation,
@@ -178,6 +179,10 @@ function findMissingCopy({
 function findRemoteCanary({ link: { remote }, caller, targets }: RemoteCall): string | undefined {
   const target = targets.find((it) => hasSmallerShare(remote, it) && isListed(remote, it));
   if (target === undefined || listExported(remote, caller.service).length === 0) return undefined;
+  // A split applies only while its old version is available.
+  const { oldVersions } = remote.getVersions(target.service).progress.split!;
+  const old = target.service.servers.filter(({ version }) => oldVersions.includes(version));
+  if (!old.some((it) => isListed(remote, it) && isCandidate(remote, it))) return undefined;
   return `calls ${getName(target)}, whose version has the smaller share in ${remote.region}`;
 }
 
