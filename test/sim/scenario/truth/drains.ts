@@ -72,7 +72,7 @@ export class Drains {
     return state === 'drained' && host.successor?.agentName !== undefined ? 'unknown' : state;
   }
 
-  /** A drain is in force for a new machine only if that cannot be told from a reboot. */
+  /** A new machine inherits a drain only if it is indistinguishable from a rebooted one. */
   #getInheritedState({ host, service, kind }: Server): DrainState {
     const { predecessor, agentName, launchedAtMs = 0 } = host;
     if (predecessor === undefined) return 'undrained';
