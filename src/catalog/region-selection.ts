@@ -4,6 +4,7 @@
  */
 import type { FailoverPolicy } from '../codec/balancing-fields.js';
 import { groupBy } from '../lib/collections/group-by.js';
+import { getCondition } from '../model/instance-status.js';
 import type { VersionPolicy } from '../model/split.js';
 import { countInstances, type Routable, route } from './routing.js';
 
@@ -40,7 +41,8 @@ export function selectRegion(
   const { regions, local, minimum, versions } = policy;
   const byRegion = groupBy(instances, ({ region }) => region ?? local);
   // Otherwise a restore would fail every service over until its servers have registered again.
-  const counts = (instance: Routable) => !instance.suspect || instance.restored;
+  const counts = (instance: Routable) =>
+    getCondition(instance) === 'healthy' || instance.reasons?.[0] === 'restored';
   const capacities = (regions.includes(local) ? regions : [local, ...regions]).map((region) => {
     const { endpoints, unapproved } = route(byRegion.get(region) ?? [], versions);
     return {

@@ -4,11 +4,12 @@
  * format its result. Pure.
  *
  * The input is the instance list at one revision, with operator drains applied. It includes a
- * timed-out instance only while the leader has decided to keep serving it (`suspect-selection.ts`).
+ * timed-out instance only while the leader has decided to keep serving it (`fallback.ts`).
  */
 
 import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
 import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
+import { hasReason, type StatusReason } from '../model/instance-status.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
@@ -43,7 +44,7 @@ export interface Routable
     | 'weight'
     | 'tags'
     | 'suspect'
-    | 'restored'
+    | 'reasons'
     | 'region'
     | 'annotations'
     | 'createRevision'
@@ -102,6 +103,50 @@ export function route<T extends Routable>(
   return { ...selection, sides: { old: sides.get('old')!, new: sides.get('new')! } };
 }
 
+/** Why an instance receives no traffic although its status would allow it. */
+export type RouteReason = 'standby_region' | 'restored_not_needed' | 'idle_version' | 'zero_weight';
+
+export type TrafficReason = StatusReason | RouteReason;
+
+export interface TrafficExplanation {
+  readonly receivesTraffic: boolean;
+  /**
+   * Without traffic: all causes, the decisive one first. With traffic: the status reasons in spite
+   * of which the instance is served.
+   */
+  readonly reasons: readonly TrafficReason[];
+}
+
+/**
+ * Explains the result of `route` for the same arguments. The returned function accepts any instance
+ * of the service, including a suspect that is not served and a copy from a region that is not selected.
+ */
+export function explainRoute(
+  instances: readonly Routable[],
+  versions?: VersionPolicy,
+): (instance: Routable) => TrafficExplanation {
+  const { endpoints, isIdle } = route(instances, versions);
+  const toIds = (list: readonly Routable[]) => new Set(list.map(({ id }) => id));
+  const [selected, available] = [toIds(endpoints), toIds(availableInstances(instances))];
+  const routable = toIds(instances.filter(isRoutable));
+  const hasWeightedEndpoint = endpoints.some(hasWeight);
+  return (instance) => {
+    const { id, region, reasons: own = [] } = instance;
+    if (selected.has(id)) return { receivesTraffic: true, reasons: own };
+    const isUnselectedCopy = region !== undefined && isRoutable(instance) && !routable.has(id);
+    const others: RouteReason[] = [];
+    if (isStandby(instance) || isUnselectedCopy) others.push('standby_region');
+    else if (routable.has(id) && !available.has(id)) others.push('restored_not_needed');
+    if (available.size > 0 && isIdle(instance)) others.push('idle_version');
+    if (hasWeightedEndpoint && !hasWeight(instance)) others.push('zero_weight');
+    const isEligible = routable.has(id) || isUnselectedCopy;
+    return {
+      receivesTraffic: false,
+      reasons: isEligible ? [...others, ...own] : [...own, ...others],
+    };
+  };
+}
+
 /**
  * Returns whether `route` can select the instance under some filter. A client keeps connections and
  * health records for such instances.
@@ -136,14 +181,14 @@ export function alwaysReceivesTraffic(instance: Routable, versions?: VersionPoli
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
   if (instances.every((instance) => isCapacity(instance) && !isStandby(instance))) return instances;
   const upInstances = instances.filter((instance) => isRoutable(instance) && !isStandby(instance));
-  const nonRestoredInstances = upInstances.filter(({ restored }) => restored !== true);
+  const nonRestoredInstances = upInstances.filter((instance) => !hasReason(instance, 'restored'));
   return countInstances(nonRestoredInstances) * PERCENT >=
     RESTORED_UNTIL_PERCENT * countInstances(upInstances)
     ? nonRestoredInstances
     : upInstances;
 }
 
-export function countInstances(instances: readonly Routable[]): number {
+export function countInstances(instances: readonly Pick<Routable, 'multiplicity'>[]): number {
   return instances.reduce((sum, { multiplicity = 1 }) => sum + multiplicity, 0);
 }
 
@@ -234,7 +279,10 @@ export function effectiveInstances<T extends Routable>(
  */
 export function needsRouting(instance: Routable): boolean {
   return (
-    instance.weight === 0 || instance.restored === true || !hasPort(instance) || isStandby(instance)
+    instance.weight === 0 ||
+    hasReason(instance, 'restored') ||
+    !hasPort(instance) ||
+    isStandby(instance)
   );
 }
 

@@ -1,6 +1,6 @@
 /** Derives from the replicated state when an instance entered its current state. */
-import { deriveState } from '../codec/instance.js';
 import type { Instance } from '../model/instance.js';
+import { hasReason } from '../model/instance-status.js';
 
 /**
  * Returns the time in Unix milliseconds, given the time of the last write to the instance's node.
@@ -9,10 +9,13 @@ import type { Instance } from '../model/instance.js';
  * write or change of a check is the best estimate. The state may have begun at another time.
  */
 export function getStateSince(instance: Instance, modifyTime: number): number {
-  const { state, checks = [], maintenance = [], annotations = {} } = instance;
+  const { state, checks = [] } = instance;
   const failingSince = getFailingSince(instance);
   if (failingSince !== undefined) return failingSince;
-  if (state === 'DOWN' && deriveState('UP', { checks, maintenance, annotations }) === 'DOWN')
+  if (
+    state === 'DOWN' &&
+    (hasReason(instance, 'maintenance') || hasReason(instance, 'host_check_failed'))
+  )
     return 0;
   return Math.max(modifyTime, ...checks.map(({ since }) => since));
 }

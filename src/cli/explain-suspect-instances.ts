@@ -3,8 +3,12 @@
  * receive traffic, using the same rule as the leader. All functions are pure.
  */
 
+import {
+  type FallbackPolicy,
+  listServedSuspects,
+  parseFallbackPolicy,
+} from '../catalog/fallback.js';
 import { isCapacity } from '../catalog/routing.js';
-import { type SuspectPolicy, selectSuspects } from '../catalog/suspect-selection.js';
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
@@ -19,7 +23,7 @@ import type { ServiceSnapshot } from './service-settings.js';
  */
 export function getInstancesUnderPolicy(
   snapshot: ServiceSnapshot,
-  policy: SuspectPolicy,
+  policy: FallbackPolicy,
 ): readonly Instance[] {
   const ids = new Set(snapshot.suspects.map(({ instance }) => instance.id));
   const nonSuspects = snapshot.instances.filter(({ id }) => !ids.has(id));
@@ -28,7 +32,7 @@ export function getInstancesUnderPolicy(
     source,
     timedOutAt,
   }));
-  return [...nonSuspects, ...selectSuspects(nonSuspects, suspects, policy)];
+  return [...nonSuspects, ...listServedSuspects(nonSuspects, suspects, policy)];
 }
 
 /**
@@ -57,8 +61,9 @@ export function describeSuspect(
 function isSelected(
   { instance }: RememberedSuspect,
   snapshot: ServiceSnapshot,
-  policy: SuspectPolicy,
+  changes: Partial<FallbackPolicy>,
 ) {
+  const policy = { ...parseFallbackPolicy(snapshot.settings), ...changes };
   return getInstancesUnderPolicy(snapshot, policy).some(({ id }) => id === instance.id);
 }
 

@@ -54,6 +54,7 @@ export function toInstanceJson(instance: api.Instance) {
     host: getHostName(instance),
     ...(instance.region && { region: instance.region }),
     ...(suspect && { suspect }),
+    ...(instance.reasons && { reasons: instance.reasons }),
     ...toHealthJson(instance),
   };
 }

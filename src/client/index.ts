@@ -21,11 +21,11 @@ export { getHostName } from '../model/hosts.js';
 export type {
   Instance,
   InstanceSpec,
-  InstanceState,
   LeaveReason,
   RememberedSuspect,
   SuspectSource,
 } from '../model/instance.js';
+export type { InstanceState, InstanceStatus, StatusReason } from '../model/instance-status.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../model/node.js';
 export type { PrimaryStatus } from '../model/primary.js';
 export type { ImportState, RegionLink, Regions, ServiceImport } from '../model/regions.js';

@@ -211,14 +211,14 @@ interface StoredExtension {
 interface StoredCheck {
   readonly check: HealthCheck;
   readonly definition: CheckDefinition | undefined;
-  readonly lastWrite: CheckWrite;
+  readonly lastWrite: CheckWrite & { readonly hasResult: boolean };
 }
 
 const STORED_EXTENSION = structCodec<StoredExtension>({
   revision: COUNT,
   checks: listOf(
     structCodec<StoredCheck>({
-      check: structCodec<HealthCheck>({
+      check: structCodec<Omit<HealthCheck, 'pending'>>({
         ...REPORT_FIELDS,
         since: COUNT,
         probers: optional(
@@ -226,7 +226,7 @@ const STORED_EXTENSION = structCodec<StoredExtension>({
         ),
       }),
       definition: optional(DEFINITION),
-      lastWrite: structCodec<CheckWrite>({ revision: COUNT, hasResult: FLAG }),
+      lastWrite: structCodec<StoredCheck['lastWrite']>({ revision: COUNT, hasResult: FLAG }),
     }),
     1,
     CHECKS_PER_INSTANCE_MAX,
@@ -242,7 +242,10 @@ export const EXTENSION: Field<InstanceExtension> = {
     const checks = health.checks.map((check) => ({
       check,
       definition: definitions.get(check.id),
-      lastWrite: writes?.get(check.id) ?? { revision: health.revision, hasResult: true },
+      lastWrite: {
+        revision: (writes?.get(check.id) ?? health).revision,
+        hasResult: !check.pending,
+      },
     }));
     STORED_EXTENSION.write(writer, { ...health, checks, protocolData, owner });
   },
@@ -254,11 +257,13 @@ export const EXTENSION: Field<InstanceExtension> = {
     return {
       health: {
         ...health,
-        checks: checks.map(({ check }) => check),
+        checks: checks.map(({ check, lastWrite }) =>
+          lastWrite.hasResult ? check : { ...check, pending: true },
+        ),
         ...(annotations && { annotations }),
       },
       definitions,
-      writes: new Map(checks.map(({ check, lastWrite }) => [check.id, lastWrite])),
+      writes: new Map(checks.map(({ check, lastWrite: { revision } }) => [check.id, { revision }])),
       ...(protocolData && { protocolData }),
       ...(owner && { owner }),
     };

@@ -5,8 +5,6 @@
  */
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
-import type { InstanceHealth } from '../model/health-check.js';
-import { hasCriticalHostCheck } from '../model/host-checks.js';
 import { validateHostName } from '../model/hosts.js';
 import { asRevision } from '../model/id-types.js';
 import {
@@ -20,6 +18,7 @@ import {
   TLS_PROTOCOLS,
 } from '../model/instance.js';
 import { isClientExtension } from '../model/instance-extension.js';
+import { computeStatus, type SuspectMarker } from '../model/instance-status.js';
 import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
 import { extractNamespaceRoot, toClientName, toClientPath } from '../model/namespace.js';
 import type { TreeNode } from '../model/node.js';
@@ -42,16 +41,8 @@ const WEIGHT_MAX = 2 ** 32 - 1;
 const UTF8_ENCODER = new TextEncoder();
 const UTF8_DECODER = new TextDecoder();
 
-/**
- * The instance data stored in a node, including the flags that mark it as suspect (timed out or
- * restored from a backup, but possibly alive). Registering again rewrites the data, which clears
- * the flags.
- */
-type StoredInstanceSpec = InstanceSpec &
-  Pick<Instance, 'suspect' | 'restored'> & {
-    /** Set while the instance is served although checks of it timed out. */
-    readonly isProbeSuspect?: true;
-  };
+/** The instance data in a node. Registering again rewrites it, which clears the marker. */
+type StoredInstanceSpec = InstanceSpec & { readonly marker?: SuspectMarker };
 
 /**
  * Returns the path of a service's node. If the service name has a namespace prefix, the path starts
@@ -194,8 +185,18 @@ export function buildInstance(
   // Copy the fields by name. Spreading an object with this many fields is thirty times slower, and
   // every catalog reader runs this for every instance.
   const { service, id, address, port, ports, protocol, basePath } = spec;
-  const { weight, zone, host, tags, registeredAt, suspect, restored } = spec;
+  const { weight, zone, host, tags, registeredAt } = spec;
   const health = extension?.health;
+  const region = getCopyRegion(id);
+  const { state, reasons, suspect } = computeStatus({
+    reportedState: spec.state,
+    hasPort: hasPort(spec),
+    hasValidAddress: validateInstanceUrl(spec) === undefined,
+    isCopy: region !== undefined,
+    marker: spec.marker,
+    override,
+    health,
+  });
   const instance: { -readonly [Name in keyof Instance]: Instance[Name] } = {
     service,
     id,
@@ -209,10 +210,7 @@ export function buildInstance(
     host,
     tags,
     registeredAt,
-    state:
-      override === undefined
-        ? deriveState(getOwnState(spec), health, spec.isProbeSuspect)
-        : 'DRAINING',
+    state,
     sequence: stat.sequence,
     revision: asRevision(
       Math.max(stat.modifyRevision, override?.revision ?? 0, health?.revision ?? 0),
@@ -223,11 +221,9 @@ export function buildInstance(
     url: instanceUrl(spec),
     overridden: override !== undefined,
   };
-  const region = getCopyRegion(id);
   if (region !== undefined) instance.region = region;
-  if (suspect || health?.annotations?.failOpen || health?.annotations?.staleSince)
-    instance.suspect = true;
-  if (restored) instance.restored = restored;
+  if (reasons) instance.reasons = reasons;
+  if (suspect) instance.suspect = suspect;
   if (override) instance.override = override;
   if (health?.checks.length) instance.checks = health.checks;
   if (health?.maintenance.length) instance.maintenance = health.maintenance;
@@ -237,35 +233,6 @@ export function buildInstance(
     instance.nodeRevision = stat.modifyRevision;
   }
   return instance;
-}
-
-/**
- * Returns the state of an instance that is not drained: DOWN if it reports UP, but it or its host
- * has a critical check, or it is in maintenance mode or has lost its address. The checks that made an
- * instance a suspect do not count while it is served, which `ignoresTimeouts` selects, and none does
- * while it fails open.
- */
-export function deriveState(
-  ownState: InstanceState,
-  health: Pick<InstanceHealth, 'checks' | 'maintenance' | 'annotations'> | undefined,
-  ignoresTimeouts = false,
-): InstanceState {
-  if (ownState !== 'UP' || health === undefined) return ownState;
-  if (health.maintenance.length > 0) return 'DOWN';
-  if (health.annotations?.failOpen) return 'UP';
-  if (hasCriticalHostCheck(health)) return 'DOWN';
-  const isFailing = health.checks.some(
-    ({ status, timedOut }) => status === 'critical' && !(ignoresTimeouts && timedOut),
-  );
-  return isFailing ? 'DOWN' : 'UP';
-}
-
-/**
- * Returns DOWN for an instance without a usable address, so that it is never picked.
- * Clients such as Curator write catalog nodes directly, without validation.
- */
-function getOwnState(spec: InstanceSpec): InstanceState {
-  return validateInstanceUrl(spec) === undefined ? spec.state : 'DOWN';
 }
 
 const MAY_NEED_ROUTING = /"(?:(?:weight|port)"\s*:\s*-?0|suspect"\s*:\s*true)/;
@@ -357,9 +324,8 @@ export function decodeSpec(
     // A Curator client has port 0 only by mistake: it has registered before it listens.
     state: parseState(json.state, port > 0 && json.enabled),
     registeredAt: parseCount(json.registrationTimeUTC, 0),
-    ...(json.suspect === true && { suspect: true, restored: true }),
-    ...(json.suspect === 'session' && { suspect: true }),
-    ...(json.suspect === 'probe' && { suspect: true, isProbeSuspect: true }),
+    ...(json.suspect === true && { marker: 'restored' }),
+    ...((json.suspect === 'session' || json.suspect === 'probe') && { marker: json.suspect }),
   };
 }
 

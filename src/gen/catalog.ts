@@ -228,6 +228,17 @@ export interface Instance {
   readonly host: string;
   /** The region from which this copy was imported. Empty for a local instance. */
   readonly region: string;
+  /**
+   * Why the instance is not healthy, the most significant reason first. Empty if it is healthy.
+   * - Excluded: drained, host_drained, invalid_address, reported_starting, reported_draining,
+   * reported_down, maintenance, no_port.
+   * - Timed out: session_timeout, check_timeout, remote_suspect.
+   * - Unresponsive: no_response, no_result.
+   * - Failing: check_failed, host_check_failed.
+   * - Unconfirmed: restored, stale_copy.
+   * Later versions can add reasons. Route by `state` and `weight`, which reflect them.
+   */
+  readonly reasons: readonly string[];
 }
 
 /** The result of a health check that an instance's owner runs itself. */

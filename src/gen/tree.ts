@@ -513,6 +513,8 @@ export interface HealthCheck {
    * target at their last attempt.
    */
   readonly probers: readonly Prober[];
+  /** True while the check has had no result, and so has its initial status. */
+  readonly pending: boolean;
 }
 
 /** A member that runs a probe. */

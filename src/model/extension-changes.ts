@@ -13,7 +13,7 @@ import {
 } from './health-check.js';
 import type { ReportCheck } from './health-commands.js';
 import { NO_INDEX, type Revision } from './id-types.js';
-import type { CheckWrite, ExtensionSpec, InstanceExtension } from './instance-extension.js';
+import type { ExtensionSpec, InstanceExtension } from './instance-extension.js';
 import { evaluateProbe } from './probe-confirmation.js';
 
 /** The revision and the time of the log entry that makes a change. */
@@ -98,13 +98,16 @@ export function withCheck(
   const previous = findCheck(extension, id);
   const isTimed = definition !== undefined && kind !== 'custom';
   if (isTimed && previous !== undefined) {
-    const hasResult = extension.writes?.get(id)?.hasResult ?? true;
     const { probers, ...result } = previous;
     const check = { ...result, kind, ...(probers && definition.probe && { probers }) };
-    return storeCheck(extension, { check, definition, hasResult }, stamp);
+    return storeCheck(extension, { check, definition }, stamp);
   }
   const check = toHealthCheck(spec, spec, getSince(previous, spec, stamp));
-  return storeCheck(extension, { check, definition, hasResult: !isTimed }, stamp);
+  return storeCheck(
+    extension,
+    { check: isTimed ? { ...check, pending: true } : check, definition },
+    stamp,
+  );
 }
 
 export function withoutCheck(
@@ -122,13 +125,8 @@ export function withoutCheck(
 }
 
 /** Returns whether a result must be stored: it is the check's first, or has another status. */
-export function isNewResult(
-  extension: InstanceExtension,
-  check: HealthCheck,
-  result: CheckResult,
-): boolean {
-  const isFirst = extension.writes?.get(check.id)?.hasResult === false;
-  return isFirst || !isSameResult(check, result);
+export function isNewResult(check: HealthCheck, result: CheckResult): boolean {
+  return check.pending === true || !isSameResult(check, result);
 }
 
 /** Records a result. One that is not new only advances the check's revision. */
@@ -137,11 +135,11 @@ export function withResult(
   { check: previous, result }: { readonly check: HealthCheck; readonly result: CheckResult },
   stamp: Stamp,
 ): InstanceExtension {
-  const check = isNewResult(extension, previous, result)
+  const check = isNewResult(previous, result)
     ? toHealthCheck(previous, result, getSince(previous, result, stamp))
     : previous;
   const definition = extension.definitions.get(check.id);
-  return storeCheck(extension, { check, definition, hasResult: true }, stamp);
+  return storeCheck(extension, { check, definition }, stamp);
 }
 
 /** Records a report. Returns the same extension if the report does not even restart the TTL. */
@@ -156,14 +154,12 @@ export function withReport(
 ): InstanceExtension {
   if (source === undefined) return withResult(extension, { check, result }, stamp);
   const definition = extension.definitions.get(check.id);
-  const hasResult = extension.writes?.get(check.id)?.hasResult ?? true;
-  if (source.kind === 'provisional')
-    return storeCheck(extension, { check, definition, hasResult }, stamp);
+  if (source.kind === 'provisional') return storeCheck(extension, { check, definition }, stamp);
   const { isAccepted, hasMemberChanged, probers } = evaluateProbe(check, result, source);
   const accepted = isAccepted ? withResult(extension, { check, result }, stamp) : extension;
   const current = findCheck(accepted, check.id)!;
   if (current === check && !hasMemberChanged) return accepted;
-  const stored = { check: { ...current, probers }, definition, hasResult: hasResult || isAccepted };
+  const stored = { check: { ...current, probers }, definition };
   return storeCheck(accepted, stored, stamp);
 }
 
@@ -192,21 +188,21 @@ export function toExtensionSpec({
   definitions,
   protocolData,
 }: InstanceExtension): ExtensionSpec {
-  const checks = health.checks.map(({ since: _, probers: __, ...report }) => {
+  const checks = health.checks.map(({ since: _, probers: __, pending: ___, ...report }) => {
     const definition = definitions.get(report.id);
     return { ...report, ...(definition && { definition }) };
   });
   return { checks, ...(protocolData && { protocolData }) };
 }
 
-interface StoredCheck extends Pick<CheckWrite, 'hasResult'> {
+interface StoredCheck {
   readonly check: HealthCheck;
   readonly definition: CheckDefinition | undefined;
 }
 
 function storeCheck(
   extension: InstanceExtension,
-  { check, definition, hasResult }: StoredCheck,
+  { check, definition }: StoredCheck,
   { revision }: Stamp,
 ): InstanceExtension {
   const { health, definitions, writes } = extension;
@@ -218,7 +214,7 @@ function storeCheck(
     ...extension,
     health: { ...health, checks, revision },
     definitions: withEntry(definitions, check.id, definition),
-    writes: withEntry(writes, check.id, { revision, hasResult }),
+    writes: withEntry(writes, check.id, { revision }),
   };
 }
 

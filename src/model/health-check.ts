@@ -64,6 +64,8 @@ export interface CheckReport extends CheckResult {
 export interface HealthCheck extends CheckReport {
   /** When the status last changed, in Unix milliseconds by the leader's clock. */
   readonly since: number;
+  /** Set while the check has had no result, and so has its initial status. */
+  readonly pending?: true;
   /**
    * Set if members run the check: the one whose result is shown, and all that could not reach the
    * target at their last attempt.

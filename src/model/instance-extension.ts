@@ -39,8 +39,6 @@ export interface InstanceOwner {
 export interface CheckWrite {
   /** Fences the leader's timers: an expiry applies only to the write that it was proposed for. */
   readonly revision: Revision;
-  /** False while the check still has its initial status. */
-  readonly hasResult: boolean;
 }
 
 export interface InstanceExtension {

@@ -7,10 +7,10 @@ import type { InstanceAnnotations } from './annotations.js';
 import type { HealthCheck, Maintenance } from './health-check.js';
 import type { Revision } from './id-types.js';
 import type { InstanceExtension } from './instance-extension.js';
+import type { InstanceState, InstanceStatus } from './instance-status.js';
 import type { Override } from './node.js';
 
-/** The lifecycle state of an instance. Only UP instances receive new requests. */
-export type InstanceState = 'STARTING' | 'UP' | 'DRAINING' | 'DOWN';
+export type { InstanceState };
 
 /** URL schemes that imply TLS. */
 export const TLS_PROTOCOLS: ReadonlySet<string> = new Set(['https', 'grpcs', 'wss', 'tls']);
@@ -103,7 +103,7 @@ export function pickRegistrationFields<
  * An instance in the catalog. Instances are sorted in registration order, by (createRevision,
  * ordinal).
  */
-export interface Instance extends InstanceSpec {
+export interface Instance extends InstanceSpec, InstanceStatus {
   /**
    * The cluster that this instance's revisions belong to. Set only on instances from a watched
    * list. The same server has different revisions in each cluster.
@@ -143,17 +143,6 @@ export interface Instance extends InstanceSpec {
    * @internal
    */
   readonly nodeRevision?: Revision;
-  /**
-   * True if the instance may be dead: it timed out or was restored from a backup, and has not
-   * registered since. A suspect that timed out is listed only while it is served as a last resort.
-   * Also true while the instance is served because its service fails open, and for a stale copy.
-   */
-  readonly suspect?: true;
-  /**
-   * True if the instance was restored from a backup and has not re-registered. Set only on
-   * instances from a watched list, not in unary responses.
-   */
-  readonly restored?: true;
 }
 
 /** Returns the instance without its extension, which is not part of any response. */

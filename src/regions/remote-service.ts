@@ -5,6 +5,7 @@ import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { WatchEvent } from '../client/index.js';
 import { isInstancePath } from '../codec/instance.js';
 import type { Instance } from '../model/instance.js';
+import { hasReason } from '../model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../model/limits.js';
 import type { TreeNode } from '../model/node.js';
 import { lastPathSegment } from '../model/path.js';
@@ -92,7 +93,7 @@ export class RemoteService {
       !isSupersededBy(clusterEpoch, storedEpoch) &&
       nowMs < this.#settledAtMs;
     const instances = isRestored
-      ? view.instances.filter(({ restored }) => !restored)
+      ? view.instances.filter((it) => !hasReason(it, 'restored'))
       : view.instances;
     const results = selectExports(instances, parseVersionPolicy(settings)).map((instance) =>
       this.#toCopy(instance),

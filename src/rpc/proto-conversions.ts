@@ -30,6 +30,7 @@ import {
   toAdapterExtension,
   toClientExtension,
 } from '../model/instance-extension.js';
+import { parseReasons } from '../model/instance-status.js';
 import {
   type NodeKind,
   type NodeStat,
@@ -144,6 +145,7 @@ function fromCheckMessage(message: wire.HealthCheck): HealthCheck {
     since: message.since,
     ...(message.timedOut && { timedOut: true as const }),
     ...(message.connectFailed && { connectFailed: true as const }),
+    ...(message.pending && { pending: true as const }),
     ...(message.probers.length > 0 && { probers: message.probers.map(fromProberMessage) }),
   };
 }
@@ -279,6 +281,7 @@ export function fromInstanceMessage(message: wire.Instance): Instance {
     ...(maintenance.length > 0 && { maintenance: maintenance.map(fromMaintenanceMessage) }),
     ...(annotations && { annotations }),
     ...(message.region && { region: message.region }),
+    ...(message.reasons.length > 0 && { reasons: parseReasons(message.reasons) }),
     ...(message.suspect && { suspect: true as const }),
   };
 }

@@ -46,7 +46,6 @@ import {
   type PendingDeparture,
   withTokenExpiry,
 } from './departed-instances.js';
-import { getExtensionBytes } from './instance-extensions.js';
 import { NodeEvent } from './node-event.js';
 import { hasAuthor, isSameData, wasWrittenBy } from './node-row-allocator.js';
 import { isInstance, isVacant, NodeRecord } from './node-table.js';
@@ -538,7 +537,7 @@ export class ApplyContext {
     this.setExtension(node, extension);
     const event = node.lastEventRevision === revision ? this.#findLastEvent(node.path) : undefined;
     if (event === undefined) return this.emit('healthChanged', node, 'client');
-    this.dataBytes += getExtensionBytes(extension);
+    this.dataBytes += this.state.extensions.getBytes(extension);
     const override = state.getOverride(node.path);
     this.#events![event.ordinal] = new NodeEvent(event, node, event, { override, extension });
   }
@@ -557,7 +556,7 @@ export class ApplyContext {
     this.state.access.markUsed(node.access, revision);
     const override = this.state.getOverride(node.path);
     const extension = this.state.extensions.get(node.path);
-    this.dataBytes += node.dataLength + (extension ? getExtensionBytes(extension) : 0);
+    this.dataBytes += node.dataLength + (extension ? this.state.extensions.getBytes(extension) : 0);
     const isHidden = this.state.hidden.includes(node);
     const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, position, {
       override,

@@ -20,14 +20,11 @@ const CHUNK_MAX = 512;
 /** Two adjacent chunks are merged if their combined size is at most this. */
 const CHUNK_MERGED_MAX = CHUNK_MAX / 2;
 
-/**
- * Maps each chunk of children that a `NameList` snapshot still refers to, to its names. A chunk in
- * this map must be copied before it is modified.
- */
-const namesByChunk = new WeakMap<readonly ListedChild[], ChildNames>();
+/** A chunk that has `names` belongs to a `NameList` snapshot, and is copied before it is modified. */
+type Chunk<Child> = Child[] & { names?: ChildNames };
 
 export class ChildList<Child extends ListedChild> {
-  readonly #chunks: Child[][] = [];
+  readonly #chunks: Chunk<Child>[] = [];
   #size = 0;
   /**
    * Lazily built cache of the children in creation order. A newly created child is appended to it;
@@ -129,7 +126,7 @@ export class ChildList<Child extends ListedChild> {
 
   #getWritableChunk(chunkIndex: number): Child[] | undefined {
     const chunk = this.#chunks[chunkIndex];
-    if (chunk === undefined || !namesByChunk.has(chunk)) return chunk;
+    if (chunk?.names === undefined) return chunk;
     const copy = chunk.slice();
     this.#chunks[chunkIndex] = copy;
     return copy;
@@ -188,13 +185,9 @@ export class ChildCursor<Child extends ListedChild> {
   }
 }
 
-function getChunkNames(chunk: readonly ListedChild[]): ChildNames {
-  let names = namesByChunk.get(chunk);
-  if (names === undefined) {
-    names = new ChildNames(chunk);
-    namesByChunk.set(chunk, names);
-  }
-  return names;
+function getChunkNames(chunk: Chunk<ListedChild>): ChildNames {
+  chunk.names ??= new ChildNames(chunk);
+  return chunk.names;
 }
 
 function nameLength({ path }: ListedChild): number {

@@ -13,7 +13,7 @@ import type { Instance } from '../model/instance.js';
 import type { Override } from '../model/node.js';
 import { lastPathSegment } from '../model/path.js';
 import { rejected } from './apply-context.js';
-import { toTreeNode } from './node-listing.js';
+import { toTreeNode } from './instance-nodes.js';
 import { iterateInstances, type NodeRecord } from './node-table.js';
 import { findFailover } from './regions/failover.js';
 import type { TreeState } from './state-tables.js';

@@ -40,20 +40,8 @@ export interface TimedCheck
 }
 
 /** Returns the encoded size of an extension. */
-export const getExtensionBytes = memoizeWeak(
-  (extension: InstanceExtension) => encodeWith(EXTENSION, extension).length,
-);
-
-/**
- * Returns the size that counts against the table's limit. Each check is charged for the longest
- * output, so that a result never has to be rejected.
- */
-function getChargedBytes(extension: InstanceExtension | undefined): number {
-  if (extension === undefined) return 0;
-  return extension.health.checks.reduce(
-    (bytes, { output }) => bytes + CHECK_OUTPUT_BYTES_MAX - output.length,
-    getExtensionBytes(extension),
-  );
+export function getExtensionBytes(extension: InstanceExtension): number {
+  return encodeWith(EXTENSION, extension).length;
 }
 
 /**
@@ -71,6 +59,7 @@ function getDeregisterAfterMs(
 }
 
 export class ExtensionTable {
+  readonly getBytes = memoizeWeak(getExtensionBytes);
   readonly #tracker: DirtyTracker;
   readonly #nodes: NodeTable;
   readonly #byPath = new Map<string, ExtensionRecord>();
@@ -127,7 +116,7 @@ export class ExtensionTable {
 
   /** Returns whether the extension fits within the size limit and its namespace's fair share. */
   hasCapacity(path: string, extension: InstanceExtension): boolean {
-    if (getChargedBytes(extension) <= getChargedBytes(this.get(path))) return true;
+    if (this.#getChargedBytes(extension) <= this.#getChargedBytes(this.get(path))) return true;
     const root = extractNamespaceRoot(path);
     const usedByClient = this.#bytesByNamespace.get(root);
     const usage = { limit: EXTENSION_BYTES_MAX, used: this.#bytes, usedByClient };
@@ -143,7 +132,7 @@ export class ExtensionTable {
       this.#account(record.row, -1);
     }
     if (extension === undefined) return;
-    this.#tracker.addUnhashedBytes(getExtensionBytes(extension));
+    this.#tracker.addUnhashedBytes(this.getBytes(extension));
     this.#tracker.markCreated(this.load({ table: 'extension', path, extension }));
   }
 
@@ -154,10 +143,22 @@ export class ExtensionTable {
     return record;
   }
 
+  /**
+   * Returns the size that counts against the table's limit. Each check is charged for the longest
+   * output, so that a result never has to be rejected.
+   */
+  #getChargedBytes(extension: InstanceExtension | undefined): number {
+    if (extension === undefined) return 0;
+    return extension.health.checks.reduce(
+      (bytes, { output }) => bytes + CHECK_OUTPUT_BYTES_MAX - output.length,
+      this.getBytes(extension),
+    );
+  }
+
   #account(row: ExtensionRow, delta: 1 | -1): void {
     // The importer limits copies, so that another region cannot use up the space of local instances.
     if (isCopyPath(row.path)) return;
-    const bytes = delta * getChargedBytes(row.extension);
+    const bytes = delta * this.#getChargedBytes(row.extension);
     this.#bytes += bytes;
     this.#bytesByNamespace.add(extractNamespaceRoot(row.path), bytes);
     this.#index.account(row, delta);

@@ -1,6 +1,6 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
-import { decodeLocation, decodeSpec } from '../codec/instance.js';
+import { decodeLocation, decodeSpec, isServicePath } from '../codec/instance.js';
 import { assert } from '../lib/assert.js';
 import { groupBy } from '../lib/collections/group-by.js';
 import { NO_SESSION } from '../model/id-types.js';
@@ -25,6 +25,7 @@ import { bytesInSlab, type Slab } from './node-row-allocator.js';
 import { isCopy, isInstance, type NodeRecord, type NodeTable } from './node-table.js';
 import type { QuotaRecord } from './quotas.js';
 import { checkRegions } from './regions/invariants.js';
+import { ServiceIndex } from './service-index.js';
 import { SessionRecord } from './sessions.js';
 import type { TreeState } from './state-tables.js';
 import type { ValueHistory } from './value-history.js';
@@ -45,6 +46,7 @@ export function checkState(state: TreeState): void {
   checkRecords(state);
   checkSuspects(state);
   checkRegions(state);
+  checkServiceIndex(state);
   checkExtensions(state);
   checkHosts(state);
   checkPrimaries(state);
@@ -247,7 +249,7 @@ function checkExtensions({ extensions, nodes, suspects, revision }: TreeState): 
       'managed instance is not a persistent leaf',
     );
     assert(
-      !decodeSpec('', '', node.data)?.isProbeSuspect || suspects.get(row.path) !== undefined,
+      decodeSpec('', '', node.data)?.marker !== 'probe' || suspects.get(row.path) !== undefined,
       'managed instance is marked as a suspect without a row',
     );
     const filter = { host: owner.host, id: lastPathSegment(row.path) };
@@ -323,4 +325,21 @@ function checkDigest(state: TreeState): void {
     recomputedDigest.toHex() === state.tracker.digest.toHex(),
     'digest does not match the rows',
   );
+}
+
+function checkServiceIndex(state: TreeState): void {
+  assert(state.suspects.takeChanged().length === 0, 'change of a suspect was not counted');
+  for (const service of state.nodes.values()) {
+    if (!isServicePath(service.path)) continue;
+    const [actual, rebuilt] = [state.services, new ServiceIndex(state)].map((index) => {
+      const policy = index.getPolicy(service);
+      const groups =
+        policy.failOpen || policy.failover ? index.getCounts(service).listGroups() : [];
+      const entries = groups.flatMap(({ key, instances }) =>
+        [...instances.keys()].map((path) => path + key),
+      );
+      return JSON.stringify([policy, entries.sort()]);
+    });
+    assert(actual === rebuilt, 'counts of a service differ from rebuilt ones');
+  }
 }

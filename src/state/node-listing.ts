@@ -17,7 +17,7 @@ import type { RolloutSummary } from '../model/rollout.js';
 import { NO_SETTINGS } from '../model/settings.js';
 import { isAllowedByAcl } from './acl.js';
 import type { ChildCursor } from './child-list.js';
-import { NO_DATA } from './node-row-allocator.js';
+import { toTreeNode } from './instance-nodes.js';
 import type { NodeRecord } from './node-table.js';
 import { countSubtree } from './quotas.js';
 import type { TreeState } from './state-tables.js';
@@ -56,20 +56,6 @@ export interface AclPrincipal {
 export interface NodePage {
   readonly nodes: TreeNode[];
   readonly more: boolean;
-}
-
-export function toTreeNode(node: NodeRecord, state: TreeState, withData = true): TreeNode {
-  const data = withData ? node.data : NO_DATA;
-  const override = state.getOverride(node.path);
-  const treeNode = { path: node.path, data, stat: node.stat };
-  const extension = state.extensions.get(node.path);
-  if (override === undefined && extension === undefined) return treeNode;
-  // The extension is as private as the data, which is omitted if the client may not read it.
-  return {
-    ...treeNode,
-    ...(override && { override }),
-    ...(withData && extension && { extension }),
-  };
 }
 
 export function canRead(node: NodeRecord, principal: AclPrincipal | undefined): boolean {

@@ -3,40 +3,29 @@
  * alive), for the leader and for queries.
  */
 
+import type { Routable } from '../catalog/routing.js';
+import { toRoutable } from '../catalog/service-counts.js';
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
-import {
-  buildInstance,
-  decodeInstance,
-  decodeSpec,
-  deriveState,
-  type InstanceLocation,
-  SERVICES_ROOT,
-} from '../codec/instance.js';
-import { toAnnotations } from '../model/annotations.js';
-import { NO_INDEX, type Revision, type SessionId } from '../model/id-types.js';
-import { hasPort, type Instance } from '../model/instance.js';
-import type { InstanceExtension } from '../model/instance-extension.js';
+import { decodeInstance, SERVICES_ROOT } from '../codec/instance.js';
+import type { Revision, SessionId } from '../model/id-types.js';
+import type { Instance } from '../model/instance.js';
+import { hasTimeout } from '../model/instance-status.js';
 import { qualifyPath } from '../model/namespace.js';
-import { lastPathSegment, parentPath, ROOT } from '../model/path.js';
-import { type HostAnnotations, resolveHost } from './hosts/host-resolution.js';
+import { ROOT } from '../model/path.js';
+import { readSuspectHealth, toSuspectInstance, toTreeNode } from './instance-nodes.js';
 import { readStatField } from './node-row-allocator.js';
 import { isInstance, iterateInstances, type NodeRecord } from './node-table.js';
 import type { TreeState } from './state-tables.js';
-import { addressKey, isListed } from './suspect-instances.js';
+import { addressKey } from './suspect-instances.js';
 
-/**
- * The fields of a registered instance that the leader uses to decide whether to keep serving the
- * service's timed-out instances. `state` reflects any operator drain, and is never UP without a port.
- */
-export interface ServiceMember extends Pick<Instance, 'id' | 'state' | 'tags' | 'suspect'> {
+/** The fields of a registered instance that the leader needs for the fallback. */
+export interface ServiceMember extends Routable {
   readonly path: string;
   /** The owning session, or `NO_SESSION` for a static instance. */
   readonly owner: SessionId;
-  /** True for a suspect that the leader serves, unlike one that is restored or fails open. */
-  readonly isListed?: boolean;
 }
 
-export interface SuspectInfo extends Pick<Instance, 'id' | 'state' | 'tags'> {
+export interface SuspectInfo extends Pick<Instance, 'id' | 'state' | 'tags' | 'reasons'> {
   readonly path: string;
   readonly row: SuspectRow;
   readonly source: SuspectRow['source'];
@@ -59,14 +48,19 @@ export interface AddressClaim {
   readonly claimRevision: Revision;
 }
 
-type ReportedState = Pick<Instance, 'port' | 'state' | 'tags'> & InstanceLocation;
+/** A decoded instance, and the revisions of what it was decoded from. */
+interface Decoded<T> {
+  readonly revision: number;
+  readonly overrideRevision: number | undefined;
+  readonly value: T;
+}
 
 export class ServiceMembers {
   readonly #state: TreeState;
   /** Cache of decoded instances, which avoids parsing a node's JSON again while it is unchanged. */
-  readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
+  readonly #decoded = new WeakMap<NodeRecord, Decoded<ServiceMember | undefined>>();
   readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
-  readonly #reportedStates = new WeakMap<SuspectRow, ReportedState>();
+  readonly #decodedSuspects = new WeakMap<SuspectRow, Decoded<SuspectInfo>>();
   /** Running total of the instances and suspects that were decoded because they were not cached. */
   decodeCount = 0;
 
@@ -103,7 +97,7 @@ export class ServiceMembers {
    */
   prefetch(service: string, countMax: number, isLast: (member: ServiceMember) => boolean): boolean {
     for (const row of this.#state.suspects.inService(service)) {
-      this.#getReportedState(row);
+      this.#getSuspect(row);
       if (this.decodeCount > countMax) return false;
     }
     for (const node of iterateInstances(this.#state.nodes.get(service))) {
@@ -122,7 +116,7 @@ export class ServiceMembers {
   /** Returns whether the instance at this path is in the catalog as a suspect. */
   isListedSuspect(path: string): boolean {
     const node = this.#state.nodes.get(path);
-    return node !== undefined && this.#getMember(node)?.isListed === true;
+    return node !== undefined && hasTimeout(this.#getMember(node) ?? {});
   }
 
   /** The paths of the instances that a session owns. */
@@ -136,73 +130,28 @@ export class ServiceMembers {
    * in unspecified order.
    */
   suspects(service: string): SuspectInfo[] {
-    const { suspects, nodes } = this.#state;
-    return suspects.inService(service).map((row) => {
-      const { path, source, time } = row;
-      const node = nodes.get(path);
-      const isListed =
-        node !== undefined && (source === 'session' || this.#getMember(node)?.isListed === true);
-      const reported = this.#getReportedState(row);
-      const [ownState, { tags }] = [getServingState(reported), reported];
-      const derived = deriveState(ownState, this.#getExtension(row)?.health, source === 'probe');
-      const { state } = this.#applyOverride(path, { state: derived }, this.#resolveUnlisted(row));
-      const id = lastPathSegment(path);
-      return { id, state, tags, path, row, source, timedOutAt: time, isListed };
-    });
+    return this.#state.suspects.inService(service).map((row) => this.#getSuspect(row));
   }
 
-  /**
-   * Rebuilds a timed-out instance from the data saved before its timeout, flagged as suspect and
-   * with any operator drain applied.
-   */
   toInstance(row: SuspectRow): Instance {
-    const { path, source, data, revision, claimRevision } = row;
-    const { nodes } = this.#state;
-    const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
-    const defaultStatFields = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
-    const stat = nodes.get(path)?.stat ?? {
-      ...defaultStatFields,
-      modifyRevision: revision,
-      incarnation: claimRevision,
-    };
-    const hostAnnotations = this.#resolveUnlisted(row);
-    const override = this.#state.getOverride(path, hostAnnotations);
-    const extension = this.#getExtension(row);
-    const { annotations: saved, ...instance } = buildInstance(
-      { ...spec, suspect: true, ...(source === 'probe' && { isProbeSuspect: true }) },
-      { stat, ...(override && { override }), ...(extension && { extension }) },
-    );
-    const { host, drainedHost } =
-      hostAnnotations ?? this.#state.extensions.get(path)?.health.annotations ?? {};
-    const annotations = toAnnotations({ ...saved, host, drainedHost });
-    return { ...instance, ...(annotations && { annotations }) };
+    return toSuspectInstance(this.#state, row);
   }
 
-  /** Resolves the host of a suspect that has no node, and so no current annotations. */
-  #resolveUnlisted(row: SuspectRow): HostAnnotations | undefined {
-    if (this.#state.nodes.get(row.path) !== undefined) return undefined;
-    return resolveHost(this.#state, row.path, this.#getReportedState(row));
-  }
-
-  #getReportedState(row: SuspectRow): ReportedState {
-    let reported = this.#reportedStates.get(row);
-    if (reported === undefined) {
-      const {
-        port = 0,
-        state = 'DOWN',
-        tags = {},
-        host = '',
-        address = '',
-      } = decodeSpec('', '', row.data) ?? {};
-      reported = { port, state, tags, host, address };
-      this.#reportedStates.set(row, reported);
+  #getSuspect(row: SuspectRow): SuspectInfo {
+    const { path, source, time: timedOutAt } = row;
+    const { extension, override } = readSuspectHealth(this.#state, row);
+    const revision = extension?.health.revision ?? 0;
+    let cached = this.#decodedSuspects.get(row);
+    if (cached?.revision !== revision || cached.overrideRevision !== override?.revision) {
+      const { id, state, tags, reasons = [] } = this.toInstance(row);
+      const value = { id, state, tags, reasons, path, row, source, timedOutAt, isListed: false };
+      cached = { revision, overrideRevision: override?.revision, value };
+      this.#decodedSuspects.set(row, cached);
       this.decodeCount++;
     }
-    return reported;
-  }
-
-  #getExtension({ path, extension }: SuspectRow): InstanceExtension | undefined {
-    return extension ?? this.#state.extensions.get(path);
+    const isListed =
+      source === 'session' ? this.#state.nodes.get(path) !== undefined : this.isListedSuspect(path);
+    return isListed ? { ...cached.value, isListed } : cached.value;
   }
 
   /**
@@ -247,49 +196,17 @@ export class ServiceMembers {
       readStatField(node, 'modifyRevision'),
       extension?.health.revision ?? 0,
     );
-    let cacheEntry = this.#decoded.get(node);
-    if (cacheEntry?.revision !== revision) {
-      cacheEntry = { revision, ...decodeMember(node, extension) };
-      this.#decoded.set(node, cacheEntry);
+    const overrideRevision = this.#state.getOverride(node.path)?.revision;
+    let cached = this.#decoded.get(node);
+    if (cached?.revision !== revision || cached.overrideRevision !== overrideRevision) {
+      const instance = decodeInstance(toTreeNode(node, this.#state));
+      const value = instance && { path: node.path, owner: node.owner, ...toRoutable(instance) };
+      cached = { revision, overrideRevision, value };
+      this.#decoded.set(node, cached);
       this.decodeCount++;
     }
-    return cacheEntry.member && this.#applyOverride(node.path, cacheEntry.member);
+    return cached.value;
   }
-
-  #applyOverride<T extends Pick<Instance, 'state'>>(
-    path: string,
-    instance: T,
-    annotations?: HostAnnotations,
-  ): T {
-    const isDrained = this.#state.getOverride(path, annotations) !== undefined;
-    return isDrained ? { ...instance, state: 'DRAINING' } : instance;
-  }
-}
-
-/** An instance without a port can neither replace a suspect nor be served as one. */
-function getServingState(instance: Pick<Instance, 'state' | 'port'>): Instance['state'] {
-  return hasPort(instance) ? instance.state : 'DOWN';
-}
-
-function decodeMember(
-  node: NodeRecord,
-  extension: InstanceExtension | undefined,
-): { member?: ServiceMember } {
-  const { path, data, stat } = node;
-  const instance = decodeInstance({ path, data, stat, ...(extension && { extension }) });
-  if (instance === undefined) return {};
-  const { id, tags, suspect } = instance;
-  const state = getServingState(instance);
-  return {
-    member: {
-      id,
-      path,
-      owner: stat.owner,
-      state,
-      tags,
-      ...(suspect && { suspect, isListed: isListed(node) }),
-    },
-  };
 }
 
 function copyChildren(node: NodeRecord | undefined): readonly NodeRecord[] {

@@ -46,6 +46,7 @@ import {
 } from './hosts/host-listing.js';
 import { getExpiry, type HostRef } from './hosts/host-table.js';
 import type { ReadonlyExtensionTable } from './instance-extensions.js';
+import { toTreeNode } from './instance-nodes.js';
 import type { OverridesRequest } from './instance-overrides.js';
 import type { LockReader } from './key-locks/reader.js';
 import {
@@ -58,7 +59,6 @@ import {
   readSubtree,
   type ServicesRequest,
   type SubtreeRequest,
-  toTreeNode,
 } from './node-listing.js';
 import { iterateChildren } from './node-table.js';
 import type { RbacPolicy } from './rbac/policy.js';

@@ -53,6 +53,7 @@ import { PrimaryTable } from './primary-records.js';
 import { QuotaTable } from './quotas.js';
 import { RbacPolicy } from './rbac/policy.js';
 import { RegionTables } from './regions/tables.js';
+import { ServiceIndex } from './service-index.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
 import { SingleRowTable } from './single-row-table.js';
 import { SuspectTable } from './suspect-instances.js';
@@ -113,6 +114,7 @@ export class TreeState {
   readonly hostMaintenance = new HostMaintenanceTable(this.tracker);
   readonly hosts = new HostTable(this.tracker);
   readonly hostIndex = new HostIndex(this.nodes);
+  readonly services: ServiceIndex = new ServiceIndex(this);
   readonly primaries = new PrimaryTable(this.tracker);
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
   readonly lockSessions = new LockSessionTable(this.tracker);

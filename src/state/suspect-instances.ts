@@ -11,7 +11,8 @@
 
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
-import { decodeHostPort, decodeSpec } from '../codec/instance.js';
+import { decodeHostPort, decodeLocation, decodeSpec } from '../codec/instance.js';
+import { toHostKey } from '../model/hosts.js';
 import { hasPort } from '../model/instance.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, parentPath, ROOT } from '../model/path.js';
@@ -28,8 +29,10 @@ export class SuspectTable {
   readonly #byPath = new Map<string, SuspectRecord>();
   readonly #byService: SuspectIndex = new Map();
   readonly #byAddress: SuspectIndex = new Map();
+  readonly #byHost: SuspectIndex = new Map();
   readonly #perNamespace = new UsageCounter();
   #bytes = 0;
+  #changed: string[] = [];
 
   constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
@@ -72,6 +75,23 @@ export class SuspectTable {
     return rows.sort((a, b) => comparePaths(a.path, b.path));
   }
 
+  /** Returns the suspects that name this host, or have it as their address and name none. */
+  findByHost(root: string, name: string): SuspectRow[] {
+    return [...(this.#byHost.get(`${root} ${toHostKey(name)}`) ?? [])].map(({ row }) => row);
+  }
+
+  /** Records that the status of a suspect may have changed, which emits no event without a node. */
+  markChanged(path: string): void {
+    this.#changed.push(path);
+  }
+
+  /** Returns and forgets the paths of the suspects that were added, changed or removed. */
+  takeChanged(): readonly string[] {
+    const changed = this.#changed;
+    if (changed.length > 0) this.#changed = [];
+    return changed;
+  }
+
   /**
    * Returns whether another timed-out instance fits within the table's count and byte limits, and
    * within its namespace's fair share of them.
@@ -91,6 +111,7 @@ export class SuspectTable {
     this.remove(row.path);
     this.#tracker.addUnhashedBytes(row.data.length);
     this.#tracker.markCreated(this.load(row));
+    this.markChanged(row.path);
   }
 
   load(row: SuspectRow): TrackedRow {
@@ -100,6 +121,7 @@ export class SuspectTable {
     this.#byPath.set(row.path, record);
     addTo(this.#byService, parentPath(row.path)!, record);
     addTo(this.#byAddress, addressKey(row), record);
+    addTo(this.#byHost, hostKey(row), record);
     this.#adjustUsage(row, 1);
     return record;
   }
@@ -111,7 +133,9 @@ export class SuspectTable {
     this.#byPath.delete(path);
     removeFrom(this.#byService, parentPath(path)!, record);
     removeFrom(this.#byAddress, addressKey(record.row), record);
+    removeFrom(this.#byHost, hostKey(record.row), record);
     this.#adjustUsage(record.row, -1);
+    this.markChanged(path);
   }
 
   removeWhere(matches: (row: SuspectRow) => boolean): void {
@@ -146,8 +170,13 @@ export function toStoredAddress(address: string): string {
 
 /** Returns whether the data is that of a suspect that timed out and is served. */
 export function isListed({ data }: Pick<SuspectRow, 'data'>): boolean {
-  const spec = decodeSpec('', '', data);
-  return spec?.suspect === true && spec.restored !== true;
+  const marker = decodeSpec('', '', data)?.marker;
+  return marker === 'session' || marker === 'probe';
+}
+
+function hostKey({ path, data }: SuspectRow): string {
+  const { host, address = '' } = decodeLocation(data) ?? {};
+  return `${extractNamespaceRoot(path)} ${toHostKey(host || address)}`;
 }
 
 function getSavedBytes({ data, extension }: Pick<SuspectRow, 'data' | 'extension'>): number {

@@ -101,7 +101,7 @@ export function recordResult(
   time: number,
 ): InstanceRecord {
   const check = findCheck(record.extension, checkId);
-  if (check === undefined || !isNewResult(record.extension, check, result)) return record;
+  if (check === undefined || !isNewResult(check, result)) return record;
   const extension = withResult(record.extension, { check, result }, toStamp(time));
   const next = { ...record, extension };
   const hasReopened = hasNoResponse(check) && result.status === 'passing';

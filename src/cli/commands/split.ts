@@ -4,6 +4,7 @@
  */
 
 import { InvalidArgumentError } from 'commander';
+import { parseFallbackPolicy } from '../../catalog/fallback.js';
 import { isCapacity, route } from '../../catalog/routing.js';
 import { getNamedSide, type Side } from '../../catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
@@ -81,12 +82,8 @@ async function runSplit(
       : await changeSplit(client, serviceState, { next: splitUpdate, reason: flags.reason });
   // Recompute the instance list after a change, because the split determines which suspects
   // (timed-out instances) receive traffic.
-  const { minimumHealthy } = settings;
   const instances = splitUpdate
-    ? getInstancesUnderPolicy(serviceState, {
-        versions: parseVersionPolicy(settings),
-        minimumHealthy,
-      })
+    ? getInstancesUnderPolicy(serviceState, parseFallbackPolicy(settings))
     : serviceState.instances;
   const updatedSnapshot = { ...serviceState, instances, settings };
   // At 0% and 100%, callers get the instances of only one version.

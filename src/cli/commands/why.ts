@@ -41,6 +41,7 @@ import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
 import { hasPort, isHealthy } from '../../model/instance.js';
 import { toClientExtension } from '../../model/instance-extension.js';
+import { hasReason } from '../../model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { getCopyRegion, LOCAL_ONLY } from '../../model/regions.js';
 import type { VersionPolicy } from '../../model/split.js';
@@ -212,7 +213,7 @@ const FLAP_WINDOW_MS = 3_600_000;
  * the member's start to re-register.
  */
 function describeRestored({ instance, session, restored }: CurrentInstance, now: number): string[] {
-  if (instance.restored && session === 0)
+  if (hasReason(instance, 'restored') && session === 0)
     return [
       'It is a suspect: it was restored from a backup, and none of its checks has had a response or a heartbeat since.',
     ];
@@ -666,7 +667,9 @@ async function fetchCurrentInstance(
     session: owner,
     starting: await diagnoseStarting(client, instance, owner),
     restored:
-      instance.restored && owner !== 0 ? await fetchRestoredPlaceholder(client, owner) : undefined,
+      hasReason(instance, 'restored') && owner !== 0
+        ? await fetchRestoredPlaceholder(client, owner)
+        : undefined,
   };
 }
 

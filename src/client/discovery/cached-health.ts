@@ -1,10 +1,11 @@
-/** Parses an instance's checks, maintenance mode and annotations from a line of the disk cache. */
+/** Parses an instance's health and status from a line of the disk cache. */
 import { parseCheck } from '../../catalog/reported-checks.js';
 import type { JsonObject } from '../../codec/untrusted-json.js';
 import { toAnnotations } from '../../model/annotations.js';
 import { RollcallError } from '../../model/errors.js';
 import type { HealthCheck, Maintenance } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
+import { parseReasons } from '../../model/instance-status.js';
 
 /**
  * A malformed entry is skipped. That cannot send traffic to a failing instance, because the line
@@ -12,7 +13,7 @@ import type { Instance } from '../../model/instance.js';
  */
 export function parseCachedHealth(
   metadata: JsonObject,
-): Pick<Instance, 'checks' | 'maintenance' | 'annotations'> {
+): Pick<Instance, 'checks' | 'maintenance' | 'annotations' | 'reasons' | 'suspect'> {
   const checks = toObjects(metadata.checks).flatMap(parseCachedCheck);
   const maintenance = toObjects(metadata.maintenance).flatMap(parseMaintenance);
   const annotations = toAnnotations(metadata.annotations ?? {});
@@ -20,6 +21,8 @@ export function parseCachedHealth(
     ...(checks.length > 0 && { checks }),
     ...(maintenance.length > 0 && { maintenance }),
     ...(annotations && { annotations }),
+    ...(Array.isArray(metadata.reasons) && { reasons: parseReasons(metadata.reasons) }),
+    ...(metadata.suspect === true && { suspect: true }),
   };
 }
 
@@ -33,7 +36,7 @@ function parseCachedCheck(json: JsonObject): HealthCheck[] {
   const flags = { timedOut: json.timedOut === true, connectFailed: json.connectFailed === true };
   const check = parseCheck({ id, kind: String(kind), status: String(status), output, ...flags });
   if (check instanceof RollcallError) return [];
-  return [{ ...check, since }];
+  return [{ ...check, since, ...(json.pending === true && { pending: true }) }];
 }
 
 function parseMaintenance({ scope, reason }: JsonObject): Maintenance[] {

@@ -507,8 +507,8 @@ function parseSettings(value: unknown): api.ServiceSettingsView | undefined {
  */
 function encodeLine(cacheKey: CacheKey, instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
-  const { suspect, restored, checks, maintenance, annotations, nodeRevision, extension } = instance;
-  const health = { suspect, restored, checks, maintenance, annotations };
+  const { suspect, reasons, checks, maintenance, annotations, nodeRevision, extension } = instance;
+  const health = { suspect, reasons, checks, maintenance, annotations };
   const adapterFields = { nodeRevision, protocolData: extension?.protocolData };
   const override = instance.override && encodeOverride(instance.override);
   const nodeMetadata = { id, sequence, revision, createRevision, ordinal, incarnation, override };
@@ -553,11 +553,8 @@ function decodeLine(cacheKey: CacheKey, line: Buffer): Instance | undefined {
 
 /** Parses the fields of an instance that the encoding of its node lacks. */
 function parseInstanceMetadata(metadata: JsonObject, { revision }: Instance): Partial<Instance> {
-  const { suspect, restored, nodeRevision, protocolData } = metadata;
-  const fields: Partial<Instance> = {
-    ...parseCachedHealth(metadata),
-    ...(suspect === true && { suspect, ...(restored === true && { restored }) }),
-  };
+  const { nodeRevision, protocolData } = metadata;
+  const fields = parseCachedHealth(metadata);
   if (!isCount(nodeRevision)) return fields;
   const { checks = [], maintenance = [], annotations } = fields;
   const extension = toAdapterExtension(

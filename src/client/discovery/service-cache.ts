@@ -16,6 +16,7 @@ import { unreachable } from '../../lib/assert.js';
 import type { Cancel } from '../../lib/environment.js';
 import { isRollcallError, type RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
+import { hasReason } from '../../model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
 import { compareByCreation } from '../../model/node.js';
 import { AuthErrorTracker } from '../core/log.js';
@@ -277,7 +278,7 @@ export class ServiceCache {
     const isRestored =
       !isSameEpoch &&
       (isSameCluster(previousEpoch, this.#view.clusterEpoch) ||
-        this.#view.instances.some(({ restored }) => restored));
+        this.#view.instances.some((it) => hasReason(it, 'restored')));
     const isCacheTooOld = source.type === 'saved' && this.ageMs > DISK_CACHE_MAX_AGE_MS;
     if (!isRestored || isCacheTooOld || this.#lastList.instances.length === 0) return false;
     // Servers have been registering again since the cluster resumed, even if this client was away.
@@ -624,8 +625,8 @@ export class PreRestoreList {
   mergeWith(catalogList: readonly Instance[]): readonly Instance[] {
     if (catalogList === this.#lastCatalogList) return this.#list;
     this.#lastCatalogList = catalogList;
-    const listed = catalogList.filter(({ restored }) => !restored);
-    const current = listed.filter(({ annotations }) => annotations?.staleSince === undefined);
+    const listed = catalogList.filter((it) => !hasReason(it, 'restored'));
+    const current = listed.filter((it) => !hasReason(it, 'stale_copy'));
     this.#replaceWith(current);
     // Stale copies may be from the backup, so they must not take the traffic from this list.
     const hidesStaleCopies =

@@ -16,6 +16,7 @@ import {
   listHostChecks,
 } from '../../model/host-checks.js';
 import { hasPort, type Instance, isHealthy } from '../../model/instance.js';
+import { hasReason } from '../../model/instance-status.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
 import {
   type ListedInstance,
@@ -219,11 +220,12 @@ function toSyntheticCheck(instance: Instance): ConsulCheck {
 
 /** Returns why the instance receives no traffic or is a suspect, or else an empty string. */
 function explainRouting(instance: Instance): string {
-  const { state, override, suspect, restored, annotations } = instance;
+  const { state, override, suspect, annotations } = instance;
   if (state === 'DOWN' && hasCriticalHostCheck(instance))
     return 'DOWN: a check of its node is critical';
   if (state !== 'UP') return override?.reason ? `${state}: ${override.reason}` : state;
-  if (restored) return 'suspect: restored from a backup, and has not registered since';
+  if (hasReason(instance, 'restored'))
+    return 'suspect: restored from a backup, and has not registered since';
   if (!receivesTraffic(instance) && !hasPort(instance))
     return 'no traffic: no port while other instances have one';
   if (!receivesTraffic(instance)) return 'no traffic: weight 0 while other instances have a weight';

@@ -5,6 +5,7 @@
 import type { ServiceState } from '../../catalog/catalog-reader.js';
 import { route } from '../../catalog/routing.js';
 import { isLaterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
+import { hasReason } from '../../model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
 import { CATCH_UP_MS } from './limits.js';
 
@@ -43,7 +44,7 @@ export function mayReplace(
   if (!isAtLeast(state, clientVersion, waitedMs >= CATCH_UP_MS)) return false;
   if (!isAssignment || state.clusterEpoch === clientVersion.clusterEpoch) return true;
   const { endpoints } = route(state.instances);
-  return endpoints.length > 0 && !endpoints.some(({ restored }) => restored);
+  return endpoints.length > 0 && !endpoints.some((it) => hasReason(it, 'restored'));
 }
 
 /**

@@ -13,27 +13,27 @@
 import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
 import { isInSelectedRegion } from '../../catalog/region-view.js';
+import { isRoutable, needsRouting } from '../../catalog/routing.js';
 import { readSettingsView } from '../../catalog/service-view.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
   decodeInstance,
-  deriveState,
   isCopyPath,
   isInstanceOrCopyPath,
+  mayNeedRouting,
   SERVICES_ROOT,
 } from '../../codec/instance.js';
 import { parseObject } from '../../codec/untrusted-json.js';
 import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { asRevision, type Revision, type SessionId } from '../../model/id-types.js';
-import { isHealthy } from '../../model/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import { getCopyRegion } from '../../model/regions.js';
 import type { Attachment, Delivery, WatchScope } from '../../server/member-api.js';
 import type { QueryResult } from '../../server/read-query-types.js';
 import { toDisabledVersion } from './disabled-version.js';
-import { isConditional, ServiceRouting } from './service-routing.js';
+import { ServiceRouting } from './service-routing.js';
 
 /** Called when the data that clients read at these paths has changed, although the tree has not. */
 type Notify = (paths: readonly string[], revision: Revision) => void;
@@ -72,10 +72,6 @@ const RETRY_MS = 250;
  * each instance at weight 0 does not reload it every time.
  */
 const RELEASE_AFTER_MS = 60_000;
-/**
- * A cheap pre-filter that avoids parsing the JSON of instances that `isConditional` would reject.
- */
-const MAY_BE_CONDITIONAL = /"weight"\s*:\s*-?0|"suspect"\s*:\s*true/;
 
 export class CuratorEnabledFlag implements CallSink {
   readonly #context: CallContext;
@@ -126,7 +122,8 @@ export class CuratorEnabledFlag implements CallSink {
     if (node.stat.owner === session) return { ...result, node: adjustedNode };
     if (node.override !== undefined)
       return { ...result, node: markDrained(adjustedNode, node.override) };
-    const isFailing = !isHealthy({ state: deriveState('UP', health) });
+    const instance = health && decodeInstance(node);
+    const isFailing = instance !== undefined && !isRoutable(instance);
     const isDisabled = isFailing || !isSelected || service?.routing.isDisabled(path);
     return { ...result, node: isDisabled ? markDisabled(adjustedNode) : adjustedNode };
   }
@@ -163,8 +160,10 @@ export class CuratorEnabledFlag implements CallSink {
     for (const [path, node] of listChanges(update)) {
       const parent = parentPath(path)!;
       if (parent === SERVICES_ROOT) this.#onService(path, node, revision);
-      else if (node !== undefined && !this.#byPath.get(parent)?.watch && needsRouting(node))
-        this.#track(parent);
+      if (node === undefined || !isInstanceOrCopyPath(path) || this.#byPath.get(parent)?.watch)
+        continue;
+      const instance = mayNeedRouting(node) && decodeInstance(node);
+      if (instance && needsRouting(instance)) this.#track(parent);
     }
   }
 
@@ -265,14 +264,6 @@ function isNodeInSelectedRegion(path: string, { extension }: TreeNode): boolean 
     annotations: extension?.health.annotations ?? {},
     ...(region && { region }),
   });
-}
-
-function needsRouting(node: TreeNode): boolean {
-  if (!isInstanceOrCopyPath(node.path)) return false;
-  const { buffer, byteOffset, length } = node.data;
-  const text = Buffer.from(buffer, byteOffset, length).toString('latin1');
-  const instance = MAY_BE_CONDITIONAL.test(text) ? decodeInstance(node) : undefined;
-  return instance !== undefined && isConditional(instance);
 }
 
 function withMinRevision(stat: NodeStat, revision: number): NodeStat {

@@ -32,7 +32,7 @@ const EMPTY_BYTES = new Uint8Array();
 export class InstanceCounts {
   readonly #state: State;
   /** The counts of each tracked service, by service path. */
-  readonly #countsByPath = new Map<string, ServiceCounts>();
+  readonly #countsByPath = new Map<string, HealthTracker>();
   /** The timestamp of the last applied entry. */
   #appliedTime = 0;
 
@@ -112,18 +112,18 @@ export class InstanceCounts {
     return this.#advance(service, this.#getOrCreate(service), limit);
   }
 
-  #getOrCount(service: string): ServiceCounts {
+  #getOrCount(service: string): HealthTracker {
     const counts = this.#getOrCreate(service);
     this.#advance(service, counts, Number.POSITIVE_INFINITY);
     return counts;
   }
 
-  #getOrCreate(service: string): ServiceCounts {
+  #getOrCreate(service: string): HealthTracker {
     const path = servicePath(service);
     const cachedCounts = this.#countsByPath.get(path);
     if (cachedCounts !== undefined) return cachedCounts;
     const { tree } = this.#state;
-    const counts = new ServiceCounts();
+    const counts = new HealthTracker();
     const serviceNode = tree.get(path);
     counts.setSettings(serviceNode?.data ?? EMPTY_BYTES, serviceNode?.stat.modifyTime ?? 0);
     counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
@@ -135,7 +135,7 @@ export class InstanceCounts {
   }
 
   /** Events apply to a partial count too. An instance that is seen twice replaces its own entry. */
-  #advance(service: string, counts: ServiceCounts, limit: number): number {
+  #advance(service: string, counts: HealthTracker, limit: number): number {
     const { cursor: after } = counts;
     if (after === undefined) return 0;
     const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
@@ -153,7 +153,8 @@ export class InstanceCounts {
   }
 }
 
-class ServiceCounts implements StateCounts {
+/** The inputs of one service's health, and since when they hold. */
+class HealthTracker implements StateCounts {
   up = 0;
   starting = 0;
   draining = 0;

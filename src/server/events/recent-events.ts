@@ -240,7 +240,7 @@ const INSTANCE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]+/[^/]+$`);
 function isSuspectListed(event: TreeEvent): boolean {
   const { type, cause, path } = event;
   if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
-  return decodeSpec('', '', event.data)?.suspect === true;
+  return decodeSpec('', '', event.data)?.marker !== undefined;
 }
 
 /**

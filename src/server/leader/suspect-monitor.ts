@@ -1,12 +1,12 @@
 /**
  * The leader's control loop for suspects (timed-out instances that may still be alive). It applies
- * `selectSuspects` to each service that has any, and proposes the log entries that list them in the
+ * `selectFallback` to each service that has any, and proposes the log entries that list them in the
  * catalog, unlist them or remove them. Its timers are not replicated and, like session timers,
  * exclude process pauses.
  *
  * Instances behind one network partition time out, and come back, one after another. So that the
  * instance list does not shrink to one in between, a suspect can be *held*: it stays listed for at
- * most one more session timeout, although `selectSuspects` would not select it. Overload postpones
+ * most one more session timeout, although `selectFallback` would not select it. Overload postpones
  * the end of a hold, because it also delays the timeouts and returns of the other instances.
  *
  * An evaluation reads all suspects of a service. To keep the event loop responsive in a mass
@@ -14,22 +14,20 @@
  */
 
 import {
+  type FallbackPolicy,
+  listServedSuspects,
+  parseFallbackPolicy,
   type Suspect,
-  type SuspectPolicy,
-  selectSuspects,
-} from '../../catalog/suspect-selection.js';
-import {
-  getPool,
-  parseVersionPolicy,
-  type VersionedInstance,
-} from '../../catalog/version-policy.js';
+} from '../../catalog/fallback.js';
+import { isCapacity } from '../../catalog/routing.js';
+import { getPool, type VersionedInstance } from '../../catalog/version-policy.js';
 import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import { decodeSettings } from '../../codec/service-settings.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import type { UpdateSuspect } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_SESSION, type SessionId } from '../../model/id-types.js';
-import { isHealthy } from '../../model/instance.js';
+import { hasReason, hasTimeout, parseReasons } from '../../model/instance-status.js';
 import { parentPath } from '../../model/path.js';
 import type { SessionInfo } from '../../model/session.js';
 import { NO_SETTINGS } from '../../model/settings.js';
@@ -123,7 +121,7 @@ interface SuspectTimer {
   /** Time from the last heartbeat to the timeout, as far as this leader knows. */
   readonly silentMs: number;
   hold: Hold | undefined;
-  /** True if `selectSuspects` chose the suspect at the last evaluation. */
+  /** True if `selectFallback` chose the suspect at the last evaluation. */
   wasSelected: boolean;
   /** True while a proposal for this suspect has not been applied. */
   isPending: boolean;
@@ -149,7 +147,7 @@ interface Prediction {
   readonly until: number;
 }
 
-interface ServiceSnapshot extends SuspectPolicy {
+interface ServiceSnapshot extends FallbackPolicy {
   readonly path: string;
   readonly suspectTimeoutMs: number;
   readonly suspects: readonly SuspectInfo[];
@@ -313,7 +311,9 @@ export class SuspectMonitor {
     if (service === undefined) return [];
     const previousTimers = monitored.timers;
     monitored.timers = this.#updateTimers(service, previousTimers);
-    const selected = toPathSet(selectSuspects(this.#instances(path), service.suspects, service));
+    const selected = toPathSet(
+      listServedSuspects(this.#instances(path), service.suspects, service),
+    );
     this.#releaseHolds(service, monitored.timers, selected);
     const pauseMs = this.#pauseSince(readsBefore);
     monitored.pausedUntil = now + pauseMs;
@@ -460,10 +460,10 @@ export class SuspectMonitor {
     for (const [path, timer] of holds) if (!servedForAnySide.has(path)) timer.hold = undefined;
   }
 
-  /** Returns whether an instance that is not a suspect matches. */
+  /** Returns whether an instance that can still time out matches. */
   #hasInstance({ path }: ServiceSnapshot, matches: (instance: ServiceMember) => boolean): boolean {
     for (const instance of this.#instances(path))
-      if (instance.suspect !== true && matches(instance)) return true;
+      if (canTimeOut(instance) && matches(instance)) return true;
     return false;
   }
 
@@ -474,7 +474,7 @@ export class SuspectMonitor {
     this.#deps.sessions.isOverdue(owner) || this.#deps.checks.isOverdue(path);
 
   /**
-   * Runs `selectSuspects` as if the instances that are missing heartbeats had already timed out.
+   * Runs `selectFallback` as if the instances that are missing heartbeats had already timed out.
    * `servedForService` is the result for the whole service. `servedForAnySide` adds the result for
    * each side of a traffic split, because a side must not shrink to one instance either.
    */
@@ -484,20 +484,26 @@ export class SuspectMonitor {
     const responsive: ServiceMember[] = [];
     const suspects: SuspectWithPath[] = [...service.suspects];
     for (const instance of this.#instances(service.path)) {
-      if (instance.suspect === true) continue;
-      const { id, path, state, tags } = instance;
-      if (isSilent(instance)) suspects.push({ id, path, state, tags, timedOutAt });
+      const { id, path, tags, reasons: known = [] } = instance;
+      if (canTimeOut(instance) && isSilent(instance))
+        suspects.push({
+          id,
+          path,
+          tags,
+          timedOutAt,
+          reasons: parseReasons([...known, 'session_timeout']),
+        });
       else responsive.push(instance);
-      if (needsOnlyOneHealthy(service) && responsive.at(-1) === instance && isHealthy(instance))
+      if (needsOnlyOneHealthy(service) && responsive.at(-1) === instance && isCapacity(instance))
         break;
     }
-    const servedForService = toPathSet(selectSuspects(responsive, suspects, service));
+    const servedForService = toPathSet(listServedSuspects(responsive, suspects, service));
     if (versions === undefined) return { servedForService, servedForAnySide: servedForService };
     const pools = new Set(suspects.map((suspect) => getPool(suspect, versions)));
     const bySide = [...pools].flatMap((pool) => {
       const isOnSide = (candidate: VersionedInstance) => getPool(candidate, versions) === pool;
       const policy = { ...service, versions: undefined };
-      return selectSuspects(responsive.filter(isOnSide), suspects.filter(isOnSide), policy);
+      return listServedSuspects(responsive.filter(isOnSide), suspects.filter(isOnSide), policy);
     });
     return {
       servedForService,
@@ -564,10 +570,7 @@ export class SuspectMonitor {
   #readService(path: string, { hasChanged = true } = {}): ServiceSnapshot | undefined {
     const node = this.#deps.state.tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
-    const policy = {
-      versions: parseVersionPolicy(settings),
-      minimumHealthy: settings.minimumHealthy,
-    };
+    const policy = parseFallbackPolicy(settings);
     if (hasChanged && !this.#prefetch(path, policy)) return undefined;
     const suspects = this.#deps.state.tree.members.suspects(path);
     this.#reads += READS_PER_SERVICE + suspects.length;
@@ -579,11 +582,11 @@ export class SuspectMonitor {
     };
   }
 
-  #prefetch(path: string, policy: SuspectPolicy): boolean {
+  #prefetch(path: string, policy: FallbackPolicy): boolean {
     const { members } = this.#deps.state.tree;
     const countMax = members.decodeCount + this.#remainingDecodes;
     const isLast = (instance: ServiceMember) =>
-      needsOnlyOneHealthy(policy) && isHealthy(instance) && !this.#isSilent(instance);
+      needsOnlyOneHealthy(policy) && isCapacity(instance) && !this.#isSilent(instance);
     const isComplete = members.prefetch(path, countMax, isLast);
     this.#remainingDecodes = countMax - members.decodeCount;
     return isComplete;
@@ -591,8 +594,12 @@ export class SuspectMonitor {
 }
 
 /** Returns whether one healthy instance rules out all suspects, so that the rest need not be read. */
-function needsOnlyOneHealthy({ versions, minimumHealthy }: SuspectPolicy): boolean {
+function needsOnlyOneHealthy({ versions, minimumHealthy }: FallbackPolicy): boolean {
   return versions === undefined && minimumHealthy === 0;
+}
+
+function canTimeOut(instance: ServiceMember): boolean {
+  return !hasTimeout(instance) && !hasReason(instance, 'restored');
 }
 
 function toPathSet(suspects: readonly SuspectWithPath[]): ReadonlySet<string> {

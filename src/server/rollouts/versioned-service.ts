@@ -10,7 +10,7 @@ import {
   parseRollout,
 } from '../../catalog/rollout.js';
 import type { VersionCounts } from '../../catalog/rollout-step.js';
-import { isCapacity, isRoutable } from '../../catalog/routing.js';
+import { isRoutable } from '../../catalog/routing.js';
 import { DEPARTURE_WINDOW_MS } from '../../catalog/service-health.js';
 import {
   formatVersionTag,
@@ -32,7 +32,8 @@ import { SHORTAGE_FIELD } from '../../codec/version-fields.js';
 import { isLoss } from '../../model/cluster-events.js';
 import type { Cause } from '../../model/event.js';
 import type { Revision, SessionId } from '../../model/id-types.js';
-import { hasPort, type Instance } from '../../model/instance.js';
+import type { Instance } from '../../model/instance.js';
+import { hasReason, type StatusReason } from '../../model/instance-status.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment } from '../../model/path.js';
 import type { Rollout } from '../../model/rollout.js';
@@ -116,15 +117,15 @@ export class VersionedService {
   setInstance(node: TreeNode, nowMs: number): void {
     const decoded = decodeInstance(node);
     if (decoded === undefined) return this.removeInstance(node.path, 'client', nowMs);
-    const { id, tags, weight, restored, suspect, createRevision, incarnation } = decoded;
+    const { id, tags, weight, suspect, createRevision, incarnation } = decoded;
     const instance = {
       id,
       tags,
       createRevision,
       incarnation,
       ...(suspect && { suspect }),
-      condition: getCondition(decoded),
-      isRestored: restored === true,
+      condition: classify(decoded),
+      isRestored: hasReason(decoded, 'restored'),
       isAvailable: isRoutable(decoded),
       hasWeight: weight > 0,
       owner: node.stat.owner,
@@ -277,11 +278,12 @@ function countServing(instances: readonly ObservedInstance[]): number {
   return instances.filter(({ hasWeight }) => hasWeight).length || instances.length;
 }
 
-function getCondition(instance: Instance): ObservedInstance['condition'] {
-  if (isCapacity(instance)) return 'healthy';
-  if (!hasPort(instance)) return 'excused';
-  if (instance.state === 'DRAINING' || instance.maintenance?.length) return 'excused';
-  return instance.state === 'STARTING' || instance.restored ? 'starting' : 'failing';
+function classify({ reasons = [] }: Instance): ObservedInstance['condition'] {
+  const hasAny = (...names: StatusReason[]) => names.some((name) => reasons.includes(name));
+  if (reasons.length === 0) return 'healthy';
+  if (hasAny('drained', 'host_drained', 'reported_draining', 'maintenance', 'no_port'))
+    return 'excused';
+  return hasAny('reported_starting', 'restored') ? 'starting' : 'failing';
 }
 
 function isFailureOrRecovery(previous: ObservedInstance, next: ObservedInstance): boolean {

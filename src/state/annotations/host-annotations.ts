@@ -2,8 +2,12 @@
  * Maintains the annotations `host`, `hostAddress` and `drainedHost` (`hosts/host-resolution.ts`),
  * for the instances that a log entry has written and for those whose host it has changed.
  */
+
+import type { SuspectRow } from '../../codec/auxiliary-table-rows.js';
 import { decodeLocation, isInstancePath } from '../../codec/instance.js';
+import { toAnnotations } from '../../model/annotations.js';
 import type { TreeEvent } from '../../model/event.js';
+import { EMPTY_EXTENSION } from '../../model/extension-changes.js';
 import { extractNamespaceRoot } from '../../model/namespace.js';
 import { comparePaths } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
@@ -11,7 +15,7 @@ import { findHostAddress, resolveHost } from '../hosts/host-resolution.js';
 import type { NodeRecord } from '../node-table.js';
 
 export function updateHostAnnotations(context: ApplyContext): void {
-  const { hosts, hostIndex, nodes } = context.state;
+  const { hosts, hostIndex, nodes, suspects } = context.state;
   const changedHosts = hosts.takeChanged();
   let written: Set<string> | undefined;
   for (const event of context.events)
@@ -22,6 +26,20 @@ export function updateHostAnnotations(context: ApplyContext): void {
     const node = nodes.get(path);
     if (node !== undefined) annotateHost(node, written?.has(path) === true, context);
   }
+  for (const { root, name } of changedHosts)
+    for (const row of suspects.findByHost(root, name))
+      if (row.source === 'session') annotateSuspect(row, context);
+}
+
+/** The result is stored, because it depends on permissions that can change without an event. */
+function annotateSuspect(row: SuspectRow, { state }: ApplyContext): void {
+  const { extension = EMPTY_EXTENSION } = row;
+  const { annotations: previous, ...rest } = extension.health;
+  const { host, drainedHost } = resolveHost(state, row.path, decodeLocation(row.data));
+  if (previous?.host === host && previous?.drainedHost === drainedHost) return;
+  const annotations = toAnnotations({ ...previous, host, drainedHost });
+  const health = { ...rest, ...(annotations && { annotations }) };
+  state.suspects.add({ ...row, extension: { ...extension, health } });
 }
 
 /** A suspect that is listed again has the annotations that it had when it timed out. */

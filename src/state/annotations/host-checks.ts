@@ -1,6 +1,6 @@
 /**
  * Maintains the annotation `hostChecks` (`model/host-checks.ts`): every instance has the checks of
- * the entries of `_hosts` that belong to its host. `deriveState` applies them for all protocols.
+ * the entries of `_hosts` that belong to its host. `computeStatus` applies them for all protocols.
  * A check that the cluster times outlives its machine, so it can fail only the services that were
  * there at its latest report (`checkScope`).
  */
@@ -20,12 +20,6 @@ import type { TreeState } from '../state-tables.js';
 
 const HOSTS_PATH = servicePath(HOSTS_SERVICE);
 const BY_SEVERITY: readonly CheckStatus[] = ['critical', 'warning', 'passing'];
-
-/**
- * By namespace root, the host of each entry, because an event does not name the host that an entry
- * has left. It is not replicated: without it all hosts are evaluated, which has the same result.
- */
-const hostsByEntry = new WeakMap<NodeRecord, Map<string, string>>();
 
 interface ScopedCheck extends HostCheck {
   /** Undefined if the check applies to all instances of the host. */
@@ -112,10 +106,10 @@ function listAffected(state: TreeState, root: string, events: readonly TreeEvent
   const entries = paths.filter(isHostEntryPath);
   if (entries.length === 0 || rootNode === undefined) return [...new Set(paths)].sort(comparePaths);
   const hosts = new Set<string>();
-  const cached = hostsByEntry.get(rootNode);
+  const cached = state.hostIndex.hostsByEntry.get(rootNode);
   const hostByEntry = cached ?? new Map<string, string>();
   if (cached === undefined) {
-    hostsByEntry.set(rootNode, hostByEntry);
+    state.hostIndex.hostsByEntry.set(rootNode, hostByEntry);
     for (const key of state.hostIndex.keys(root)) hosts.add(key);
     for (const { path } of iterateChildren(state.nodes.get(getHostsPath(root)))) entries.push(path);
   }

@@ -15,7 +15,7 @@ import { type InstanceSpec, isHealthy } from '../../model/instance.js';
 import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import { hasPrimaryTag, hasValuelessPrimaryTag, type PrimaryStatus } from '../../model/primary.js';
 import type { ApplyContext, PreviousVersion } from '../apply-context.js';
-import { toTreeNode } from '../node-listing.js';
+import { toTreeNode } from '../instance-nodes.js';
 import { isInstance, iterateInstances, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 
@@ -102,8 +102,8 @@ function hasSameOwner({ owner, extension }: PreviousVersion, node: NodeRecord, s
 }
 
 /** Returns whether the cluster has kept the data after a lost session or a restore. */
-function isRetained({ suspect, isProbeSuspect }: DecodedSpec): boolean {
-  return suspect === true && isProbeSuspect !== true;
+function isRetained({ marker }: DecodedSpec): boolean {
+  return marker === 'session' || marker === 'restored';
 }
 
 /**

@@ -4,27 +4,42 @@
  * instances too. A registration replaces the annotations, so each rule restores its own.
  */
 
-import { isInServicesTree } from '../../codec/instance.js';
+import { isInServicesTree, isInstanceOrCopyPath, isServicePath } from '../../codec/instance.js';
+import { comparePaths, parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
+import type { NodeRecord } from '../node-table.js';
 import { annotateFailover } from '../regions/failover.js';
 import { annotateFailOpen } from './fail-open.js';
 import { updateHostAnnotations } from './host-annotations.js';
 import { annotateHostChecks } from './host-checks.js';
 import { updatePrimaries } from './primary.js';
 
-/** The rules in order. Each sees the annotations and the events of those before it. */
-const RULES: readonly ((context: ApplyContext) => void)[] = [
-  annotateHostChecks,
-  annotateFailOpen,
-  updatePrimaries,
-];
-
+/** Each rule sees the annotations and the events of those before it. */
 export function updateAnnotations(context: ApplyContext): void {
-  // This rule runs first and also without events, because a change of a host emits none itself.
+  const { suspects, services, hostIndex } = context.state;
+  // This rule also runs without events, because a change of a host emits none itself.
   updateHostAnnotations(context);
-  if (context.events.some(({ path }) => isInServicesTree(path)))
-    for (const rule of RULES) rule(context);
-  if (context.events.length === 0) return;
-  annotateFailover(context);
-  context.state.hostIndex.onEvents(context.events);
+  const suspectPaths = suspects.takeChanged();
+  if (suspectPaths.length === 0 && !context.events.some(({ path }) => isInServicesTree(path)))
+    return;
+  annotateHostChecks(context);
+  const changes = groupByService(context, suspectPaths.toSorted(comparePaths));
+  for (const [service, paths] of changes) {
+    for (const path of paths) services.update(service, path);
+    annotateFailOpen(service, paths, context);
+  }
+  updatePrimaries(context);
+  for (const [service, paths] of changes) annotateFailover(service, paths, context);
+  hostIndex.onEvents(context.events);
+}
+
+/** Returns the changed paths of each existing service, including its own. */
+function groupByService({ events, state }: ApplyContext, suspectPaths: readonly string[]) {
+  const changes = new Map<NodeRecord, Set<string>>();
+  for (const path of events.map((event) => event.path).concat(suspectPaths)) {
+    const servicePath = isInstanceOrCopyPath(path) ? parentPath(path) : isServicePath(path) && path;
+    const service = servicePath && state.nodes.get(servicePath);
+    if (service) changes.set(service, (changes.get(service) ?? new Set()).add(path));
+  }
+  return changes;
 }

@@ -85,8 +85,9 @@ function publishOverride(
   isBlocked: boolean,
   context: ApplyContext,
 ): void {
-  const node = context.state.nodes.get(instancePath(instanceRef.service, instanceRef.id));
-  if (node === undefined) return;
+  const path = instancePath(instanceRef.service, instanceRef.id);
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return context.state.suspects.markChanged(path);
   if (isBlocked && node.childCount === 0) context.delete(node, 'operator');
   else context.emit('overridden', node, 'operator');
   // A lifted override leaves no revision on the instance. Without this, a reader of a snapshot

@@ -69,7 +69,7 @@ export function checkManagedData(
   data: Uint8Array,
   { state }: ApplyContext,
 ): RejectedOutcome | undefined {
-  if (state.extensions.get(path)?.owner === undefined || !decodeSpec('', '', data)?.suspect)
+  if (state.extensions.get(path)?.owner === undefined || !decodeSpec('', '', data)?.marker)
     return undefined;
   const text = `only the cluster may mark ${path} as a suspect: remove "suspect" from the data`;
   return rejected('INVALID_ARGUMENT', text);

@@ -20,7 +20,7 @@ import {
   type UpdateImports,
 } from '../../model/regions.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
-import { readRegionPolicy, resetSelection } from '../regions/failover.js';
+import { readRegionPolicy } from '../regions/failover.js';
 import { toServicePath } from '../regions/tables.js';
 import { ensureService } from './service-nodes.js';
 
@@ -86,8 +86,6 @@ export function applyAddRegion(body: AddRegion, context: ApplyContext): Outcome 
       error: '',
       revision,
     });
-    const node = state.nodes.get(toServicePath(row));
-    if (node !== undefined) resetSelection(node);
   }
   context.audit('regionAdd', region, body);
   return DONE;

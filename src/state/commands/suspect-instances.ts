@@ -8,8 +8,7 @@ import { quotaKey } from '../../admission/fair-share.js';
 import type { SuspectRow } from '../../codec/auxiliary-table-rows.js';
 import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import {
-  decodeSpec,
-  deriveState,
+  decodeInstance,
   isInstancePath,
   isServicePath,
   markAsSuspect,
@@ -21,6 +20,7 @@ import type { DoneOutcome, RejectedOutcome, RemovedOutcome } from '../../model/c
 import type { TreeEvent } from '../../model/event.js';
 import { findCheck } from '../../model/extension-changes.js';
 import { asRevision, asSessionId } from '../../model/id-types.js';
+import { isHealthy } from '../../model/instance.js';
 import type { InstanceExtension } from '../../model/instance-extension.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { DELETE } from '../../model/node.js';
@@ -131,10 +131,10 @@ function hasFailingCheckTimedOut(
   });
 }
 
-function wasHealthy({ data }: NodeRecord, extension: InstanceExtension | undefined): boolean {
-  const spec = decodeSpec('', '', data);
-  if (spec === undefined || spec.suspect || extension?.health.annotations?.failOpen) return false;
-  return deriveState(spec.state, extension?.health) === 'UP';
+/** A drain does not count, because it can end while the instance is a suspect. */
+function wasHealthy({ path, data, stat }: NodeRecord, extension?: InstanceExtension): boolean {
+  const instance = decodeInstance({ path, data, stat, ...(extension && { extension }) });
+  return instance !== undefined && isHealthy(instance);
 }
 
 /**

@@ -7,7 +7,12 @@ import { decodeLocation, isInstancePath, SERVICES_ROOT } from '../../codec/insta
 import type { TreeEvent } from '../../model/event.js';
 import { toHostKey } from '../../model/hosts.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
-import { iterateChildren, iterateInstances, type NodeTable } from '../node-table.js';
+import {
+  iterateChildren,
+  iterateInstances,
+  type NodeRecord,
+  type NodeTable,
+} from '../node-table.js';
 
 /** An instance's host field, or else its address; and its address. Both are as by `toHostKey`. */
 type Keys = readonly [location: string, address: string];
@@ -36,6 +41,11 @@ class NamespaceIndex {
 }
 
 export class HostIndex {
+  /**
+   * By namespace root, the host of each entry of `_hosts`, because an event does not name the host
+   * that an entry has left. Without it all hosts are evaluated, which has the same result.
+   */
+  readonly hostsByEntry = new WeakMap<NodeRecord, Map<string, string>>();
   readonly #nodes: NodeTable;
   readonly #byRoot = new Map<string, NamespaceIndex>();
 

@@ -15,7 +15,7 @@ import type { Instance } from '../../model/instance.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import { qualifyPath, toClientPath } from '../../model/namespace.js';
 import { comparePaths } from '../../model/path.js';
-import { toTreeNode } from '../node-listing.js';
+import { toTreeNode } from '../instance-nodes.js';
 import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 import { findHostRow, listReachedInstances } from './host-resolution.js';

@@ -3,7 +3,7 @@ import { applyFilter, decodeInstances } from '../../catalog/instance-filter.js';
 import { selectRegion } from '../../catalog/region-selection.js';
 import { assert } from '../../lib/assert.js';
 import { ALL_REGIONS } from '../../model/regions.js';
-import { toTreeNode } from '../node-listing.js';
+import { toTreeNode } from '../instance-nodes.js';
 import { isCopy, iterateChildren, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 import { readRegionPolicy, toFailoverAnnotation } from './failover.js';

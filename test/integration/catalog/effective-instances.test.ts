@@ -142,7 +142,7 @@ test('slow, fast and filtered subscribers all end up with the routed instance li
       const service = createService(3, 2, 5);
       const [slow, fast] = [new Client(service, filter), new Client(service, filter)];
       for (const { action, id, version, fields, isRestored, percent, slowReads } of stepList) {
-        const restoreFlags = isRestored ? ({ suspect: true, restored: true } as const) : {};
+        const restoreFlags = isRestored ? ({ suspect: true, reasons: ['restored'] } as const) : {};
         if (action === 'put') service.put(id, version, { ...fields, ...restoreFlags });
         else if (action === 'remove') service.remove(id);
         else service.split(percent);

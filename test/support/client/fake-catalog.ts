@@ -44,6 +44,7 @@ export function applyToCatalog(
     ...register,
     checks: (register.checks ?? []).map((check) => ({ ...check, probers: [] })),
     maintenance: [],
+    reasons: [],
     annotations: {},
     revision,
     createRevision: revision,

@@ -258,6 +258,17 @@ export function checkPurity(path: string, source: string): string[] {
     );
 }
 
+const MODULE_STATE =
+  /^(export )?(let |const [a-z]\w*.* = (new (Weak)?(Map|Set)\b|memoize|\[\]|\{\}))/;
+
+/** Reports module-level variables in the state machine, whose indexes belong in `TreeState`. */
+export function checkModuleState(path: string, source: string): string[] {
+  const lines = isIn(path, 'state') ? source.split('\n') : [];
+  return lines.flatMap((line, i) =>
+    MODULE_STATE.test(line) ? `src/${path}:${i + 1}: module-level mutable state` : [],
+  );
+}
+
 const SYSTEM_CLOCK = /\b(systemTime|ownTimers|performance|hrtime)\b|\bDate\.now\b|\bnew Date\(\)/;
 
 /**
@@ -282,9 +293,8 @@ export function checkClockUsage(path: string, source: string): string[] {
 const MAY_COMPARE_UP = [
   'model/instance.ts',
   'catalog/routing.ts',
-  'catalog/suspect-selection.ts',
+  'model/instance-status.ts',
   'codec/instance.ts',
-  'state/commands/suspect-instances.ts',
   'client/registration/desired-state.ts',
   'client/registration/registration-manager.ts',
   'health/local/check-monitor.ts',

@@ -30,7 +30,7 @@ const policyAt = (weight: number) => ({ split: splitAt(weight) });
 const ids = (instances: readonly Instance[]) => instances.map(({ id }) => id);
 const weights = (instances: readonly Instance[]) => instances.map(({ weight }) => weight);
 const FORMATS = [{}, { maxWeight: 'none' }] as const;
-const RESTORED = { suspect: true, restored: true } as const;
+const RESTORED = { suspect: true, reasons: ['restored'] } as const;
 
 function instancesOfVersion(
   version: string,

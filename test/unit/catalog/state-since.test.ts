@@ -12,6 +12,6 @@ test('an instance is DOWN since its first critical check, despite later checks a
 });
 
 test('maintenance mode does not count from the registration', () => {
-  const instance = { state: 'DOWN', maintenance: [{ scope: 'instance', reason: '' }] };
+  const instance = { state: 'DOWN', reasons: ['maintenance'] };
   expect(getStateSince(instance as unknown as Instance, 9)).toBe(0);
 });

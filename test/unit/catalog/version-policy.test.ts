@@ -1,10 +1,10 @@
 /** Tests which versions receive traffic, in routing, suspect selection and region selection alike. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { listServedSuspects } from '../../../src/catalog/fallback.js';
 import { selectRegion } from '../../../src/catalog/region-selection.js';
 import { rollBack } from '../../../src/catalog/rollout.js';
 import { route } from '../../../src/catalog/routing.js';
-import { selectSuspects } from '../../../src/catalog/suspect-selection.js';
 import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { withSplit } from '../../../src/catalog/version-policy.js';
 import { applySettingsFlags } from '../../../src/cli/commands/services.js';
@@ -38,10 +38,14 @@ test.each([
       any,
       fc.constantFrom(0, 50),
       (healthy, timedOut, minimumHealthy) => {
-        const suspects = timedOut.map((it) => ({ ...it, timedOutAt: 0 }));
+        const suspects = timedOut.map((it) => ({
+          ...it,
+          reasons: ['session_timeout' as const],
+          timedOutAt: 0,
+        }));
         const decide = (versions: VersionPolicy | undefined) => [
           route(healthy, versions).endpoints,
-          selectSuspects(healthy, suspects, { versions, minimumHealthy }),
+          listServedSuspects(healthy, suspects, { versions, minimumHealthy, failOpen: false }),
           selectRegion(healthy, { local: 'east', regions: ['west'], minimum: 1, versions }),
         ];
         expect(decide({ split: splitAt(weight) })).toEqual(decide(undefined));

@@ -17,7 +17,7 @@ type Fields = Partial<Instance>;
 
 const NEW: Fields = { tags: { v: '2' } };
 const SUSPECT: Fields = { suspect: true };
-const RESTORED: Fields = { suspect: true, restored: true };
+const RESTORED: Fields = { suspect: true, reasons: ['restored'] };
 
 /** Creates one instance per entry, with the IDs a, b, c and so on. */
 function makeInstances(fields: readonly Fields[]): Instance[] {

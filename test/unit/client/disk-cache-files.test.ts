@@ -52,6 +52,7 @@ describe('the disk cache format', () => {
     const drained: Instance = {
       ...instance('d'),
       state: 'DRAINING',
+      reasons: ['drained'],
       overridden: true,
       revision: asRevision(12),
       override: { ...override, revision: asRevision(12) },
@@ -69,7 +70,7 @@ describe('the disk cache format', () => {
 
   test('the disk cache preserves whether an instance had timed out or was restored from a backup', () => {
     const timedOut: Instance = { ...instance('a'), suspect: true };
-    const restored: Instance = { ...instance('b'), suspect: true, restored: true };
+    const restored: Instance = { ...instance('b'), suspect: true, reasons: ['restored'] };
     const cachedList = cachedInstanceList({ instances: [timedOut, restored, instance('c')] });
     expect(decodeFully(encodeToBuffer(cachedList))).toEqual({ cachedList });
   });

@@ -34,7 +34,13 @@ test('checks and maintenance mode survive the disk cache, together with the stat
   const [a, b] = instances('ab');
   const list = cachedInstanceList({
     instances: [
-      { ...a!, state: 'DOWN', checks: [check], maintenance: [{ scope: 'host', reason: 'x' }] },
+      {
+        ...a!,
+        state: 'DOWN',
+        reasons: ['maintenance', 'no_result'],
+        checks: [{ ...check, pending: true }],
+        maintenance: [{ scope: 'host', reason: 'x' }],
+      },
       { ...b!, suspect: true, checks: [{ ...check, timedOut: true }] },
     ],
   });

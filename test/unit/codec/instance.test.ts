@@ -58,6 +58,7 @@ describe('instance encoding', () => {
           ordinal: nodeStat.ordinal,
           incarnation: nodeStat.incarnation,
           url: instanceUrl(spec),
+          reasons: spec.state === 'UP' ? undefined : [`reported_${spec.state.toLowerCase()}`],
           overridden: false,
         });
       }),

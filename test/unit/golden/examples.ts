@@ -141,7 +141,7 @@ const SESSION_EXTENSION: InstanceExtension = {
     revision: toRevision(9),
   },
   definitions: new Map(),
-  writes: new Map([['db', { revision: toRevision(9), hasResult: true }]]),
+  writes: new Map([['db', { revision: toRevision(9) }]]),
 };
 const REGISTRATION = { service: 'web', id: 'vm-1-80', incarnation: toRevision(7) };
 
@@ -355,7 +355,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
         revision: toRevision(61),
       },
       definitions: new Map([['http', HTTP_DEFINITION]]),
-      writes: new Map([['http', { revision: toRevision(60), hasResult: true }]]),
+      writes: new Map([['http', { revision: toRevision(60) }]]),
       protocolData: { protocol: 'consul', json: '{"tags":["a"]}' },
       owner: { host: '10.0.0.1', identities: ['ip:10.0.0.1', 'token:web'] },
     },

@@ -11,6 +11,7 @@ import { findImportCycles } from '../../support/tidy/cycles.js';
 import {
   checkClockUsage,
   checkImports,
+  checkModuleState,
   checkPurity,
   checkStateComparisons,
   LAYERS,
@@ -103,6 +104,11 @@ describe('the repository', () => {
   test('only the shared routing code checks whether an instance is UP', () => {
     expect(runCheck(src, relativeToSrc(checkStateComparisons))).toEqual([]);
     expect(checkStateComparisons('protocols/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
+  });
+
+  test('the state machine has no module-level mutable state', () => {
+    expect(runCheck(src, relativeToSrc(checkModuleState))).toEqual([]);
+    expect(checkModuleState('state/acl.ts', 'const cache = new WeakMap();')).toHaveLength(1);
   });
 
   test('protocol adapters do not use the system clock', () => {

@@ -106,5 +106,7 @@ test('a restore keeps a managed instance with its checks, and no longer serves i
   tree.applyRestore({ revision: asRevision(2 ** 40), term: asTerm(3), time });
   tree.checkTree();
   expect(readInstance({ tree })).toMatchObject({ state: 'DOWN', extension, incarnation });
-  expect([readInstance({ tree })!.restored, tree.members.hasSuspects]).toEqual([true, false]);
+  expect([readInstance({ tree })!.reasons?.includes('restored'), tree.members.hasSuspects]).toEqual(
+    [true, false],
+  );
 });

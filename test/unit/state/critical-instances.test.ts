@@ -70,7 +70,11 @@ describe('a managed instance from a backup', () => {
   test('is a suspect until it reports, and its service is named', () => {
     const { driver, original, services } = restore();
     expect(services).toEqual(['/services/db', WEB]);
-    expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true, restored: true });
+    expect(readInstance(driver)).toMatchObject({
+      state: 'UP',
+      suspect: true,
+      reasons: ['restored'],
+    });
     const sender = { kind: PASS.kind, session: 0, epoch: 0, seq: 0, ackedSeq: 0, ...OWNER };
     expect(driver.tree.previewManaged(PASS, sender as never, 0).type).toBe('changed');
     driver.execute(PASS, OWNER);

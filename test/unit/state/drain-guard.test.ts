@@ -88,7 +88,7 @@ it('routing selects every instance for which the guard stops reading the others'
       loss: fc.constantFrom(
         {},
         { suspect: true } as const,
-        { suspect: true, restored: true } as const,
+        { suspect: true, reasons: ['restored'] } as const,
       ),
     })
     .map(({ loss, ...fields }) => ({

@@ -268,7 +268,7 @@ describe('a check of an instance with a session', () => {
     const { driver } = withSession('critical');
     driver.tree.applyRestore({ revision: rev(100), term: asTerm(1), time: driver.time });
     expect(readInstance(driver)).toMatchObject({
-      restored: true,
+      reasons: ['check_failed', 'restored'],
       state: 'DOWN',
       checks: [{ id: 'db' }],
     });

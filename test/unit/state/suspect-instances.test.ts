@@ -252,7 +252,10 @@ describe('suspects as seen by ZooKeeper clients', () => {
     expect(driver.apply(REPORT, sender).events.map(visibleEventType)).toEqual(['changed']);
     expect([readInstance(driver).suspect, tree.hidden.has(A)]).toEqual([true, false]);
     tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
-    expect([readInstance(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
+    expect([readInstance(driver).reasons?.includes('restored'), tree.hidden.has(A)]).toEqual([
+      true,
+      false,
+    ]);
   });
 
   it('a timed-out instance hidden from ZooKeeper clients is subtracted only from the descendant counts of its readable ancestors', () => {
@@ -334,7 +337,9 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     driver.tree.checkTree();
     const node = driver.tree.get(A);
     expect(suspectStates(driver)).toEqual([]);
-    expect(node && decodeInstance(node)!.restored).toBe(listing === 'listed' || undefined);
+    expect(node && decodeInstance(node)!.reasons?.includes('restored')).toBe(
+      listing === 'listed' || undefined,
+    );
   });
 
   it('a timed-out instance survives a checkpoint reload, and a registration at its address still removes it', () => {

@@ -255,7 +255,7 @@ export function parseCuratorInstance(
     zone: spec.zone || (zone ?? ''),
     weight: parseUnsignedInteger(weight) ?? spec.weight,
     // Spring Cloud uses OUT_OF_SERVICE for a running server that must not receive traffic.
-    state: spec.suspect || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
+    state: spec.marker || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
     tags: { ...Object.fromEntries(tags), ...spec.tags },
   };
 }

@@ -17,6 +17,7 @@ const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {
   maintenance: [],
   annotations: {},
   region: '',
+  reasons: [],
 };
 let instanceFieldNames: readonly (keyof Instance)[] | undefined;
 
@@ -37,7 +38,8 @@ export const serializeInstance = memoizeWeakOnReuse((instance: Instance): string
 
 function toCheckFields(check: HealthCheck): object {
   const { id, kind, status, output, since, timedOut = false, connectFailed = false } = check;
-  return { id, kind, status, output, since, timedOut, connectFailed, probers: check.probers ?? [] };
+  const { probers = [], pending = false } = check;
+  return { id, kind, status, output, since, timedOut, connectFailed, probers, pending };
 }
 
 /** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */

@@ -193,7 +193,7 @@ function toRestoredState(ids: readonly string[], restoredIds: readonly string[])
   const state = toState(ids, 2);
   const instances = state.instances.map(
     (each): Instance =>
-      restoredIds.includes(each.id) ? { ...each, restored: true, suspect: true } : each,
+      restoredIds.includes(each.id) ? { ...each, reasons: ['restored'], suspect: true } : each,
   );
   return { ...state, instances, clusterEpoch: 'c.2.n' };
 }

@@ -126,7 +126,9 @@ class Fixture {
       return JSON.parse(String(Buffer.from((response as { node: TreeNode }).node.data))).enabled;
     });
     const instances = [...this.nodes.values()].map((node) => decodeInstance(node)!);
-    const callable = instances.filter(({ suspect, restored }) => !suspect || restored);
+    const callable = instances.filter(
+      ({ suspect, reasons }) => !suspect || reasons?.includes('restored'),
+    );
     const split = parseVersionPolicy({ fields: this.#fields });
     const expectedEndpoints = effectiveEndpoints(callable, split, { maxWeight: 'none' });
     return {

@@ -72,7 +72,7 @@ function replacesSuspect(
   // An earlier operation of the same transaction has replaced it already.
   if (existing.stat.createRevision === context.at.revision) return false;
   if (context.suspects.get(existing.path)?.source === 'session') return true;
-  const isRestored = decodeInstance(existing)?.restored === true;
+  const isRestored = decodeInstance(existing)?.reasons?.includes('restored') === true;
   return isRestored && nodeKind === 'ephemeral' && context.at.session !== 0;
 }
 

@@ -66,7 +66,7 @@ it.each([
 
 it('explains why a restored instance without a session is a suspect', () => {
   const { instance: registered, ...rest } = registeredSince(NOW, 5000)!;
-  const restored = { ...registered, suspect: true, restored: true } as const;
+  const restored = { ...registered, suspect: true, reasons: ['restored'] } as const;
   const current = { ...rest, session: 0, instance: restored };
   expect(describeWhy(makeWhyInput({ current }), NOW)[1]).toMatch(/suspect: it was restored/);
 });

@@ -1,0 +1,120 @@
+/**
+ * Counts the instances of a service by everything that routing reads: region, version, status and
+ * zero weight. Routing and the fallback then run on the groups, so the cost of a change does not
+ * depend on the size of the service, except when the oldest instance of an unapproved version
+ * changes. Pure.
+ */
+
+import { groupBy } from '../lib/collections/group-by.js';
+import type { VersionPolicy } from '../model/split.js';
+import { isCapacity, isRoutable, type Routable } from './routing.js';
+import { findLongestRunning, getVersionKey, hasActiveVersion } from './version-policy.js';
+
+/** Equivalent instances. The fields of `Routable` are those of one of them, which may have left. */
+export interface InstanceGroup extends Routable {
+  readonly key: string;
+  readonly multiplicity: number;
+  /** By ID. The order depends on the history of changes. */
+  readonly instances: ReadonlyMap<string, Routable>;
+}
+
+interface Group {
+  readonly key: string;
+  readonly sample: Routable;
+  readonly instances: Map<string, Routable>;
+  /** The longest-running instance. Undefined until it is needed, and again once it has changed. */
+  oldest?: Routable | undefined;
+}
+
+const FAILS_OPEN = { annotations: { failOpen: 'true' } } as const;
+
+export class ServiceCounts {
+  #versions: VersionPolicy | undefined;
+  readonly #groups = new Map<string, Group>();
+  readonly #groupById = new Map<string, Group>();
+
+  constructor(versions?: VersionPolicy) {
+    this.#versions = versions;
+  }
+
+  /** Groups a list that does not change, which is several times cheaper than `set`. */
+  static groupOnce(instances: readonly Routable[], versions?: VersionPolicy): Routable[] {
+    const groups = groupBy(instances, (instance) => toKey(instance, versions)).values();
+    return [...groups].map((group) => ({ ...group[0]!, multiplicity: group.length }));
+  }
+
+  get versions(): VersionPolicy | undefined {
+    return this.#versions;
+  }
+
+  /** Regroups the instances, and returns whether the policy has changed. */
+  setVersions(versions: VersionPolicy | undefined): boolean {
+    if (JSON.stringify(versions) === JSON.stringify(this.#versions)) return false;
+    this.#versions = versions;
+    const entries = [...this.#groups.values()].flatMap(({ instances }) => [...instances]);
+    this.#groups.clear();
+    for (const [id, instance] of entries) this.#add(id, instance);
+    return true;
+  }
+
+  /** Adds or replaces an instance, or removes it if `instance` is undefined. */
+  set(id: string, instance: Routable | undefined): void {
+    const group = this.#groupById.get(id);
+    if (group !== undefined) {
+      if (group.oldest === group.instances.get(id)) group.oldest = undefined;
+      group.instances.delete(id);
+      if (group.instances.size === 0) this.#groups.delete(group.key);
+      this.#groupById.delete(id);
+    }
+    if (instance !== undefined) this.#add(id, toRoutable(instance));
+  }
+
+  getGroupKey(id: string): string | undefined {
+    return this.#groupById.get(id)?.key;
+  }
+
+  /** Returns the groups in unspecified order. Their `instances` are valid until the next change. */
+  listGroups(): InstanceGroup[] {
+    const groups = [...this.#groups.values()];
+    const isActive = ({ sample }: Group) =>
+      isCapacity(sample) && !sample.region && hasActiveVersion(sample, this.#versions);
+    const selectsByAge =
+      this.#versions?.approved !== undefined && groups.length > 1 && !groups.some(isActive);
+    return groups.map((group) => {
+      const { key, sample, instances } = group;
+      if (selectsByAge && isRoutable(sample) && !hasActiveVersion(sample, this.#versions))
+        group.oldest ??= findLongestRunning([...instances.values()]);
+      return { key, instances, multiplicity: instances.size, ...(group.oldest ?? sample) };
+    });
+  }
+
+  #add(id: string, instance: Routable): void {
+    const key = toKey(instance, this.#versions);
+    const group: Group = this.#groups.get(key) ?? { key, sample: instance, instances: new Map() };
+    group.instances.set(id, instance);
+    group.oldest &&= findLongestRunning([group.oldest, instance]);
+    this.#groups.set(key, group);
+    this.#groupById.set(id, group);
+  }
+}
+
+function toKey(instance: Routable, versions: VersionPolicy | undefined): string {
+  const { region, weight, state, reasons, annotations } = instance;
+  const version = versions && getVersionKey(instance, versions);
+  return `${region} ${weight > 0} ${state} ${reasons} ${annotations?.failOpen} ${version}`;
+}
+
+/** Copies the fields that routing reads, except `failover`, which is derived from the counts. */
+export function toRoutable(instance: Routable): Routable {
+  const { id, port, state, weight, tags, createRevision, incarnation } = instance;
+  const { region, reasons, suspect, annotations } = instance;
+  const fields = { id, port, state, weight, tags, createRevision, incarnation };
+  if (region === undefined && reasons === undefined) return fields;
+  return Object.assign(
+    fields,
+    region && { region },
+    reasons && { reasons },
+    suspect && { suspect },
+    annotations?.failOpen && FAILS_OPEN,
+  );
+}

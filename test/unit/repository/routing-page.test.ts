@@ -1,0 +1,9 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { STATUS_REASONS } from '../../../src/model/instance-status.js';
+
+test('the routing rule names every status reason, in at most 900 words', () => {
+  const page = readFileSync('docs/reference/routing.md', 'utf8');
+  expect(STATUS_REASONS.filter((reason) => !page.includes(`\`${reason}\``))).toEqual([]);
+  expect(page.trim().split(/\s+/).length).toBeLessThanOrEqual(900);
+});
