@@ -42,7 +42,6 @@ import type { PendingDeparture } from './departed-instances.js';
 import type { DirtyRows } from './dirty-tracking.js';
 import { previewDrain } from './drain-preview.js';
 import type { EventHistoryOptions } from './event-history.js';
-import { checkState } from './invariants.js';
 import { endAllLockSessions, endDependentSessions } from './key-locks/session-end.js';
 import { FIRST_REGISTRATION_AGE_MS_MAX } from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
@@ -264,11 +263,6 @@ export class Tree extends TreeView {
 
   get dirtyCount(): number {
     return this.state.tracker.dirtyCount;
-  }
-
-  /** Asserts all invariants. It walks the entire state, so it is expensive. */
-  checkTree(): void {
-    checkState(this.state);
   }
 
   #execute(body: CommandBody, bodyHash: number, applyContext: ApplyContext): CommandResult {

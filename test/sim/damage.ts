@@ -17,12 +17,9 @@ import {
 import { scanSegment } from '../../src/storage/log/segment-scan.js';
 import { decodeOperations } from '../../src/storage/log/wal-operations.js';
 import type { Row } from '../../src/storage/state-database.js';
-import {
-  createRandomPolicy,
-  MemoryNetwork,
-  NO_FAULTS,
-} from '../../src/transport/memory-network.js';
+import { MemoryNetwork } from '../../src/transport/memory-network.js';
 import { divergeState } from '../support/fault-injection/diverge.js';
+import { createRandomPolicy, NO_FAULTS } from '../support/transport/random-policy.js';
 import { CLUSTER_ID, SimMember } from './sim-member.js';
 import { World } from './world.js';
 

@@ -208,14 +208,6 @@ export class EventStream {
     return this.#sink.writableLength + (isOverBudget ? ATTACHMENT_UNSENT_BYTES_MAX : 0);
   }
 
-  /** Resolves when the client has read what was written, or has disconnected. */
-  async waitForDrain(): Promise<void> {
-    if (!this.#isFull || this.isOver) return;
-    await new Promise<void>((resolve) => {
-      this.onDrained = resolve;
-    });
-  }
-
   /** Writes a final event and closes the stream normally. */
   end(lastEvent: string): void {
     if (this.isOver) return;

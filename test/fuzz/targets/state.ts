@@ -9,6 +9,7 @@ import { asRevision, asTerm } from '../../../src/model/id-types.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { encodeEntry, START_TIME_MS } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import {
   A,
   managed,
@@ -103,7 +104,7 @@ const apply: Target = {
   run: (input) => {
     const entries = [...SETUP_ENTRIES, ...unpackEntries(input)];
     const tree = applyAll(entries);
-    tree.checkTree();
+    checkTree(tree);
     if (applyAll(entries).digest() !== tree.digest())
       throw new Error('the same entries produced different states');
   },

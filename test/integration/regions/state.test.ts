@@ -1,4 +1,4 @@
-/** Regions in the state machine. The driver checks `state/regions/invariants.ts` after every entry. */
+/** Regions in the state machine. The driver checks `state/region-invariants.ts` after every entry. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';

@@ -8,6 +8,7 @@ import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import type { AttachOptions } from '../../../src/server/member-api.js';
 import { bytes, create, register, set, setQuota } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import {
   type ClientAction,
   clientActionArbitrary,
@@ -92,7 +93,7 @@ function runTogether(steps: readonly Step[]): unknown[] {
     performAction(clients[who]!, action, seq);
     solo.turn();
   }
-  solo.core.tree.checkTree();
+  checkTree(solo.core.tree);
   return clients.map((client) => normalizeDeliveries(client, setupRevision));
 }
 
@@ -312,7 +313,7 @@ describe('namespace lifecycle', () => {
     expect(removeNamespace()).toBe('NOT_EMPTY');
     expect(removeNamespace(true)).toBe('done');
     expect(cluster.respondTo(client, (sender) => sender.read('/'))).toBe('DENIED');
-    cluster.solo.core.tree.checkTree();
+    checkTree(cluster.solo.core.tree);
     cluster.writeAsAdmin(createNamespace('a'));
     const next = cluster.connect({ namespace: 'a' });
     next.sendQuery({ type: 'departures', service: 'web', id: '' });
@@ -360,7 +361,7 @@ describe('namespace lifecycle', () => {
       { action: 'drain' },
     ];
     expect(client.deliveries).toMatchObject([{ result: { entries: expectedEntries } }]);
-    solo.core.tree.checkTree();
+    checkTree(solo.core.tree);
   });
 
   it('namespaces are created and listed from the default namespace only', () => {

@@ -16,6 +16,7 @@ import {
   rev,
   sid,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 const PATH = '/services/web/a';
 
@@ -208,7 +209,7 @@ describe('retention of departure records', () => {
     const ids = driver.tree.departures('web').map(({ id }) => id);
     expect(ids).toEqual(Array.from({ length: 50 }, (_, i) => `i${i + 70}`));
     expect(driver.tree.departures('db')).toHaveLength(1);
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 
   it('the total number of deregistration records is bounded, and the oldest of any service are dropped first', () => {
@@ -234,7 +235,7 @@ describe('retention of departure records', () => {
     expect(driver.tree.departures('s1')).toEqual([]);
     expect(driver.tree.departures('s2')).toHaveLength(40);
     expect(driver.tree.departures('s501')).toHaveLength(40);
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 
   it('when 2,000 instances are deregistered in one revision, only the last 50 deregistration records are retained', () => {
@@ -251,7 +252,7 @@ describe('retention of departure records', () => {
       address: '10.0.0.1',
       reason: 'closed',
     });
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 
   it.each([

@@ -19,6 +19,7 @@ import {
   removeHost,
   undrainHost,
 } from '../../support/state/hosts.js';
+import { checkTree } from '../../support/state/invariants.js';
 import { reload } from '../../support/state/managed.js';
 import { AUDIT_INFO, ROOT_USER, roleBinding, setRule } from '../../support/state/rbac-driver.js';
 
@@ -163,7 +164,7 @@ describe('the record of a host', () => {
     driver.run(drainHost('one'));
     driver.tree = reload(driver.tree);
     driver.tree.applyRestore({ revision: rev(100), term: asTerm(2), time: driver.time });
-    driver.tree.checkTree();
+    checkTree(driver.tree);
     expect(driver.page({ name: 'one' }).hosts).toMatchObject([{ agents: [{ isUp: false }] }]);
     expect(driver.locate('web/a', 'db/a')).toEqual(['one:DRAINING', 'ONE:DRAINING']);
   });

@@ -1,6 +1,7 @@
 /** Runs generated operations through the state machine, and checks the primary against the rules. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { checkTree } from '../../support/state/invariants.js';
 import { reload } from '../../support/state/managed.js';
 import { PRIMARY, PrimaryDriver, REPLICA } from '../../support/state/primary.js';
 
@@ -89,7 +90,7 @@ test('the annotations follow the rules after every operation', () => {
         applyToBoth(step, db, model);
         expect(db.claims).toBe(model.claims);
       }
-      reload(db.tree).checkTree();
+      checkTree(reload(db.tree));
     },
   );
   fc.assert(property, { numRuns: 80 });

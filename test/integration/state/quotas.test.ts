@@ -15,6 +15,7 @@ import {
   set,
   setQuota,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 const usage = (driver: Driver, path: string) =>
   driver.tree.quotas().find((quota) => quota.path === path);
@@ -206,7 +207,7 @@ describe('a quota', () => {
     driver.execute(setQuota('/big/0', { nodes: 1e6 }));
     driver.execute(setQuota('/big', { nodes: 1e6 }));
     expect(usage(driver, '/big')).toMatchObject({ nodes: 100_103 });
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 });
 

@@ -23,6 +23,7 @@ import {
   remove,
   set,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 const ANN = { identities: ['ip:10.0.0.1', 'token:ann'] };
 const BOB = { identities: ['ip:10.0.0.2', 'token:bob'] };
@@ -142,7 +143,7 @@ describe('history of an overwritten value', () => {
     }
     driver.stepMs = 10;
     for (let i = 0; i < 3_000; i++) driver.set('/limit', `${i}`, i % 2 === 0 ? ANN : BOB);
-    driver.tree.checkTree();
+    checkTree(driver.tree);
     const history = driver.historyTexts('/limit');
     expect(history).toHaveLength(VALUE_HISTORY_PER_PATH_MAX);
     const longLived = history.filter((text) => text.startsWith('long'));
@@ -299,7 +300,7 @@ describe('value history at its total size limit', () => {
 
   it('a full value history evicts the oldest values of the subtree that uses the most space, and keeps those of small subtrees', () => {
     const driver = createFullHistory();
-    driver.tree.checkTree();
+    checkTree(driver.tree);
     expect(driver.historyTexts('/config/limit')).toEqual(['one']);
     expect(driver.historyTexts('/cache/0')).toHaveLength(1);
     expect([
@@ -322,7 +323,7 @@ describe('value history at its total size limit', () => {
       replica.set('/config/limit', 'three');
     }
     expect(other.tree.digest()).toBe(driver.tree.digest());
-    other.tree.checkTree();
+    checkTree(other.tree);
   });
 });
 

@@ -31,6 +31,7 @@ import {
 import type { AclEntry, QuotaLimits } from '../../../src/model/node.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../builders/instance.js';
+import { checkTree } from './invariants.js';
 
 export const MEMBER = asMemberId('00000000000000aa');
 export const START_TIME_MS = 1_790_000_000_000;
@@ -95,7 +96,7 @@ export class Driver {
     this.time += 1000;
     const context = { revision, term: asTerm(this.term), time: this.time };
     const result = this.tree.apply(toCommand(body, envelopeOptions), context);
-    if (this.checksInvariants) this.tree.checkTree();
+    if (this.checksInvariants) checkTree(this.tree);
     return result;
   }
 

@@ -5,6 +5,7 @@ import { asTerm, type SessionId } from '../../../src/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
 import { spec } from '../builders/instance.js';
 import { Driver, register, rev } from './driver.js';
+import { checkTree } from './invariants.js';
 
 export const PRIMARY = { tags: { role: 'primary' } };
 export const REPLICA = { tags: { role: 'replica' } };
@@ -76,7 +77,7 @@ export class PrimaryDriver extends Driver {
   restore(): this {
     const revision = rev(this.tree.revision + 1);
     this.tree.applyRestore({ revision, term: asTerm(this.term), time: this.time });
-    if (this.checksInvariants) this.tree.checkTree();
+    if (this.checksInvariants) checkTree(this.tree);
     return this;
   }
 

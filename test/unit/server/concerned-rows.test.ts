@@ -12,6 +12,7 @@ import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { createSampleState } from '../../support/builders/backup.js';
 import { create, Driver } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import { acquire, openLockSession } from '../../support/state/key-locks.js';
 import { expireCheck, managed, readInstance, ttlCheck } from '../../support/state/managed.js';
 
@@ -104,7 +105,7 @@ test('a restore keeps a managed instance with its checks, and no longer serves i
   const { tree, time } = createManagedSuspect();
   const { extension, incarnation } = readInstance({ tree })!;
   tree.applyRestore({ revision: asRevision(2 ** 40), term: asTerm(3), time });
-  tree.checkTree();
+  checkTree(tree);
   expect(readInstance({ tree })).toMatchObject({ state: 'DOWN', extension, incarnation });
   expect([readInstance({ tree })!.reasons?.includes('restored'), tree.members.hasSuspects]).toEqual(
     [true, false],

@@ -8,6 +8,7 @@ import type { LogWrite } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import type { Tree } from '../../../src/state/state-machine.js';
+import { TreeState } from '../../../src/state/state-tables.js';
 import {
   A,
   B,
@@ -284,13 +285,10 @@ describe('state checks', () => {
 
   it('the state check reports a tree that violates its own invariants (I12)', () => {
     const { fixture, states } = checkState({});
-    const checkTree = () => {
-      throw new Error('node has an invalid path');
-    };
-    states.validateTree('r1', { checkTree } as unknown as Tree);
-    expect(fixture.violationText).toMatch(
-      /I12: the state of r1 is broken: Error: node has an invalid path/,
-    );
+    const state = new TreeState();
+    state.dataBytes++;
+    states.validateTree('r1', { state } as unknown as Tree);
+    expect(fixture.violationText).toMatch(/I12: the state of r1 is broken: .*tracked size of paths and data is wrong/);
   });
 });
 

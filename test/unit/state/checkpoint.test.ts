@@ -25,6 +25,7 @@ import {
   setAcl,
   setQuota,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import { anyWideScript, type Step } from './script-generators.js';
 
 /**
@@ -56,7 +57,7 @@ class RowStoreFake {
     for (let i = 0; i < rows.length; i += 4) loader.add(rows.slice(i, i + 4));
     const tree = loader.finish();
     if (tree === undefined) throw new Error('the stored rows do not form a valid state');
-    tree.checkTree();
+    checkTree(tree);
     const digest = new StoredDigest();
     for (const { key, value } of rows) digest.add(key, value);
     if (digest.toHex() !== tree.digest())
@@ -112,7 +113,7 @@ describe('a tree loaded from a checkpoint', () => {
           applySteps(original, script.slice(index)),
         );
         expect(loaded.tree.digest()).toBe(original.tree.digest());
-        loaded.tree.checkTree();
+        checkTree(loaded.tree);
       }),
       { numRuns: propertyRuns(150) },
     );
@@ -140,7 +141,7 @@ describe('a tree loaded from a checkpoint', () => {
         if (pendingRows !== undefined) store.write(pendingRows);
         store.write(driver.tree.takeDirty());
         expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
-        driver.tree.checkTree();
+        checkTree(driver.tree);
       }),
       { numRuns: propertyRuns(150) },
     );
@@ -406,7 +407,7 @@ it('namespaces are restored from a checkpoint with their nodes, sessions, quotas
   const store = new RowStoreFake();
   store.write(driver.tree.takeDirty());
   const loaded = store.load(driver.tree.revision);
-  loaded.checkTree();
+  checkTree(loaded);
   expect(loaded.digest()).toBe(driver.tree.digest());
   expect(loaded.namespaces()).toEqual(driver.tree.namespaces());
   expect(loaded.namespaces()[1]).toMatchObject({ name: 'staging', nodes: 3, sessions: 1 });

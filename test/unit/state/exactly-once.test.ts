@@ -15,6 +15,7 @@ import {
   set,
   toCommand,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 describe('requests forwarded by a member', () => {
   const applyEach = (driver: Driver, senders: EnvelopeOptions[]) =>
@@ -108,7 +109,7 @@ describe('an undecodable log entry', () => {
     expect(driver.executeForCode(create('/a'), { session, epoch: 1, seq: 2, number: 2 })).toBe(
       'created',
     );
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 });
 
@@ -194,7 +195,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1025, 1))).toBe('WINDOW_FULL');
     expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1, 1))).toBe('done');
     expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1025, 2))).toBe('done');
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 
   it('a session whose unacknowledged results exceed the byte limit gets WINDOW_FULL', () => {

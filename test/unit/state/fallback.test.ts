@@ -63,7 +63,7 @@ class Service extends HostDriver {
 
   #findSession(id: string) {
     const owner = this.tree.get(`${WEB}/${id}`)?.stat.owner;
-    return owner && this.tree.session(owner)?.placeholderKind === undefined ? owner : undefined;
+    return owner && !this.tree.session(owner)?.isPlaceholder ? owner : undefined;
   }
 }
 

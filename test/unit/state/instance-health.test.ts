@@ -9,6 +9,7 @@ import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { ExtensionTable } from '../../../src/state/instance-extensions.js';
 import { TreeState } from '../../../src/state/state-tables.js';
 import { create, Driver, register, remove, rev, set } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import {
   A,
   customCheck,
@@ -184,7 +185,7 @@ describe('the extension', () => {
     driver.execute(report('y', 'critical'));
     driver.execute(setHostMaintenance('kernel'));
     const loaded = reload(driver.tree);
-    loaded.checkTree();
+    checkTree(loaded);
     expect(loaded.digest()).toBe(driver.tree.digest());
     expect([...loaded.extensions.timedChecks()]).toEqual([...driver.tree.extensions.timedChecks()]);
     expect(loaded.extensions.findManaged('/', { checkId: 'y', id: 'a' })).toEqual([A]);

@@ -19,6 +19,7 @@ import {
   set,
   sid,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 const NEWEST_PAGE = { before: rev(0), limit: 100 };
 const auditEntries = (driver: Driver) =>
@@ -259,7 +260,7 @@ describe('the audit log', () => {
     }
     const oldest = driver.tree.audit({ before: rev(12), limit: 100 });
     expect(oldest).toMatchObject({ entries: [{ subject: 's/5', revision: 11 }], more: false });
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 });
 

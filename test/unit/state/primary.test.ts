@@ -5,6 +5,7 @@ import { asTerm } from '../../../src/model/id-types.js';
 import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { PRIMARY_RECORDS_MAX } from '../../../src/state/limits.js';
 import { bytes, create, register, remove, rev, set } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import { expireCheck, managed, reload, report, ttlCheck } from '../../support/state/managed.js';
 import {
   AUTHOR,
@@ -186,7 +187,7 @@ test('the byte search rules out an instance without the tag', () => {
 
 test('an address that is not valid Unicode has the same status after a checkpoint', () => {
   const db = new PrimaryDriver().start('a', at(`\ud800${'x'.repeat(300)}`));
-  reload(db.tree).checkTree();
+  checkTree(reload(db.tree));
   expect(db.claims).toBe('a current');
 });
 

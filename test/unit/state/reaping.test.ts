@@ -13,6 +13,7 @@ import {
   set,
   sid,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 const reapCommand = ({ path, createRevision, modifyRevision, createCount }: Reapable) =>
   ({ kind: 'reap', path, createRevision, modifyRevision, createCount }) as const;
@@ -133,7 +134,7 @@ describe('deleting a subtree', () => {
       type: 'removed',
       nodes: 10_000,
     });
-    driver.tree.checkTree();
+    checkTree(driver.tree);
   });
 });
 

@@ -8,6 +8,7 @@ import { decodeInstance } from '../../../src/codec/instance.js';
 import { asRevision, asTerm, NO_SESSION } from '../../../src/model/id-types.js';
 import { createSampleState } from '../../support/builders/backup.js';
 import { type Driver, openBody, register, secretHash } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 
 const listSessions = ({ tree }: Driver) =>
   tree.sessionInfos({ after: NO_SESSION, limit: 10 }).sessions;
@@ -17,7 +18,7 @@ function restoreState() {
   const before = listSessions(driver);
   const context = { revision: asRevision(2 ** 40), term: asTerm(1), time: driver.time };
   driver.tree.applyRestore(context);
-  driver.tree.checkTree();
+  checkTree(driver.tree);
   return { driver, before };
 }
 

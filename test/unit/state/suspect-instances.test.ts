@@ -25,6 +25,7 @@ import {
   setQuota,
   sid,
 } from '../../support/state/driver.js';
+import { checkTree } from '../../support/state/invariants.js';
 import { reload } from '../../support/state/managed.js';
 import { AUDIT_INFO, createEnforcingDriver, setRule } from '../../support/state/rbac-driver.js';
 
@@ -210,7 +211,7 @@ it('a timed-out instance that is still listed does not block the removal of its 
   // Expire the now empty placeholder session, which held the timed-out instance, as the leader
   // would.
   for (const { session } of [...driver.tree.placeholderSessions()]) expire(driver, session, 'none');
-  driver.tree.checkTree();
+  checkTree(driver.tree);
   expect([driver.tree.sessionCount, driver.tree.members.hasSuspects]).toEqual([0, false]);
 });
 
@@ -334,7 +335,7 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
   it('a backup restore keeps a timed-out instance only if it was still listed, and marks it as restored', () => {
     const { driver } = timeOutInstance(listing);
     driver.tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
-    driver.tree.checkTree();
+    checkTree(driver.tree);
     const node = driver.tree.get(A);
     expect(suspectStates(driver)).toEqual([]);
     expect(node && decodeInstance(node)!.reasons?.includes('restored')).toBe(

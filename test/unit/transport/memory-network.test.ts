@@ -7,11 +7,9 @@ import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import {
-  createRandomPolicy,
   MemoryNetwork,
   type MemoryTransport,
   type NetworkPolicy,
-  NO_FAULTS,
   RELIABLE_POLICY,
 } from '../../../src/transport/memory-network.js';
 import {
@@ -21,6 +19,7 @@ import {
   memberId,
   Recorder,
 } from '../../support/contract/transport.js';
+import { createRandomPolicy, NO_FAULTS } from '../../support/transport/random-policy.js';
 
 /** Runs scheduled callbacks in time order, and in scheduling order for equal times. */
 class VirtualScheduler {

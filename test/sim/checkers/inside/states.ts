@@ -4,10 +4,11 @@
  * links, owners, quotas and recomputed digest.
  */
 import type { Tree } from '../../../../src/state/state-machine.js';
+import { checkTree } from '../../../support/state/invariants.js';
 import type { ReportViolation } from '../../interfaces.js';
 
 type DigestSource = { digestAt(revision: number): string | undefined };
-type CheckedTree = Pick<Tree, 'revision' | 'digest' | 'checkTree'>;
+type CheckedTree = Pick<Tree, 'revision' | 'digest'>;
 
 /** Number of state changes, across all members, between two full validations of a tree. */
 const FULL_CHECK_INTERVAL = 400;
@@ -39,7 +40,7 @@ export class StateChecker {
 
   validateTree(name: string, tree: CheckedTree): void {
     try {
-      tree.checkTree();
+      checkTree(tree);
     } catch (error) {
       this.#reportViolation(`I12: the state of ${name} is broken: ${error}`);
     }

@@ -5,9 +5,9 @@
  */
 
 import type { LogBatch } from '../../../../src/model/raft-log.js';
-import { describeLogBatch } from '../../../../src/raft/debug-format.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { ConsensusState } from '../../../../src/raft/state.js';
+import { describeLogBatch } from '../message-format.js';
 
 /** Fields that are identical in every state of a model and are never modified. */
 const CONSTANT_FIELDS = new Set(['options', '_limits']);

@@ -3,7 +3,7 @@
  * invariant violation found has the shortest trace. It stops at the first violation or when no new
  * states remain.
  */
-import { describeMessage } from '../../../../src/raft/debug-format.js';
+import { describeMessage } from '../message-format.js';
 import type { Input } from './member.js';
 import { StateTable } from './table.js';
 import type { MemberView } from './view.js';

@@ -7,7 +7,6 @@
 import type { Random } from '../../../../src/lib/environment.js';
 import type { Configuration } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { describeMessage } from '../../../../src/raft/debug-format.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/raft/raft.js';
 import {
   createConfiguration,
@@ -15,6 +14,7 @@ import {
   toMemberId,
   toPlainEntries,
 } from '../../../support/raft/entries.js';
+import { describeMessage } from '../../../support/raft/message-format.js';
 import { emptyDisk, type MemberOptions, TestMember } from './member.js';
 
 export interface ClusterOptions {

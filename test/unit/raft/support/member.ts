@@ -12,7 +12,6 @@ import type {
   SnapshotMeta,
 } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { describeLogBatch } from '../../../../src/raft/debug-format.js';
 import {
   Raft,
   type RaftOptions,
@@ -26,6 +25,7 @@ import {
   trimThroughIndex,
   truncateFromIndex,
 } from '../../../support/raft/entries.js';
+import { describeLogBatch } from '../../../support/raft/message-format.js';
 
 export interface Disk {
   readonly hardState: HardState;

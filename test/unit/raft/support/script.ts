@@ -5,13 +5,10 @@
  */
 
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import {
-  describeConfiguration,
-  describeLogBatch,
-  describeMessage,
-} from '../../../../src/raft/debug-format.js';
+import { describeConfiguration } from '../../../../src/raft/debug-format.js';
 import type { RaftHealth, RaftLimits } from '../../../../src/raft/raft.js';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../../support/raft/entries.js';
+import { describeLogBatch, describeMessage } from '../../../support/raft/message-format.js';
 import { RaftCluster } from './cluster.js';
 import { forge } from './forge.js';
 

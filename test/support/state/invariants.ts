@@ -1,18 +1,18 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
-import { decodeLocation, decodeSpec, isServicePath } from '../codec/instance.js';
-import { assert } from '../lib/assert.js';
-import { groupBy } from '../lib/collections/group-by.js';
-import { NO_SESSION } from '../model/id-types.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
-import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
-import { NULL_DATA } from '../model/node.js';
-import { isWithin, lastPathSegment } from '../model/path.js';
-import { type AccessList, OPEN_ACCESS } from './acl.js';
-import { decideClaims } from './annotations/primary.js';
-import { Digest } from './dirty-tracking.js';
-import { resolveHost } from './hosts/host-resolution.js';
-import { isAgentUp } from './hosts/host-table.js';
+import { decodeLocation, decodeSpec, isServicePath } from '../../../src/codec/instance.js';
+import { assert } from '../../../src/lib/assert.js';
+import { groupBy } from '../../../src/lib/collections/group-by.js';
+import { NO_SESSION } from '../../../src/model/id-types.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/model/limits.js';
+import { extractNamespaceRoot, validateQualifiedPath } from '../../../src/model/namespace.js';
+import { NULL_DATA } from '../../../src/model/node.js';
+import { isWithin, lastPathSegment } from '../../../src/model/path.js';
+import { type AccessList, OPEN_ACCESS } from '../../../src/state/acl.js';
+import { decideClaims } from '../../../src/state/annotations/primary.js';
+import { Digest } from '../../../src/state/dirty-tracking.js';
+import { resolveHost } from '../../../src/state/hosts/host-resolution.js';
+import { isAgentUp } from '../../../src/state/hosts/host-table.js';
 import {
   AUDIT_ENTRIES_MAX,
   DEPARTURES_MAX,
@@ -20,17 +20,25 @@ import {
   VALUE_HISTORY_OVERHEAD_BYTES,
   VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
-} from './limits.js';
-import { bytesInSlab, type Slab } from './node-row-allocator.js';
-import { isCopy, isInstance, type NodeRecord, type NodeTable } from './node-table.js';
-import type { QuotaRecord } from './quotas.js';
-import { checkRegions } from './regions/invariants.js';
-import { ServiceIndex } from './service-index.js';
-import { SessionRecord } from './sessions.js';
-import type { TreeState } from './state-tables.js';
-import type { ValueHistory } from './value-history.js';
+} from '../../../src/state/limits.js';
+import { bytesInSlab, type Slab } from '../../../src/state/node-row-allocator.js';
+import {
+  isCopy,
+  isInstance,
+  type NodeRecord,
+  type NodeTable,
+} from '../../../src/state/node-table.js';
+import type { QuotaRecord } from '../../../src/state/quotas.js';
+import { ServiceIndex } from '../../../src/state/service-index.js';
+import { SessionRecord } from '../../../src/state/sessions.js';
+import type { Tree } from '../../../src/state/state-machine.js';
+import type { TreeState } from '../../../src/state/state-tables.js';
+import type { ValueHistory } from '../../../src/state/value-history.js';
+import { checkRegions } from './region-invariants.js';
 
-export function checkState(state: TreeState): void {
+/** Walks the entire state, so it is expensive. */
+export function checkTree(tree: Pick<Tree, 'revision'>): void {
+  const { state } = tree as unknown as { state: TreeState };
   const { nodes } = state;
   let linkedCount = 1 + nodes.rootCount;
   for (const node of nodes.values()) {
