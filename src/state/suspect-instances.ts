@@ -11,7 +11,7 @@
 
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
-import { decodeHostPort, decodeLocation, decodeSpec } from '../codec/instance.js';
+import { decodeHostPort, decodeSpec } from '../codec/instance.js';
 import { toHostKey } from '../model/hosts.js';
 import { hasPort } from '../model/instance.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
@@ -119,9 +119,7 @@ export class SuspectTable {
     // from being garbage collected.
     const record = new RetainedRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
     this.#byPath.set(row.path, record);
-    addTo(this.#byService, parentPath(row.path)!, record);
-    addTo(this.#byAddress, addressKey(row), record);
-    addTo(this.#byHost, hostKey(row), record);
+    for (const [index, key] of this.#listKeys(row)) addTo(index, key, record);
     this.#adjustUsage(row, 1);
     return record;
   }
@@ -131,15 +129,23 @@ export class SuspectTable {
     if (record === undefined) return;
     this.#tracker.markRemoved(record);
     this.#byPath.delete(path);
-    removeFrom(this.#byService, parentPath(path)!, record);
-    removeFrom(this.#byAddress, addressKey(record.row), record);
-    removeFrom(this.#byHost, hostKey(record.row), record);
+    for (const [index, key] of this.#listKeys(record.row)) removeFrom(index, key, record);
     this.#adjustUsage(record.row, -1);
     this.markChanged(path);
   }
 
   removeWhere(matches: (row: SuspectRow) => boolean): void {
     for (const { row } of [...this.records()]) if (matches(row)) this.remove(row.path);
+  }
+
+  #listKeys(row: SuspectRow): [SuspectIndex, string][] {
+    const spec = decodeSpec('', '', row.data);
+    const host = toHostKey(spec?.host || spec?.address || '');
+    return [
+      [this.#byService, parentPath(row.path)!],
+      [this.#byAddress, addressKey(row, spec)],
+      [this.#byHost, `${extractNamespaceRoot(row.path)} ${host}`],
+    ];
   }
 
   #adjustUsage(row: SuspectRow, delta: 1 | -1): void {
@@ -152,12 +158,14 @@ export class SuspectTable {
  * Returns an index key that is equal for instances with the same address and port, whatever their
  * namespaces. An instance without a port shares its key with no other.
  */
-export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
-  const hostPort = decodeHostPort(data);
+export function addressKey(
+  { path, data }: Pick<SuspectRow, 'path' | 'data'>,
+  hostPort = decodeHostPort(data),
+): string {
   if (hostPort === undefined) return '';
   if (!hasPort(hostPort)) return path;
   const address = toStoredAddress(hostPort.address);
-  return formatEndpoint({ ...hostPort, address });
+  return formatEndpoint({ port: hostPort.port, address });
 }
 
 /**
@@ -172,11 +180,6 @@ export function toStoredAddress(address: string): string {
 export function isListed({ data }: Pick<SuspectRow, 'data'>): boolean {
   const marker = decodeSpec('', '', data)?.marker;
   return marker === 'session' || marker === 'probe';
-}
-
-function hostKey({ path, data }: SuspectRow): string {
-  const { host, address = '' } = decodeLocation(data) ?? {};
-  return `${extractNamespaceRoot(path)} ${toHostKey(host || address)}`;
 }
 
 function getSavedBytes({ data, extension }: Pick<SuspectRow, 'data' | 'extension'>): number {
