@@ -5,12 +5,7 @@
  */
 
 import { NAME_BYTES_MAX, SETTINGS_FIELDS_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
-import {
-  KEYED_POLICIES,
-  NO_SETTINGS,
-  type ServiceSettings,
-  withFields,
-} from '../model/settings.js';
+import { NO_SETTINGS, type ServiceSettings, withFields } from '../model/settings.js';
 import {
   SPLIT_FIELD_NAMES,
   SPLIT_ROUND_FIELD,
@@ -61,7 +56,7 @@ export function validateSettings(settings: ServiceSettings): string | undefined 
   if (!isPercent(minimumHealthy)) return 'minimum healthy must be an integer from 0 to 100';
   const policyError = validatePolicyName(policy);
   if (policyError !== undefined) return policyError;
-  if (KEYED_POLICIES.includes(policy) && (fields.subset ?? '0') !== '0')
+  if (policy === 'ring-hash' && (fields.subset ?? '0') !== '0')
     return `policy ${policy} needs all instances, but field subset excludes some: set only one of the two`;
   const missingFields = SPLIT_FIELD_NAMES.filter((name) => fields[name] === undefined);
   if (missingFields.length > 0 && missingFields.length < SPLIT_FIELD_NAMES.length)

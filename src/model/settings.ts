@@ -40,15 +40,9 @@ export const POLICY_NAMES = [
   'weighted-round-robin',
   'random',
   'ring-hash',
-  'rendezvous',
 ] as const;
 
 export type PolicyName = (typeof POLICY_NAMES)[number];
-
-/**
- * The consistent hashing policies, with which all callers send the same key to the same instance.
- */
-export const KEYED_POLICIES: readonly string[] = ['ring-hash', 'rendezvous'] satisfies PolicyName[];
 
 /**
  * The policies that service settings may name: the SDK's policies, plus `pick-first`, which only

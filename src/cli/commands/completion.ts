@@ -229,7 +229,6 @@ const POLICY_DESCRIPTIONS: Readonly<Record<BalancerName, string>> = {
   'weighted-round-robin': 'round-robin by weight',
   random: 'weighted random choice',
   'ring-hash': 'consistent hashing: the same key goes to the same instance',
-  rendezvous: 'rendezvous hashing: like ring-hash, but the fewest keys move',
 };
 
 /** The parsed command line up to, but not including, the word that is being completed. */

@@ -16,8 +16,6 @@ import type { PolicyName } from '../../model/settings.js';
  * - `random`: weighted random choice.
  * - `ring-hash`: consistent hashing with bounded loads. The same key goes to the same instance, and
  *   adding or removing an instance remaps only its share of the keys.
- * - `rendezvous`: rendezvous hashing. Like `ring-hash` with minimal remapping, but slower with many
- *   instances.
  */
 export type BalancerName = PolicyName;
 
@@ -154,12 +152,12 @@ export interface BalancingOptions {
    * created. An instance that cannot serve is replaced by another. With a zone, the subset has this
    * many local instances, plus as many from other zones if those are not enough.
    *
-   * Must be an integer. Not supported with `ring-hash` or `rendezvous`, which need all instances.
+   * Must be an integer. Not supported with `ring-hash`, which needs all instances.
    * Default: 0 (all instances).
    */
   readonly subset?: number | undefined;
   /**
-   * For `ring-hash` and `rendezvous`: maximum load of an instance, as a percentage of the mean,
+   * For `ring-hash`: maximum load of an instance, as a percentage of the mean,
    * before requests spill over to the next instance. Default: 125.
    */
   readonly boundedLoad?: number | false | undefined;

@@ -391,7 +391,7 @@ export interface PickOptions {
   readonly exclude?: readonly string[] | undefined;
   /**
    * Affinity key, such as a user ID. During a traffic split (`rollcall split`), equal keys get the
-   * same version. The `ring-hash` and `rendezvous` policies send equal keys to the same instance.
+   * same version. The `ring-hash` policy sends equal keys to the same instance.
    */
   readonly key?: string | undefined;
   /**

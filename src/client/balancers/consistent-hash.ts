@@ -1,13 +1,8 @@
-/**
- * Consistent hashing policies (ring hash and rendezvous hashing), which send the same key to the
- * same instance.
- */
+/** The policy `ring-hash`: consistent hashing, which sends the same key to the same instance. */
 import { hash32, mix } from '../../lib/murmur3.js';
 import type { Load } from './load-tracker.js';
 import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './policy-interfaces.js';
 import {
-  areEqual,
-  type Exclusion,
   filterPositiveWeight,
   getExclusion,
   getMaxWeight,
@@ -266,101 +261,6 @@ function breakTies({ points, owners }: Ring, ringOwners: readonly RingOwner[]): 
       owners[position - 1] = owner;
     }
   }
-}
-
-/**
- * A 64-bit hash of an instance ID, for rendezvous hashing. With only 32 bits, two IDs could
- * collide, and one of those instances would never be picked.
- */
-interface IdHash {
-  readonly low: number;
-  readonly high: number;
-}
-
-/**
- * Creates the rendezvous (highest random weight) policy. Each key has a score for each instance,
- * and the highest score wins. A list change remaps the minimum number of keys: those of a removed
- * instance, or the share of a new one. Scores are weighted (-w / ln h) and load is bounded. Each
- * pick costs one hash mix per instance.
- */
-export function createRendezvous(options: PolicyOptions): Policy {
-  const hashes = new WeakMap<Load, IdHash>();
-  return {
-    createPicker(endpoints) {
-      const usableEndpoints = filterPositiveWeight(endpoints);
-      return createRendezvousPicker(usableEndpoints, getIdHashes(usableEndpoints, hashes), options);
-    },
-  };
-}
-
-/**
- * Returns the ID hashes as interleaved (low, high) pairs. Hashes are cached, so each ID is hashed
- * only once.
- */
-function getIdHashes(
-  endpoints: readonly WeightedEndpoint[],
-  cache: WeakMap<Load, IdHash>,
-): Int32Array {
-  const hashes = new Int32Array(endpoints.length * 2);
-  for (let i = 0; i < endpoints.length; i++) {
-    const { instance, load } = endpoints[i]!;
-    let hash = cache.get(load);
-    if (hash === undefined) {
-      hash = { low: hash32(instance.id), high: hash32(instance.id, SECOND_SEED) };
-      cache.set(load, hash);
-    }
-    hashes[i * 2] = hash.low;
-    hashes[i * 2 + 1] = hash.high;
-  }
-  return hashes;
-}
-
-function createRendezvousPicker(
-  endpoints: readonly WeightedEndpoint[],
-  hashes: Int32Array,
-  { random, boundedLoad }: PolicyOptions,
-): Picker {
-  const weights = normalizeWeights(endpoints);
-  const hasEqualWeights = areEqual(weights);
-  const loadBound = new LoadBound(endpoints, weights, boundedLoad);
-  const computeScore = (key: number, index: number): number => {
-    const hash = mix(key ^ hashes[2 * index]!, hashes[2 * index + 1]!);
-    return hasEqualWeights ? hash : -weights[index]! / Math.log((hash + 0.5) / HASH_SPACE);
-  };
-  /**
-   * Returns the index of the highest-scoring endpoint below its load bound or, if all are full, of
-   * the highest-scoring eligible one.
-   */
-  const findBestIndex = (key: number, exclusion: Exclusion | undefined): number => {
-    let bestIndex = -1;
-    let bestScore = Number.NEGATIVE_INFINITY;
-    let overloadedFallback = -1;
-    let fallbackScore = Number.NEGATIVE_INFINITY;
-    for (let index = 0; index < endpoints.length; index++) {
-      const score = computeScore(key, index);
-      if (score < bestScore) continue;
-      // Break ties by instance ID, so that the result does not depend on list order.
-      if (score === bestScore && endpoints[index]!.instance.id > endpoints[bestIndex]!.instance.id)
-        continue;
-      if (exclusion !== undefined && isExcluded(endpoints[index]!, exclusion)) continue;
-      if (loadBound.hasCapacity(index)) {
-        bestIndex = index;
-        bestScore = score;
-      } else if (score > fallbackScore) {
-        overloadedFallback = index;
-        fallbackScore = score;
-      }
-    }
-    return bestIndex < 0 ? overloadedFallback : bestIndex;
-  };
-  return {
-    pick(request) {
-      const key = request?.key;
-      loadBound.countPick();
-      const hash = key === undefined ? random.below(HASH_SPACE) : hash32(key);
-      return endpoints[findBestIndex(hash, getExclusion(request))];
-    },
-  };
 }
 
 /**

@@ -3,7 +3,7 @@
  * requires adding a policy.
  */
 import type { BalancerName } from '../api/balancing.js';
-import { createRendezvous, createRingHash } from './consistent-hash.js';
+import { createRingHash } from './consistent-hash.js';
 import { createP2c, createP2cEwma } from './p2c.js';
 import type { Policy, PolicyFactory, PolicyOptions } from './policy-interfaces.js';
 import { createRoundRobin, createWeightedRoundRobin } from './round-robin.js';
@@ -16,7 +16,6 @@ const POLICIES: Readonly<Record<BalancerName, PolicyFactory>> = {
   'weighted-round-robin': createWeightedRoundRobin,
   random: createRandom,
   'ring-hash': createRingHash,
-  rendezvous: createRendezvous,
 };
 
 export function isPolicyName(name: string): name is BalancerName {

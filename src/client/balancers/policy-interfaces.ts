@@ -23,7 +23,7 @@ export interface PickRequest {
   /** IDs of instances to exclude from the pick. */
   readonly exclude?: readonly string[] | undefined;
   /**
-   * Hash key for `ring-hash` and `rendezvous`, which send equal keys to the same instance. Other
+   * Hash key for `ring-hash`, which sends equal keys to the same instance. Other
    * policies ignore it.
    */
   readonly key?: string | undefined;

@@ -15,7 +15,7 @@ import {
   type SettingRange,
   SUBSET_REQUIREMENT,
 } from '../../codec/balancing-fields.js';
-import { KEYED_POLICIES, POLICY_NAMES } from '../../model/settings.js';
+import { POLICY_NAMES } from '../../model/settings.js';
 import type {
   BalancingConfig,
   BreakerConfig,
@@ -58,9 +58,8 @@ export function checkBalancingOptions({ balancer, balancing }: DiscoverOptions):
 
 function checkSubset(balancer: DiscoverOptions['balancer'], subset = 0): void {
   check('balancing.subset', Number.isInteger(subset), SUBSET_REQUIREMENT);
-  const isHashPolicy = balancer !== undefined && KEYED_POLICIES.includes(balancer);
   const expected = `0 with the ${balancer} balancer, because clients with different subsets would send the same key to different instances`;
-  check('balancing.subset', subset === 0 || !isHashPolicy, expected);
+  check('balancing.subset', subset === 0 || balancer !== 'ring-hash', expected);
 }
 
 /**
@@ -79,7 +78,7 @@ export function resolveBalancingConfig(
     policy,
     zone: balancing.zone ?? zone,
     ...topLevelSettings,
-    subset: KEYED_POLICIES.includes(policy) ? 0 : topLevelSettings.subset,
+    subset: policy === 'ring-hash' ? 0 : topLevelSettings.subset,
     versions: parseVersionPolicy(settings),
     failover: resolveFailover(balancing, fields),
     boundedLoad: resolveBoundedLoad(balancing, fields),

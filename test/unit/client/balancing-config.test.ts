@@ -76,7 +76,7 @@ describe('resolving the balancing configuration', () => {
   test('a client uses all instances, not a subset, with a consistent-hash policy, whether the options come from code or service settings', () => {
     const subset = (options: DiscoverOptions, policy: string) =>
       resolveConfig(options, { subset: '20' }, policy).subset;
-    expect([subset({}, ''), subset({}, 'rendezvous')]).toEqual([20, 0]);
+    expect([subset({}, ''), subset({}, 'ring-hash')]).toEqual([20, 0]);
     expect(subset({ balancer: 'ring-hash' }, 'p2c')).toBe(0);
     expect(subset({ balancing: { subset: 5 } }, 'ring-hash')).toBe(0);
     expect(subset({ balancing: { subset: 0 } }, 'p2c')).toBe(0);
@@ -131,6 +131,12 @@ describe('validation of balancing options', () => {
   test.each(invalidOptions)('rejects an invalid %s and names the option: %j', (name, balancing) => {
     const options = { balancing: balancing as BalancingOptions };
     expect(() => checkBalancingOptions(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
+  });
+
+  test('rejects an unknown policy, and lists the valid ones', () => {
+    expect(() => checkBalancingOptions({ balancer: 'rendezvous' as never })).toThrow(
+      errorWith('INVALID_ARGUMENT', 'balancer', 'ring-hash'),
+    );
   });
 
   test('rejects limiting a client to a subset of instances with a consistent-hash policy, which needs all of them', () => {

@@ -78,21 +78,18 @@ describe('traffic share of a new version', () => {
     expect(zScore(count, calls.length, 0.05)).toBeLessThan(4);
   });
 
-  test.each(['ring-hash', 'rendezvous'] as const)(
-    'a split reaches all servers of the new version with %s, which hashes the same keys',
-    (balancer) => {
-      const { balancing } = setUp(5, [...makeServers(16, '7'), ...makeServers(4, '8')], {
-        balancer,
-      });
-      const counts = new Map<string, number>();
-      for (let i = 0; i < 40_000; i++) {
-        const { id } = balancing.pick({ key: `user-${i}` })!.instance;
-        if (id.startsWith('v8')) counts.set(id, (counts.get(id) ?? 0) + 1);
-      }
-      expect(counts.size).toBe(4);
-      expect(Math.min(...counts.values())).toBeGreaterThan(200);
-    },
-  );
+  test('a split reaches all servers of the new version with ring-hash, which hashes the same keys', () => {
+    const { balancing } = setUp(5, [...makeServers(16, '7'), ...makeServers(4, '8')], {
+      balancer: 'ring-hash',
+    });
+    const counts = new Map<string, number>();
+    for (let i = 0; i < 40_000; i++) {
+      const { id } = balancing.pick({ key: `user-${i}` })!.instance;
+      if (id.startsWith('v8')) counts.set(id, (counts.get(id) ?? 0) + 1);
+    }
+    expect(counts.size).toBe(4);
+    expect(Math.min(...counts.values())).toBeGreaterThan(200);
+  });
 
   test('a pick that requests a version by tag bypasses the split', () => {
     const { balancing, getVersion, setWeight } = setUp(0, BOTH_VERSIONS);

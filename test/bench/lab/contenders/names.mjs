@@ -9,7 +9,6 @@ export const POLICIES = [
   'weighted-round-robin',
   'random',
   'ring-hash',
-  'rendezvous',
 ];
 
 export const HOP = 'haproxy';

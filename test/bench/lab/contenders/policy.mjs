@@ -7,7 +7,7 @@ import { countAttempts, readServerIndex } from './http.mjs';
 import { ATTEMPT_MS, TIMEOUT_MS } from './names.mjs';
 import { openView } from './view.mjs';
 
-/** Number of distinct request keys, for the consistent-hash policies. */
+/** Number of distinct request keys, for `ring-hash`. */
 const KEYS = 1000;
 
 export async function openPolicy(config, reporter) {

@@ -47,8 +47,8 @@ const requests = fc.record(
   { requiredKeys: [] },
 );
 
-test('there are seven balancing policies, and an Object.prototype key is not a policy name', () => {
-  expect(names).toHaveLength(7);
+test('there are six balancing policies, and an Object.prototype key is not a policy name', () => {
+  expect(names).toHaveLength(6);
   expect(isPolicyName('toString')).toBe(false);
 });
 
@@ -122,7 +122,7 @@ describe.each(names)('%s', (name) => {
   test('spreads picks over a list of 20,000 instances', () => {
     const picker = createPicker(name, largePickList, Number.POSITIVE_INFINITY);
     const pickedIds = new Set<string>();
-    const pickCount = name === 'rendezvous' ? 300 : 40_000;
+    const pickCount = 40_000;
     for (let i = 0; i < pickCount; i++) pickedIds.add(picker.pick()!.instance.id);
     const expectedCoverage = 1 - (1 - 1 / 20_000) ** pickCount;
     expect(pickedIds.size / 20_000 / expectedCoverage).toBeGreaterThan(0.95);

@@ -56,7 +56,7 @@ it.each([
   ['wait web --until ', ['up', 'gone']],
   [
     'services set web --policy ',
-    ['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash', 'rendezvous'],
+    ['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash'],
   ],
 ])('completing %j offers %j', (line, values) => {
   expect(completeLine(line).values).toEqual(values);

@@ -1,13 +1,10 @@
 /**
- * Tests the consistent-hash balancers: all clients map a key to the same instance, shares follow
+ * Tests the consistent-hash balancer: all clients map a key to the same instance, shares follow
  * the weights, load is bounded, and few keys move when the list changes.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import {
-  createRendezvous,
-  createRingHash,
-} from '../../../../src/client/balancers/consistent-hash.js';
+import { createRingHash } from '../../../../src/client/balancers/consistent-hash.js';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
 import {
   equalWeightPicks,
@@ -23,12 +20,9 @@ import {
 
 const KEYS: readonly string[] = Array.from({ length: 10_000 }, (_, i) => `user:${i}`);
 
-describe.each([
-  ['ring-hash', createRingHash],
-  ['rendezvous', createRendezvous],
-])('%s', (_, create) => {
+describe('ring-hash', () => {
   const mapKeysToOwners = (picks: readonly WeightedEndpoint[]) =>
-    getKeyOwners(create(policyOptions()).createPicker(picks), KEYS);
+    getKeyOwners(createRingHash(policyOptions()).createPicker(picks), KEYS);
 
   test('maps a key to the same instance for every client, regardless of list order', () => {
     const picks = equalWeightPicks(30);
@@ -112,13 +106,13 @@ describe.each([
     const list = fc.dictionary(fc.constantFrom(...ids), weight, { minKeys: 1 });
     const property = fc.property(fc.array(list, { minLength: 1, maxLength: 6 }), (sequence) => {
       const lists = new PickLists();
-      const policy = create(policyOptions());
+      const policy = createRingHash(policyOptions());
       const keys = KEYS.slice(0, 40);
       const ownersPerStep = sequence.map((weights) =>
         getKeyOwners(policy.createPicker(lists.fromWeights(weights)), keys),
       );
       const freshOwners = getKeyOwners(
-        create(policyOptions()).createPicker(weightedPicks(sequence.at(-1)!)),
+        createRingHash(policyOptions()).createPicker(weightedPicks(sequence.at(-1)!)),
         keys,
       );
       expect(ownersPerStep.at(-1)).toEqual(freshOwners);
@@ -128,7 +122,7 @@ describe.each([
 
   test('maps each key of an excluded instance as if that instance were not in the list', () => {
     const picks = equalWeightPicks(10);
-    const picker = create(policyOptions()).createPicker(picks);
+    const picker = createRingHash(policyOptions()).createPicker(picks);
     const ownersWithoutExcluded = mapKeysToOwners(picks.slice(1));
     const exclude = ['i0'];
     for (const key of KEYS.slice(0, 500)) {
@@ -137,7 +131,7 @@ describe.each([
   });
 
   test('spreads requests without a key evenly over all instances', () => {
-    const ids = pickIds(create(policyOptions()).createPicker(equalWeightPicks(10)), 5_000);
+    const ids = pickIds(createRingHash(policyOptions()).createPicker(equalWeightPicks(10)), 5_000);
     for (let i = 0; i < 10; i++) {
       const share = ids.filter((id) => id === `i${i}`).length / ids.length;
       expect(share).toBeGreaterThan(0.08);
@@ -149,7 +143,7 @@ describe.each([
     const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
     const property = fc.property(list, fc.nat(), (weights, seed) => {
       const picks = new PickLists().fromEntries(weights.map((weight, i) => [`i${i}`, weight]));
-      const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
+      const picker = createRingHash(policyOptions({ boundedLoad: 125 })).createPicker(picks);
       const random = seededRandom(seed);
       const total = weights.reduce((sum, weight) => sum + weight, 0);
       const inFlight: WeightedEndpoint[] = [];
@@ -171,7 +165,7 @@ describe.each([
 
   test('consistent hashing keeps every instance within its load bound when 3000 requests for one key go to 1000 instances', () => {
     const picks = equalWeightPicks(1_000);
-    const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
+    const picker = createRingHash(policyOptions({ boundedLoad: 125 })).createPicker(picks);
     for (let i = 0; i < 3_000; i++) picker.pick({ key: 'one for all' })!.load.active++;
     const maxActive = Math.max(...picks.map(({ load }) => load.active));
     expect(maxActive).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
@@ -179,7 +173,7 @@ describe.each([
 
   test('consistent hashing routes a key back to its usual instance once that instance is below its load bound again', () => {
     const picks = equalWeightPicks(4);
-    const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
+    const picker = createRingHash(policyOptions({ boundedLoad: 125 })).createPicker(picks);
     const owner = picker.pick({ key: 'k' })!;
     owner.load.active = 10;
     expect(picker.pick({ key: 'k' })).not.toBe(owner);
@@ -189,10 +183,10 @@ describe.each([
 
   test("consistent hashing picks a key's usual instance when all instances are full or the load bound is invalid", () => {
     const picks = weightedPicks({ a: 100, b: 100 });
-    const owner = create(policyOptions()).createPicker(picks).pick({ key: 'k' })!;
+    const owner = createRingHash(policyOptions()).createPicker(picks).pick({ key: 'k' })!;
     for (const { load } of picks) load.active = 5;
     for (const boundedLoad of [Number.NaN, -1, 0, 50]) {
-      const picker = create(policyOptions({ boundedLoad })).createPicker(picks);
+      const picker = createRingHash(policyOptions({ boundedLoad })).createPicker(picks);
       expect(picker.pick({ key: 'k' })).toBe(owner);
     }
   });
