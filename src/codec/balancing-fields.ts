@@ -88,7 +88,6 @@ export const SETTING_RANGES = {
   root: {
     overprovisioning: [140, 100, 1_000],
     slowStartMs: [0, 0, MS_MAX],
-    panicPercent: [0, 0, PERCENT_MAX],
     subset: [0, 0, COUNT_MAX],
   },
   ejection: {

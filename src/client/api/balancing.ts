@@ -141,12 +141,6 @@ export interface BalancingOptions {
    */
   readonly slowStartMs?: number | undefined;
   /**
-   * Panic threshold in percent, as in Envoy. While this client considers fewer than this percentage
-   * of the endpoints healthy, it also uses the unhealthy ones. Suspect (timed-out) instances are
-   * not counted. Default: 0 (panic only when no endpoint is healthy).
-   */
-  readonly panicPercent?: number | undefined;
-  /**
    * Subset size, for services so large that not every client should connect to every instance. Each
    * client calls about this many instances, from its own random subset chosen when the client is
    * created. An instance that cannot serve is replaced by another. With a zone, the subset has this

@@ -58,7 +58,7 @@ export interface DiscoveryDescription {
   readonly balancer: string;
   /** State of the circuit breaker for the whole service. */
   readonly breaker: BreakerState;
-  /** True in panic mode: so few instances are healthy that unhealthy ones are used too. */
+  /** True in panic mode: no instance is healthy, so all are used. */
   readonly isPanic: boolean;
   /**
    * The active failover tier (an instance ID or role), or empty if `failover` is not configured.

@@ -1,19 +1,16 @@
 /**
  * Candidate selection: narrows a service's routable endpoints before the load-balancing policy
  * picks one. It selects the active failover group, then that group's usable endpoints (all of them
- * in panic mode, when too few are healthy), then those in the local zone. Instances that are not UP
+ * in panic mode, when none is healthy), then those in the local zone. Instances that are not UP
  * were filtered out earlier, by `route`. Each stage is a pure, single pass over the list.
  */
 import { getRole } from '../../catalog/roles.js';
-import { type Instance, isHealthy } from '../../model/instance.js';
+import type { Instance } from '../../model/instance.js';
 import type { BalancingConfig } from './config.js';
 import type { Load } from './load-tracker.js';
 import type { WeightedEndpoint } from './policy-interfaces.js';
 
-export type SelectionConfig = Pick<
-  BalancingConfig,
-  'failover' | 'panicPercent' | 'zone' | 'overprovisioning'
->;
+export type SelectionConfig = Pick<BalancingConfig, 'failover' | 'zone' | 'overprovisioning'>;
 
 export interface Selection {
   /** The selected endpoints, with weights scaled to give each zone its share of traffic. */
@@ -33,7 +30,7 @@ export interface Selection {
    * calls because their circuit breaker is half-open.
    */
   readonly inUse: readonly WeightedEndpoint[];
-  /** True in panic mode: so few endpoints are healthy that unhealthy ones are used too. */
+  /** True in panic mode: no endpoint is healthy, so all are used. */
   readonly isPanic: boolean;
   /** The instance ID or role of the active failover group, or empty if there is none. */
   readonly tier: string;
@@ -52,7 +49,9 @@ export function selectCandidates(
     clampWeights(candidates),
     config.failover,
   );
-  const { selected, isPanic } = applyPanicThreshold(members, config.panicPercent);
+  const isPanic = members.length > 0 && !members.some(isLocallyHealthy);
+  const usesAll = isPanic || members.every(isLocallyHealthy);
+  const selected = usesAll ? members : members.filter(({ isUsable }) => isUsable);
   const { endpoints, fallbacks } = moveStandbysToFallbacks(
     applyZonePreference(selected, members, config),
   );
@@ -101,7 +100,7 @@ export function selectForNewVersion(
   const oldSelection = selectCandidates(oldCandidates, config);
   if (!newCandidates.some(isLocallyHealthy))
     return withProbeTargets(selectProbeTargets(newCandidates), oldSelection);
-  const newSelection = selectCandidates(newCandidates, { ...config, panicPercent: 0 });
+  const newSelection = selectCandidates(newCandidates, config);
   return {
     ...newSelection,
     fallbacks: [...newSelection.fallbacks, ...oldSelection.endpoints, ...oldSelection.fallbacks],
@@ -142,11 +141,6 @@ export interface Candidate {
   readonly isUsable: boolean;
   /** True if the endpoint's circuit breaker is half-open and lets probe calls through. */
   readonly isHalfOpen: boolean;
-  /**
-   * Set if the client calls only a subset of the instances (`subset.ts`): the relative number of
-   * the service's instances that this candidate stands for.
-   */
-  readonly representedCount?: number;
   /**
    * True if the endpoint is a spare outside the subset of instances that this client normally
    * calls. It is used only for calls that exclude the whole subset.
@@ -192,38 +186,6 @@ export function isLocallyHealthy({ isUsable, isHalfOpen }: Candidate): boolean {
  */
 function clampWeight(weight: number): number {
   return weight > 0 ? Math.min(Math.max(weight, WEIGHT_MIN), WEIGHT_MAX) : 1;
-}
-
-/**
- * Selects the usable endpoints, or all of them in panic mode. Panic mode applies if no endpoint is
- * healthy, or fewer than `panicPercent` percent are. An endpoint with a half-open circuit breaker
- * is usable but not healthy. Suspect (timed-out) instances are excluded from the percentage.
- */
-function applyPanicThreshold(candidates: readonly Candidate[], panicPercent: number) {
-  if (candidates.every(isLocallyHealthy)) return { selected: candidates, isPanic: false };
-  if (!candidates.some(isLocallyHealthy)) return { selected: candidates, isPanic: true };
-  const nonSuspects = candidates.filter(({ instance }) => isHealthy(instance));
-  const [total, healthyCount] = [
-    countRepresented(nonSuspects),
-    countRepresented(nonSuspects.filter(isLocallyHealthy)),
-  ];
-  if (healthyCount * 100 >= panicPercent * total)
-    return { selected: candidates.filter(({ isUsable }) => isUsable), isPanic: false };
-  // The unhealthy endpoints share just enough load to bring the total up to the panic threshold.
-  const unhealthyWeightFactor =
-    ((panicPercent / 100) * total - healthyCount) / (total - healthyCount);
-  const selected = candidates.map((candidate) =>
-    isLocallyHealthy(candidate)
-      ? candidate
-      : withWeight(candidate, candidate.weight * unhealthyWeightFactor),
-  );
-  return { selected, isPanic: true };
-}
-
-function countRepresented(candidates: readonly Candidate[]): number {
-  let total = 0;
-  for (const candidate of candidates) total += candidate.representedCount ?? 1;
-  return total;
 }
 
 interface ZoneSelection {

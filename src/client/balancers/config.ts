@@ -28,7 +28,6 @@ export interface BalancingConfig {
   readonly overprovisioning: number;
   readonly failover: 'oldest' | readonly string[] | undefined;
   readonly slowStartMs: number;
-  readonly panicPercent: number;
   /** Number of instances in the client's subset, or 0 to use all instances. */
   readonly subset: number;
   readonly versions: VersionPolicy | undefined;

@@ -9,29 +9,21 @@ import { hash32 } from '../../lib/murmur3.js';
 import { type Candidate, isLocallyHealthy } from './candidate-selection.js';
 import type { BalancingConfig } from './config.js';
 
-export type SubsetConfig = Pick<BalancingConfig, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
+export type SubsetConfig = Pick<BalancingConfig, 'subset' | 'zone' | 'failover'>;
 
 /**
  * Minimum number of instances whose health a client tracks, even with a smaller subset. With fewer,
  * it could not tell one failing instance from a failing service.
  */
 const TRACKED_MIN = 10;
-/**
- * When `panicPercent` is 0, the search for a healthy subset assumes that this percentage of
- * endpoints is healthy, so it examines up to twice the subset size.
- */
-const SEARCH_PERCENT_DEFAULT = 50;
+/** The search for a healthy subset examines up to this many times the subset size. */
+const SEARCH_FACTOR = 2;
 /**
  * A 32-bit hash and a 21-bit index are packed into one double, so that they can be sorted as plain
  * numbers.
  */
 const INDEX_SPACE = 2 ** 21;
 const HASH_SPACE = 2 ** 32;
-/**
- * Fixed-point scale for the number of instances that each subset member stands for
- * (`representedCount`), so that sums are exact integers.
- */
-const SCALE = 1_000;
 
 /**
  * Selects the subset of instances that this client calls. Within each zone and failover group, it
@@ -44,30 +36,24 @@ export function selectSubset(
   config: SubsetConfig,
   seed: number,
 ): readonly Candidate[] {
-  const { subset, panicPercent, failover } = config;
+  const { subset, failover } = config;
   // With `'oldest'` failover, all clients use the same single instance, so subsetting does not
   // apply.
   if (subset === 0 || candidates.length <= subset || failover === 'oldest') return candidates;
-  const searchPercent = panicPercent || SEARCH_PERCENT_DEFAULT;
-  const trackedMax = Math.max(TRACKED_MIN, Math.ceil((subset * 100) / searchPercent));
-  const entries: SubsetEntry[] = [];
+  const trackedMax = Math.max(TRACKED_MIN, subset * SEARCH_FACTOR);
+  const entries: { index: number; isStandby: boolean }[] = [];
   for (const partition of partitionCandidates(candidates, config, seed)) {
     const rankedIndexes = selectLowest(partition, trackedMax).map(
       (sortKey) => sortKey % INDEX_SPACE,
     );
     const usedCount = findHealthyPrefixLength(subset, rankedIndexes, candidates);
     const length = Math.min(rankedIndexes.length, Math.max(usedCount, TRACKED_MIN));
-    const representedCount = Math.round((partition.length * SCALE) / length);
     for (let i = 0; i < length; i++) {
-      entries.push({ index: rankedIndexes[i]!, representedCount, isStandby: i >= usedCount });
+      entries.push({ index: rankedIndexes[i]!, isStandby: i >= usedCount });
     }
   }
   entries.sort((a, b) => a.index - b.index);
-  return entries.map(({ index, ...rest }) => ({ ...candidates[index]!, ...rest }));
-}
-
-interface SubsetEntry extends Required<Pick<Candidate, 'representedCount' | 'isStandby'>> {
-  readonly index: number;
+  return entries.map(({ index, isStandby }) => ({ ...candidates[index]!, isStandby }));
 }
 
 /**

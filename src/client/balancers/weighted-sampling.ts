@@ -43,7 +43,7 @@ export function getMaxWeight(endpoints: readonly WeightedEndpoint[]): number {
   return Math.min(maxWeight, Number.MAX_SAFE_INTEGER);
 }
 
-export function areEqual(weights: Float64Array): boolean {
+function areEqual(weights: Float64Array): boolean {
   return weights.every((weight) => weight === weights[0]);
 }
 

@@ -184,7 +184,6 @@ const BALANCING_OPTIONS: OptionSchemaFor<api.BalancingOptions> = {
   overprovisioning: true,
   failover: true,
   slowStartMs: true,
-  panicPercent: true,
   subset: true,
   boundedLoad: true,
   ejection: toNameTable(SETTING_RANGES.ejection),

@@ -36,7 +36,7 @@ const BREAKER_RANGES: RangeTable<BreakerConfig> = SETTING_RANGES.breaker;
 const LIMIT_RANGES: RangeTable<LimitConfig> = SETTING_RANGES.limits;
 const RETRY_RANGES: RangeTable<RetryConfig> = SETTING_RANGES.retry;
 const TOP_LEVEL_RANGES: RangeTable<
-  Pick<BalancingConfig, 'overprovisioning' | 'slowStartMs' | 'panicPercent' | 'subset'>
+  Pick<BalancingConfig, 'overprovisioning' | 'slowStartMs' | 'subset'>
 > = SETTING_RANGES.root;
 
 /**

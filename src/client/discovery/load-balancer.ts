@@ -388,8 +388,8 @@ export class LoadBalancer {
     if (isNew === this.#isFullyOnNewVersion && pickerSet.isPanic !== this.#isPanic) {
       this.#isPanic = pickerSet.isPanic;
       const reason = this.#isPanic
-        ? 'too few healthy instances; routing to all instances'
-        : 'enough instances are healthy again';
+        ? 'no healthy instance; routing to all instances'
+        : 'an instance is healthy again';
       this.#emitHealthEvent({
         id: undefined,
         type: this.#isPanic ? 'panic' : 'panic-ended',

@@ -252,7 +252,7 @@ export class CircuitBreakerSet<T extends BreakerHolder> {
 
   /**
    * Returns true if the circuit breakers let a call proceed. An instance's open breaker does not
-   * block the call, because such an instance is picked only in panic mode (too few healthy
+   * block the call, because such an instance is picked only in panic mode (no healthy
    * instances); the call is then not counted. Panic mode also lifts the probe limit of a half-open
    * breaker.
    */

@@ -119,7 +119,7 @@ export class HealthTracker {
   /**
    * Decides whether to admit a call, given the instance's number of in-flight requests. If the
    * result is `go`, the caller must call `end` exactly once; otherwise it must not. In panic mode
-   * (too few healthy instances), the instance's own circuit breaker is ignored.
+   * (no healthy instances), the instance's own circuit breaker is ignored.
    */
   begin(id: string, inFlightCount: number, nowMs: number, isPanic = false): Admission {
     if (this.#isFull(inFlightCount)) return 'busy';

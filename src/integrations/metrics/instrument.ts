@@ -327,7 +327,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   {
     name: 'panic',
     type: 'gauge',
-    help: '1 in panic mode, when so few instances are healthy that all are used.',
+    help: '1 in panic mode, when no instance is healthy and all are used.',
     read: ({ description: { isPanic } }) => singleSample(isPanic ? 1 : 0),
   },
   {

@@ -89,7 +89,7 @@ async function resolveNames(site: Site): Promise<void> {
 async function configureBalancing(site: Site): Promise<void> {
   const page = 'docs/guides/balancing.md';
   for (const [block, settings] of [
-    [findShellBlock(page, '--policy'), ['"p2c-ewma"', '"panicPercent":"30"']],
+    [findShellBlock(page, '--policy'), ['"p2c-ewma"', '"slowStartMs":"30000"']],
     [findShellBlock(page, 'subset='), ['"subset":"20"']],
     [findShellBlock(page, '--minimum-healthy'), ['"minimumHealthy":50', '900000']],
   ] as const) {

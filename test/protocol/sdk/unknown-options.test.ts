@@ -72,6 +72,14 @@ describe('an unknown option', () => {
     },
   );
 
+  test('an unknown balancing option is rejected by name, in code and in service settings', async () => {
+    const balancing = untyped<never>({ panicPercent: '50' });
+    expect(() => client.discover('web', { balancing })).toThrow(/panicPercent/);
+    await expect(client.admin.setService('web', { fields: balancing })).rejects.toThrow(
+      /panicPercent/,
+    );
+  });
+
   test('pick() and acquire() reject an unknown option before they pick an instance', () => {
     const view = client.discover('picked');
     expect(() => view.pick(untyped({ tag: {} }))).toThrowErrorMatchingInlineSnapshot(

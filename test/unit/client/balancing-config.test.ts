@@ -29,7 +29,6 @@ describe('resolving the balancing configuration', () => {
       overprovisioning: 140,
       failover: undefined,
       slowStartMs: 0,
-      panicPercent: 0,
       boundedLoad: 125,
       ejection: { consecutiveErrors: 5, baseMs: 30_000, maxPercent: 10, deviations: 1.9 },
       breaker: { minCalls: 20, failurePercent: 50, slowMs: Infinity, openMs: 5_000, probes: 3 },
@@ -66,11 +65,6 @@ describe('resolving the balancing configuration', () => {
     expect(
       resolveConfig({ balancing: { serviceBreaker: false } }, breakerFields).serviceBreaker,
     ).toBeUndefined();
-  });
-
-  test("the client's threshold for using unhealthy instances (panicPercent) is not affected by the service's minimumHealthy setting", () => {
-    const settings = { ...UNSET_SETTINGS, minimumHealthy: 80 };
-    expect(resolveBalancingConfig({}, settings, '').panicPercent).toBe(0);
   });
 
   test('a client uses all instances, not a subset, with a consistent-hash policy, whether the options come from code or service settings', () => {
@@ -114,7 +108,7 @@ describe('validation of balancing options', () => {
     ['balancing', 7],
     ['balancing.slowStartMs', { slowStartMs: -1 }],
     ['balancing.slowStartMs', { slowStartMs: '5' }],
-    ['balancing.panicPercent', { panicPercent: Number.NaN }],
+    ['balancing.overprovisioning', { overprovisioning: Number.NaN }],
     ['balancing.subset', { subset: -1 }],
     ['balancing.subset', { subset: 2.5 }],
     ['balancing.zone', { zone: 5 }],

@@ -1,5 +1,5 @@
 /**
- * Checks that every call still gets an instance when few instances are healthy (panic mode) or when
+ * Checks that every call still gets an instance when no instance is healthy (panic mode) or when
  * circuit breakers are half-open.
  */
 import { describe, expect, test } from 'vitest';
@@ -25,7 +25,7 @@ test('calls sent in panic mode to a half-open instance beyond its probe limit le
       onNewVersionFailure: () => {},
     },
     resolveBalancingConfig(
-      { balancing: { ejection: false, breaker: { minCalls: 10 }, panicPercent: 50 } },
+      { balancing: { ejection: false, breaker: { minCalls: 10 } } },
       UNSET_SETTINGS,
       '',
     ),
@@ -34,15 +34,14 @@ test('calls sent in panic mode to a half-open instance beyond its probe limit le
   balancing.setInstances(list);
   const acquire = (id: string) =>
     balancing.acquire({ exclude: list.map((entry) => entry.id).filter((entry) => entry !== id) })!;
-  for (let i = 0; i < 100; i++) acquire('i0').report('ok', 0);
-  for (const id of ['i1', 'i2', 'i3', 'i4']) {
+  for (const id of ['i1', 'i2', 'i3', 'i4', 'i0']) {
     for (let i = 0; i < 10; i++) acquire(id).report('error', 0);
     await time.advance(200);
   }
-  await time.advance(4_300);
+  await time.advance(4_100);
   expect(balancing.summary.isPanic).toBe(true);
   const states = list.map(({ id }) => balancing.describe(id).breaker);
-  expect(states).toEqual(['CLOSED', 'HALF_OPEN', 'OPEN', 'OPEN', 'OPEN']);
+  expect(states).toEqual(['OPEN', 'HALF_OPEN', 'OPEN', 'OPEN', 'OPEN']);
   const inFlight = [1, 2, 3, 4, 5].map(() => acquire('i1'));
   for (const picked of inFlight) picked.report('cancelled');
   expect(balancing.describe('i1').active).toBe(0);
@@ -122,11 +121,11 @@ test('a half-open primary gets only its probe calls, and the failover instance g
   balancing.close();
 });
 
-test('a retry goes to a healthy instance even while first attempts may go to unhealthy ones (panic mode)', () => {
-  const { balancing, acquireMany } = setUpWithOpenBreakers(3, ['i0', 'i1'], { panicPercent: 50 });
-  expect(balancing.summary.isPanic).toBe(true);
-  expect(new Set(acquireMany(50).ids).size).toBe(3);
+test('a retry goes to a healthy instance even while first attempts may go to half-open ones', async () => {
+  const { balancing, time, acquireMany } = setUpWithOpenBreakers(3, ['i0', 'i1']);
+  await time.advance(5_100);
   expect(new Set(acquireMany(50, 2).ids)).toEqual(new Set(['i2']));
+  expect(new Set(acquireMany(50).ids).size).toBe(3);
   balancing.close();
 });
 
@@ -170,10 +169,8 @@ test('when two of three instances hang, they get few calls and no idempotent cal
   balancing.close();
 });
 
-/** Sends 101 calls, one at a time, after the breakers of two hung instances of three have opened. */
-async function countFailuresWithTwoHung(options: BalancingOptions): Promise<number> {
+test('with two of three instances hung, no call fails once their breakers are open', async () => {
   const { balancing, time } = setUpWithOpenBreakers(3, ['i1', 'i2'], {
-    ...options,
     breaker: { minCalls: 10, openMs: 120_000 },
   });
   const acquire = (acquireOptions: AcquireOptions) => balancing.acquire(acquireOptions)!;
@@ -187,17 +184,7 @@ async function countFailuresWithTwoHung(options: BalancingOptions): Promise<numb
     await completion;
   }
   balancing.close();
-  return failures;
-}
-
-describe('with two of three instances hung', () => {
-  test('with default options, no call fails once the breakers of the hung instances are open', async () => {
-    expect(await countFailuresWithTwoHung({})).toBe(0);
-  });
-
-  test('with panicPercent 50, hung instances still get a share of the calls', async () => {
-    expect(await countFailuresWithTwoHung({ panicPercent: 50 })).toBeGreaterThan(15);
-  });
+  expect(failures).toBe(0);
 });
 
 describe('a retry that has tried every healthy instance', () => {

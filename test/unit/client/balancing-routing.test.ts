@@ -46,7 +46,7 @@ function setUp(fields: readonly Fields[], options: BalancingOptions = {}, splitW
   return { balancing, time, getPickedIds };
 }
 
-describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
+describe.each<BalancingOptions>([{}, { subset: 3 }])(
   'instance selection with the balancing options %j',
   (options) => {
     test.each<[string, Fields[], string]>([

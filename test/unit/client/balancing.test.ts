@@ -84,13 +84,15 @@ describe('an instance that fails', () => {
   });
 });
 
-test('panic mode uses all instances and emits an event when too few are healthy', () => {
+test('panic mode uses all instances and emits an event when none is healthy', () => {
   const ejection = { maxPercent: 100 };
   const { call, picks, events, balancing } = setUp(
-    { balancing: { ejection, breaker: false, panicPercent: 50 } },
+    { balancing: { ejection, breaker: false } },
     ...THREE_INSTANCES,
   );
   for (const id of ['a', 'b']) for (let i = 0; i < 5; i++) call('error', { id });
+  expect(picks(200)).toEqual(new Set(['c']));
+  balancing.avoid('c');
   expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
   expect(events.at(-1)).toMatchObject({ type: 'panic', id: undefined });
   expect(balancing.summary.isPanic).toBe(true);
@@ -259,16 +261,16 @@ describe('a client that is limited to a subset of the instances', () => {
   });
 });
 
-test('an instance passed to avoid() gets no calls unless too few others are healthy, until every avoid() on it is disposed', () => {
-  const { balancing, picks } = setUp({ balancing: { panicPercent: 50 } }, ...THREE_INSTANCES);
+test('an instance passed to avoid() gets no calls unless no other is healthy, until every avoid() on it is disposed', () => {
+  const { balancing, picks } = setUp({}, ...THREE_INSTANCES);
   const avoidHandles = [balancing.avoid('a'), balancing.avoid('a')];
   expect(picks(100)).toEqual(new Set(['b', 'c']));
   avoidHandles[0]![Symbol.dispose]();
   avoidHandles[0]![Symbol.dispose]();
   expect(picks(100)).toEqual(new Set(['b', 'c']));
-  const avoidHandleB = balancing.avoid('b');
+  const otherHandles = [balancing.avoid('b'), balancing.avoid('c')];
   expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
-  for (const entry of [avoidHandles[1]!, avoidHandleB]) entry[Symbol.dispose]();
+  for (const entry of [avoidHandles[1]!, ...otherHandles]) entry[Symbol.dispose]();
   expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
   expect(balancing.summary.isPanic).toBe(false);
 });

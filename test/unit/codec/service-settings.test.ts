@@ -99,7 +99,7 @@ describe('validation of service settings before they are proposed', () => {
     ['an unknown policy', { policy: 'magic' }, ['p2c, p2c-ewma']],
     ['a field that is misspelt', { fields: { 'breaker.openMS': '5' } }, ['breaker.openMs']],
     ['an unknown field without the x- prefix', { fields: { owner: 'ann' } }, ['x-owner']],
-    ['a number out of its range', { fields: { panicPercent: '101' } }, ['100', '101']],
+    ['a number out of its range', { fields: { 'ejection.maxPercent': '101' } }, ['100', '101']],
     [
       'an empty value for a numeric field',
       { fields: { 'retry.maxAttempts': '' } },

@@ -70,7 +70,7 @@ test.each(blocksInLanguage('sh'))(
     const { settings } = await cluster.admin.discover('web').ready();
     expect(settings).toMatchObject({
       policy: 'p2c-ewma',
-      fields: { 'breaker.openMs': '1000', panicPercent: '30' },
+      fields: { 'breaker.openMs': '1000', slowStartMs: '30000' },
     });
   },
 );

@@ -18,7 +18,6 @@ import { instance } from '../../../support/builders/instance.js';
 const CALLER = 7;
 const BASE_CONFIG = {
   failover: undefined,
-  panicPercent: 50,
   zone: '',
   overprovisioning: 140,
   subset: 20,
@@ -196,22 +195,19 @@ describe('replacing unusable instances in a subset', () => {
 });
 
 describe('subsetting when every instance fails', () => {
-  test.each([0, 50])(
-    'a caller tries at most twice its subset size when all instances fail, at panicPercent %i',
-    (panicPercent) => {
-      const list = makeCandidates(1_000);
-      const visitedIds = new Set<string>();
-      let selection = layered(list, { panicPercent });
-      for (let round = 0; round < 50; round++) {
-        for (const { instance: pickedInstance } of selection.endpoints)
-          visitedIds.add(pickedInstance.id);
-        selection = layered(markUnusable(list, [...visitedIds]), { panicPercent });
-      }
-      expect(selection.isPanic).toBe(true);
-      expect(visitedIds.size).toBe(40);
-      expect(selection.endpoints).toHaveLength(40);
-    },
-  );
+  test('a caller tries at most twice its subset size when all instances fail', () => {
+    const list = makeCandidates(1_000);
+    const visitedIds = new Set<string>();
+    let selection = layered(list);
+    for (let round = 0; round < 50; round++) {
+      for (const { instance: pickedInstance } of selection.endpoints)
+        visitedIds.add(pickedInstance.id);
+      selection = layered(markUnusable(list, [...visitedIds]));
+    }
+    expect(selection.isPanic).toBe(true);
+    expect(visitedIds.size).toBe(40);
+    expect(selection.endpoints).toHaveLength(40);
+  });
 
   test('a client does not fall back to unhealthy instances (panic mode) while half of the instances it has tried are healthy', () => {
     const list = makeCandidates(1_000);
@@ -240,10 +236,11 @@ describe('subsetting with zones', () => {
     expect(failed.endpoints).toEqual(fallbacks);
   });
 
-  test('when a large zone fails, the client keeps calling its unhealthy instances (panic mode) instead of overloading a small zone', () => {
+  test('when a large zone fails, the client calls a subset of a small zone', () => {
     const lopsided = makeCandidates(300, (i) => ({ zone: i < 270 ? 'a' : 'b' }));
     const ids = lopsided.slice(0, 270).map(({ instance: { id } }) => id);
-    expect(layered(markUnusable(lopsided, ids), { zone: 'a' }).isPanic).toBe(true);
+    const { endpoints, isPanic } = layered(markUnusable(lopsided, ids), { zone: 'a' });
+    expect([endpoints.length, count(endpoints, 'b'), isPanic]).toEqual([20, 20, false]);
   });
 
   test('all instances of the local zone are used when it is smaller than the subset size', () => {

@@ -1,6 +1,6 @@
 /**
- * Tests which instances the load balancer may choose from, given failover tiers, panic mode (too
- * few instances are healthy, so unhealthy ones are used too), zones and unusual weights.
+ * Tests which instances the load balancer may choose from, given failover tiers, panic mode (no
+ * instance is healthy, so all are used), zones and unusual weights.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -15,7 +15,6 @@ import { instance } from '../../../support/builders/instance.js';
 
 const BASE_CONFIG: SelectionConfig = {
   failover: undefined,
-  panicPercent: 50,
   zone: '',
   overprovisioning: 140,
 };
@@ -61,12 +60,9 @@ function chosen(candidates: readonly Candidate[], overrides: Partial<SelectionCo
 }
 
 describe('panic', () => {
-  test('when too few instances are healthy, they keep the load they had at the panic threshold, and unhealthy ones share the rest', () => {
-    const weights = (candidates: Candidate[], panicPercent = 50) =>
-      chosen(candidates, { panicPercent }).picks.map(({ weight }) => weight);
-    expect(weights(parseCandidates('a', 'b!', 'c!'))).toEqual([100, 25, 25]);
-    expect(weights(parseCandidates('a', 'b!', 'c!'), 100)).toEqual([100, 100, 100]);
-    expect(weights(parseCandidates('a!', 'b!', 'c!'))).toEqual([100, 100, 100]);
+  test('instances keep their weights in panic mode', () => {
+    const { picks } = chosen(parseCandidates('a!', 'b!', 'c!'));
+    expect(picks.map(({ weight }) => weight)).toEqual([100, 100, 100]);
   });
 
   test('an instance with a half-open circuit breaker is not enough to end panic mode (routing to unhealthy instances)', () => {
@@ -79,40 +75,18 @@ describe('panic', () => {
   });
 
   test.each([
-    ['nothing from an empty list', [], 50, '', false],
-    ['the only instance', ['a'], 50, 'a', false],
-    ['only healthy instances when enough are healthy', ['a', 'b!', 'c', 'd!'], 50, 'a c', false],
-    ['all instances when too few are healthy', ['a', 'b!', 'c!'], 50, 'a b c', true],
-    ['all instances when none is healthy', ['a!', 'b!'], 50, 'a b', true],
-    [
-      'the last healthy instance when the panic threshold is 0',
-      ['a', 'b!', 'c!', 'd!'],
-      0,
-      'a',
-      false,
-    ],
-    [
-      'all instances when none is healthy, even with a panic threshold of 0',
-      ['a!', 'b!'],
-      0,
-      'a b',
-      true,
-    ],
-    [
-      'all instances when one is unhealthy and the panic threshold is 100',
-      ['a', 'b', 'c!'],
-      100,
-      'a b c',
-      true,
-    ],
-    ['a suspect like any other endpoint', ['a?', 'b', 'c'], 100, 'a b c', false],
-    ['no failing suspect beside a healthy one', ['a', 'b?!', 'c?!', 'd?!'], 50, 'a', false],
-    ['all, if only suspects reach the threshold', ['a?', 'b?', 'c?', 'd!'], 50, 'a b c d', true],
-    ['a working suspect before an ejected instance', ['a?', 'b!'], 0, 'a', false],
-    ['the working suspects, when all are suspects', ['a?', 'b?!', 'c?!'], 50, 'a', false],
-    ['all suspects, when all of them fail', ['a?!', 'b?!'], 0, 'a b', true],
-  ])('candidate selection chooses %s', (_, names, panicPercent, ids, isPanic) => {
-    expect(chosen(parseCandidates(...names), { panicPercent })).toMatchObject({ ids, isPanic });
+    ['nothing from an empty list', [], '', false],
+    ['the only instance', ['a'], 'a', false],
+    ['only healthy instances when enough are healthy', ['a', 'b!', 'c', 'd!'], 'a c', false],
+    ['all instances when none is healthy', ['a!', 'b!'], 'a b', true],
+    ['the last healthy instance', ['a', 'b!', 'c!', 'd!'], 'a', false],
+    ['a suspect like any other endpoint', ['a?', 'b', 'c'], 'a b c', false],
+    ['no failing suspect beside a healthy one', ['a', 'b?!', 'c?!', 'd?!'], 'a', false],
+    ['a working suspect before an ejected instance', ['a?', 'b!'], 'a', false],
+    ['the working suspects, when all are suspects', ['a?', 'b?!', 'c?!'], 'a', false],
+    ['all suspects, when all of them fail', ['a?!', 'b?!'], 'a b', true],
+  ])('candidate selection chooses %s', (_, names, ids, isPanic) => {
+    expect(chosen(parseCandidates(...names))).toMatchObject({ ids, isPanic });
   });
 });
 
@@ -161,14 +135,14 @@ describe('failover by role', () => {
     expect(chosen(candidates, { failover })).toMatchObject({ ids, tier });
   });
 
-  test('panic mode (routing to unhealthy instances) uses only instances with the active failover role', () => {
+  test('one healthy instance of the active failover role prevents panic mode', () => {
     const replicas = [r, markUnhealthy(s), markUnhealthy(candidate('t', { role: 'replica' }))];
     const selection = chosen([markUnhealthy(primary), ...replicas], { failover });
-    expect(selection).toMatchObject({ ids: 'r s t', tier: 'replica', isPanic: true });
+    expect(selection).toMatchObject({ ids: 'r', tier: 'replica', isPanic: false });
   });
 
   test('failover by role uses an unhealthy endpoint without a listed role when no other is left', () => {
-    expect(chosen([markUnhealthy(canary)], { failover, panicPercent: 0 }).ids).toBe('o');
+    expect(chosen([markUnhealthy(canary)], { failover }).ids).toBe('o');
   });
 });
 
@@ -214,7 +188,6 @@ const candidatesArbitrary = fc
   .map((fieldsList) => fieldsList.map((entry, i) => candidate(`i${i}`, entry)));
 const configArbitrary: fc.Arbitrary<SelectionConfig> = fc.record({
   failover: fc.constantFrom(undefined, 'oldest' as const, ['primary', 'replica'], ['nobody']),
-  panicPercent: fc.constantFrom(0, 30, 50, 100),
   zone: fc.constantFrom('', 'here', 'nowhere'),
   overprovisioning: fc.constantFrom(100, 140, 1_000),
 });

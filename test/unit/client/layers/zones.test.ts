@@ -38,7 +38,7 @@ function layered(
   setups: readonly InstanceSetup[],
   overrides: { zone?: string; overprovisioning?: number } = {},
 ) {
-  const config = { zone: 'here', overprovisioning: 140, failover: undefined, panicPercent: 0 };
+  const config = { zone: 'here', overprovisioning: 140, failover: undefined };
   return selectCandidates(makeCandidates(setups), { ...config, ...overrides });
 }
 
@@ -114,7 +114,7 @@ describe('zone-aware routing', () => {
       ...entry,
       isUsable: false,
     }));
-    const config = { zone: 'here', overprovisioning: 100, failover: undefined, panicPercent: 50 };
+    const config = { zone: 'here', overprovisioning: 100, failover: undefined };
     expect(computeZoneShares(selectCandidates(ejected, config).endpoints)).toEqual({ here: 1 });
   });
 
