@@ -1,6 +1,7 @@
 /**
  * Manages the watches of one connection: which must still be started on the current stream, their
  * request IDs, retries after a rejection, and stream-wide events such as bookmarks and staleness.
+ * Each watch records its own phase. The collections only index the phases (see `#setPhase`).
  */
 
 import { toFilterKey } from '../../catalog/instance-filter.js';
@@ -22,7 +23,7 @@ import {
 import { FRAME_BYTES_MAX, FRAME_OPERATIONS_MAX } from './outbox.js';
 import type { StreamActivity } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
-import type { TreeWatch, WatchConnection } from './watch.js';
+import type { TreeWatch, WatchConnection, WatchPhase } from './watch.js';
 
 export interface WatchSetOptions {
   readonly time: Time;
@@ -48,19 +49,10 @@ export class WatchSet implements WatchConnection {
    * block all calls.
    */
   readonly #backingOff = new Map<TreeWatch, { cancel: Cancel; mustPrecedeCalls: boolean }>();
-  /**
-   * For each watch, the number of times on this stream that a call's response arrived ahead of the
-   * watch's older events.
-   */
-  readonly #overtakeCounts = new Map<TreeWatch, number>();
-  readonly #running = new Map<number, TreeWatch>();
-  readonly #ids = new Map<TreeWatch, number>();
+  /** The starting and running watches. */
+  readonly #byRequestId = new Map<number, TreeWatch>();
+  #startingCount = 0;
   #idsToUnwatch: number[] = [];
-  /**
-   * IDs of watches that were sent on the current stream but are not yet known to have reached the
-   * member.
-   */
-  readonly #unconfirmedIds = new Set<number>();
   /**
    * The member's STALE notice, until it confirms again. It is sent once per stream, and also applies
    * to watches that start later.
@@ -78,12 +70,12 @@ export class WatchSet implements WatchConnection {
   }
 
   get size(): number {
-    return this.#pending.size + this.#backingOff.size + this.#running.size;
+    return this.#pending.size + this.#backingOff.size + this.#byRequestId.size;
   }
 
   /** True if a watch request has no response yet. */
   get isStarting(): boolean {
-    return this.#unconfirmedIds.size > 0;
+    return this.#startingCount > 0;
   }
 
   get hasUnsent(): boolean {
@@ -99,21 +91,20 @@ export class WatchSet implements WatchConnection {
     if (fatalError !== undefined) return realTimers.queueMicrotask(() => watch.fail(fatalError));
     const { time, activity, onChanged } = this.#options;
     if (this.size === 0) activity.onFirstWatch(time.nowMs());
-    this.#pending.add(watch);
+    this.#setPhase(watch, 'pending');
     onChanged();
   }
 
   /** Binds a new watch to one that the member has started under the ID of a registration. */
   adopt(watch: TreeWatch, id: number): void {
-    if (!this.#pending.delete(watch)) return;
-    this.#running.set(id, watch);
-    this.#ids.set(watch, id);
+    if (watch.phase !== 'pending') return;
+    this.#setPhase(watch, 'running', id);
     watch.markEstablished();
   }
 
   /** Cancels a watch that the member has started for a registration whose result was not used. */
   stopUnlessAdopted(id: number): void {
-    if (this.#running.has(id)) return;
+    if (this.#byRequestId.has(id)) return;
     this.#idsToUnwatch.push(id);
     this.#options.onChanged();
   }
@@ -124,14 +115,8 @@ export class WatchSet implements WatchConnection {
   }
 
   #remove(watch: TreeWatch): void {
-    this.#pending.delete(watch);
-    this.#backingOff.get(watch)?.cancel();
-    this.#backingOff.delete(watch);
-    this.#overtakeCounts.delete(watch);
-    const id = this.#ids.get(watch);
-    if (id === undefined) return;
-    this.#untrack(watch, id);
-    this.#idsToUnwatch.push(id);
+    if (isOnStream(watch.phase)) this.#idsToUnwatch.push(watch.requestId);
+    this.#setPhase(watch, 'stopped');
   }
 
   /**
@@ -154,10 +139,7 @@ export class WatchSet implements WatchConnection {
   }
 
   #startOnStream(watch: TreeWatch, id: number): OperationMessage {
-    this.#pending.delete(watch);
-    this.#running.set(id, watch);
-    this.#ids.set(watch, id);
-    this.#unconfirmedIds.add(id);
+    this.#setPhase(watch, 'starting', id);
     const message = { ...watch.assembler.start(), withProtocolData: watch.withProtocolData };
     return { ...createEnvelope(id), watch: message, watchFilter: toFilterMessage(watch.filter) };
   }
@@ -166,11 +148,11 @@ export class WatchSet implements WatchConnection {
     const isConfirmed = response.bookmark !== undefined || response.live !== undefined;
     this.#recordRevision(getWatchRevision(response), isConfirmed);
     this.onResponse(id);
-    const watch = this.#running.get(id);
+    const watch = this.#byRequestId.get(id);
     if (watch === undefined) return;
     // The member has accepted the watch, so reset the count of responses that arrived ahead of its
     // events.
-    if (this.#overtakeCounts.size > 0) this.#overtakeCounts.delete(watch);
+    watch.overtakeCount = 0;
     watch.receive(response);
   }
 
@@ -178,11 +160,11 @@ export class WatchSet implements WatchConnection {
    * Handles the rejection of a watch request. The watch either fails or is retried after a backoff.
    */
   onRejected(id: number, detail: wire.ErrorDetail, endpoint: string | undefined): void {
-    const watch = this.#running.get(id);
+    const watch = this.#byRequestId.get(id);
     if (watch === undefined) return;
-    this.#untrack(watch, id);
     const isFinal =
       classifyErrorResponse(detail, false) === 'final' && watch.isFatalError(detail.code);
+    this.#setPhase(watch, isFinal ? 'stopped' : 'backing-off');
     if (isFinal) watch.fail(fromErrorDetail(detail, endpoint));
     else {
       this.#scheduleRetry(watch, detail.code);
@@ -208,9 +190,7 @@ export class WatchSet implements WatchConnection {
   }
 
   #retryNow(watch: TreeWatch): void {
-    this.#backingOff.get(watch)?.cancel();
-    this.#backingOff.delete(watch);
-    this.#pending.add(watch);
+    this.#setPhase(watch, 'pending');
     this.#options.onChanged();
   }
 
@@ -232,24 +212,23 @@ export class WatchSet implements WatchConnection {
     let shouldResend = false;
     for (const watch of this.#backingOff.keys()) {
       if (revision <= watch.revision || !this.#mustPrecedeCalls(watch)) continue;
-      const overtakeCount = (this.#overtakeCounts.get(watch) ?? 0) + 1;
-      this.#overtakeCounts.set(watch, overtakeCount);
-      shouldResend ||= overtakeCount < OVERTAKES_MAX;
+      watch.overtakeCount++;
+      shouldResend ||= watch.overtakeCount < OVERTAKES_MAX;
     }
     return shouldResend;
   }
 
   #mustPrecedeCalls(watch: TreeWatch): boolean {
-    const isOvertakeLimitReached = (this.#overtakeCounts.get(watch) ?? 0) >= OVERTAKES_MAX;
+    const isOvertakeLimitReached = watch.overtakeCount >= OVERTAKES_MAX;
     return this.#backingOff.get(watch)?.mustPrecedeCalls === true && !isOvertakeLimitReached;
   }
 
   /** Records a response. That to a watch request precedes the watch's events and bookmarks. */
   onResponse(id: number): void {
-    this.#unconfirmedIds.delete(id);
-    if (this.#staleNotice === undefined) return;
-    const watch = this.#running.get(id);
-    if (watch === undefined) return;
+    if (this.#startingCount === 0 && this.#staleNotice === undefined) return;
+    const watch = this.#byRequestId.get(id);
+    if (watch?.phase === 'starting') this.#setPhase(watch, 'running', id);
+    if (watch === undefined || this.#staleNotice === undefined) return;
     const { ageMs, receivedAtMs } = this.#staleNotice;
     const elapsedMs = Math.round(this.#options.time.nowMs() - receivedAtMs);
     // A member that has never had a confirmation already reports the largest age.
@@ -258,10 +237,10 @@ export class WatchSet implements WatchConnection {
 
   confirm(revision: number): void {
     this.#recordRevision(revision, true);
-    for (const [id, watch] of [...this.#running]) {
+    for (const watch of [...this.#byRequestId.values()]) {
       // Skip watches that the member is not yet known to have started. The bookmark may predate
       // such a watch, and advancing the watch to that revision would lose events.
-      if (!this.#unconfirmedIds.has(id)) watch.confirm(revision);
+      if (watch.phase === 'running') watch.confirm(revision);
     }
   }
 
@@ -295,11 +274,13 @@ export class WatchSet implements WatchConnection {
 
   /** Handles the end of the stream. All running watches must be restarted on the next one. */
   onDetached(): void {
-    for (const watch of this.#running.values()) this.#pending.add(watch);
-    this.#running.clear();
-    this.#unconfirmedIds.clear();
-    this.#ids.clear();
-    this.#overtakeCounts.clear();
+    const watches = this.#getAllWatches();
+    // Clearing the index is cheaper than deleting each entry.
+    this.#byRequestId.clear();
+    for (const watch of watches) {
+      if (isOnStream(watch.phase)) this.#setPhase(watch, 'pending');
+      watch.overtakeCount = 0;
+    }
     this.#idsToUnwatch = [];
     this.#staleNotice = undefined;
   }
@@ -313,9 +294,7 @@ export class WatchSet implements WatchConnection {
   rejectAll(error: RollcallError): void {
     const watches = this.#getAllWatches();
     this.onDetached();
-    this.#pending.clear();
-    for (const { cancel } of this.#backingOff.values()) cancel();
-    this.#backingOff.clear();
+    for (const watch of watches) this.#setPhase(watch, 'stopped');
     for (const watch of watches) watch.fail(error);
   }
 
@@ -354,14 +333,30 @@ export class WatchSet implements WatchConnection {
   }
 
   #getAllWatches(): TreeWatch[] {
-    return [...this.#pending, ...this.#backingOff.keys(), ...this.#running.values()];
+    return [...this.#pending, ...this.#backingOff.keys(), ...this.#byRequestId.values()];
   }
 
-  #untrack(watch: TreeWatch, id: number): void {
-    this.#running.delete(id);
-    this.#unconfirmedIds.delete(id);
-    this.#ids.delete(watch);
+  /** Moves a watch between the indexes. `#scheduleRetry` adds one that backs off, with its timer. */
+  #setPhase(watch: TreeWatch, phase: WatchPhase, requestId = 0): void {
+    const previous = watch.phase;
+    if (previous === 'pending') this.#pending.delete(watch);
+    if (previous === 'starting') this.#startingCount--;
+    if (previous === 'backing-off') {
+      this.#backingOff.get(watch)?.cancel();
+      this.#backingOff.delete(watch);
+    }
+    if (isOnStream(phase)) this.#byRequestId.set(requestId, watch);
+    else if (isOnStream(previous)) this.#byRequestId.delete(watch.requestId);
+    if (phase === 'pending') this.#pending.add(watch);
+    if (phase === 'starting') this.#startingCount++;
+    if (phase === 'stopped') watch.overtakeCount = 0;
+    watch.phase = phase;
+    watch.requestId = requestId;
   }
+}
+
+function isOnStream(phase: WatchPhase): boolean {
+  return phase === 'starting' || phase === 'running';
 }
 
 function createEnvelope(id: number) {

@@ -43,7 +43,24 @@ export interface TreeWatchOptions extends api.WatchOptions {
   readonly retryIfDenied?: boolean;
 }
 
+/**
+ * The phase of a watch on its connection.
+ *
+ * - `stopped`: it has ended, or is paused after a buffer overflow.
+ * - `pending`: its request must be sent on the current stream.
+ * - `starting`: its request was sent, but is not yet known to have reached the member.
+ * - `running`: the member has responded, so the stream's bookmarks cover it.
+ * - `backing-off`: it was rejected, and becomes pending after a delay.
+ */
+export type WatchPhase = 'stopped' | 'pending' | 'starting' | 'running' | 'backing-off';
+
 export class TreeWatch implements api.Watch {
+  /** `WatchSet` owns this field and the next two, which saves an object for each watch. */
+  phase: WatchPhase = 'stopped';
+  /** The ID of the watch's request while it is starting or running. */
+  requestId = 0;
+  /** How often on this stream a call's response arrived ahead of the watch's older events. */
+  overtakeCount = 0;
   readonly assembler: WatchAssembler;
   readonly filter: InstanceFilter | undefined;
   readonly withProtocolData: boolean;
