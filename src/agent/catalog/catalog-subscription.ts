@@ -20,16 +20,24 @@ import { parentPath } from '../../model/path.js';
 import type { AgentContext } from '../context.js';
 import { createClosedError, SharedView } from './shared-view.js';
 
+/** Whether a leader confirms the watch's entry now. If not, the last one that it did confirm. */
+type Freshness =
+  | { readonly type: 'current' }
+  | { readonly type: 'stale'; readonly sinceMs: number; readonly confirmed?: CatalogCacheEntry };
+
+interface Resources {
+  readonly watch: Disposable;
+  readonly staleListDelay: StaleListDelay;
+  readonly cacheHandle: CacheHandle | undefined;
+}
+
 export class CatalogSubscription extends SharedView<CatalogState> {
   readonly #client: AgentContext['client'];
-  #watch: Disposable | undefined;
-  #cacheHandle: CacheHandle | undefined;
-  #staleListDelay: StaleListDelay | undefined;
-  /** The latest entry that a leader has confirmed. */
-  #confirmedEntry: CatalogCacheEntry | undefined;
+  /** Set between `subscribe` and `unsubscribe`. */
+  #resources: Resources | undefined;
+  /** The catalog as the watch has delivered it, from its first snapshot on. */
   #entry: CatalogCacheEntry | undefined;
-  /** The time at which the state was last known to be current. Undefined while it is. */
-  #currentAtMs: number | undefined;
+  #freshness: Freshness = { type: 'stale', sinceMs: this.time.nowMs() };
 
   constructor({ client, time }: Pick<AgentContext, 'client' | 'time'>, region?: string) {
     super(time, 'the list of all services', region);
@@ -37,82 +45,86 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   }
 
   get staleMs(): number | undefined {
-    if (this.#currentAtMs === undefined) return undefined;
-    return Math.round(this.time.nowMs() - this.#currentAtMs);
+    if (this.#freshness.type === 'current') return undefined;
+    return Math.round(this.time.nowMs() - this.#freshness.sinceMs);
   }
 
   protected subscribe(): void {
+    const { time } = this;
     this.unsubscribe();
-    this.#confirmedEntry = undefined;
     this.state = undefined;
     this.#entry = undefined;
-    this.#currentAtMs = this.time.nowMs();
-    void this.#loadFromDisk();
+    this.#freshness = { type: 'stale', sinceMs: time.nowMs() };
+    const cacheHandle = this.#client.diskCache?.open({
+      service: WHOLE_CATALOG,
+      filter: { region: this.region },
+      getSnapshot: () => this.#getListForDiskCache(),
+    });
+    const staleListDelay = new StaleListDelay(
+      { time, getUnconfirmedMs: () => this.#client.getUnconfirmedMs() },
+      () => void this.#loadFromDisk(cacheHandle),
+    );
     const options = { scope: 'subtree', withProtocolData: true } as const;
-    this.#watch = this.#client.watch(SERVICES_ROOT, options).subscribe(
+    const watch = this.#client.watch(SERVICES_ROOT, options).subscribe(
       (event) => this.#onEvent(event),
       (error) => this.end(error ?? createClosedError()),
     );
+    this.#resources = { watch, staleListDelay, cacheHandle };
   }
 
   protected unsubscribe(): void {
-    this.#watch?.[Symbol.dispose]();
-    this.#staleListDelay?.stop();
-    this.#cacheHandle?.end();
-    this.#cacheHandle = undefined;
+    this.#resources?.watch[Symbol.dispose]();
+    this.#resources?.staleListDelay.stop();
+    this.#resources?.cacheHandle?.end();
+    this.#resources = undefined;
   }
 
   protected override end(error: RollcallError): void {
-    this.#currentAtMs ??= this.time.nowMs();
+    this.#markStale(0);
     super.end(error);
   }
 
-  /** Serves the saved catalog once a stale list may be used, unless the cluster responds first. */
-  async #loadFromDisk(): Promise<void> {
-    const { time } = this;
-    const getSnapshot = () => this.#getListForDiskCache();
-    const handle = this.#client.diskCache?.open({
-      service: WHOLE_CATALOG,
-      filter: { region: this.region },
-      getSnapshot,
-    });
-    this.#cacheHandle = handle;
-    const getUnconfirmedMs = () => this.#client.getUnconfirmedMs();
-    await new Promise<void>((resolve) => {
-      this.#staleListDelay = new StaleListDelay({ time, getUnconfirmedMs }, resolve);
-    });
-    if (this.state !== undefined) return;
+  #markStale(ageMs: number): void {
+    if (this.#freshness.type === 'stale') return;
+    const sinceMs = this.time.nowMs() - ageMs;
+    this.#freshness = { type: 'stale', sinceMs, ...(this.#entry && { confirmed: this.#entry }) };
+  }
+
+  /** Serves the saved catalog, unless the cluster responds first. */
+  async #loadFromDisk(handle: CacheHandle | undefined): Promise<void> {
+    if (this.isLoaded) return;
     const list = await handle?.load();
-    if (list === undefined || this.state !== undefined || handle !== this.#cacheHandle) return;
-    this.#currentAtMs = time.nowMs() - Math.max(0, time.wallMs() - list.currentAt);
+    if (list === undefined || this.isLoaded || handle !== this.#resources?.cacheHandle) return;
+    const ageMs = Math.max(0, this.time.wallMs() - list.currentAt);
+    this.#freshness = { type: 'stale', sinceMs: this.time.nowMs() - ageMs };
     this.state = toState(list, this.region);
     this.notify();
   }
 
   #getListForDiskCache(): CachedInstanceList | undefined {
-    if (this.#confirmedEntry === undefined) return undefined;
-    const { services, revision, clusterEpoch } = this.#confirmedEntry.getState();
+    const entry = this.#freshness.type === 'current' ? this.#entry : this.#freshness.confirmed;
+    if (entry === undefined) return undefined;
+    const { services, revision, clusterEpoch } = entry.getState();
     return {
       instances: [...services.values()].flat(),
       revision,
       clusterEpoch,
       currentAt: Math.floor(this.time.wallMs() - (this.staleMs ?? 0)),
       settings: UNSET_SETTINGS,
-      settingsByService: this.#confirmedEntry.getPolicySettings(),
+      settingsByService: entry.getPolicySettings(),
     };
   }
 
   #onEvent(event: WatchEvent): void {
     if (event.type === 'snapshot') this.#entry = toEntry(event, this.region);
     else if (event.type === 'change') this.#entry?.apply(event.changes, event.revision);
-    else if (event.type === 'live') this.#currentAtMs = undefined;
-    else this.#currentAtMs ??= this.time.nowMs() - event.ageMs;
-    if (event.type === 'stale') this.#staleListDelay?.onStale(event.ageMs);
+    else if (event.type === 'live') this.#freshness = { type: 'current' };
+    else this.#markStale(event.ageMs);
+    if (event.type === 'stale') this.#resources?.staleListDelay.onStale(event.ageMs);
     // A member without a leader may lack any number of services.
-    if (this.#currentAtMs === undefined) {
+    if (this.#freshness.type === 'current') {
       this.state = this.#entry?.getState();
-      this.#confirmedEntry = this.#entry;
-      this.#cacheHandle?.markDirty();
+      this.#resources?.cacheHandle?.markDirty();
     }
     this.notify();
   }
