@@ -38,18 +38,24 @@ const asLastResort = memoizeWeak(
 );
 const withoutWeight = memoizeWeak((instance: Instance): Instance => ({ ...instance, weight: 0 }));
 
-/** Returns the copy of an instance, or an error message if it cannot have one. */
-export function toCopy(region: string, instance: Instance): Copy | string {
+type CopyResult = { ok: true; copy: Copy } | { ok: false; error: string };
+
+/** Returns the copy of an instance, or the reason why it cannot have one. */
+export function toCopy(region: string, instance: Instance): CopyResult {
+  const reject = (reason: string): CopyResult => ({
+    ok: false,
+    error: `${instance.id}: ${reason}`,
+  });
   const id = toCopyId(region, instance.id);
   const error = validateName(id) ?? validateSpec(instance, true);
-  if (error !== undefined) return `${instance.id}: ${error}`;
+  if (error !== undefined) return reject(error);
   const { annotations, extension, suspect } = instance;
   const data = encodeInstance({ ...instance, id, host: annotations?.host ?? instance.host });
   const copy = { id, data, protocolData: extension?.protocolData, primary: annotations?.primary };
   const bytes = getCopyBytes(copy);
   if (bytes > COPY_BYTES_MAX)
-    return `${instance.id}: it has ${bytes} bytes, and ${COPY_BYTES_MAX} is the limit`;
-  return suspect ? { ...copy, data: markAsSuspect(data, 'session')! } : copy;
+    return reject(`it has ${bytes} bytes, and ${COPY_BYTES_MAX} is the limit`);
+  return { ok: true, copy: suspect ? { ...copy, data: markAsSuspect(data, 'session')! } : copy };
 }
 
 function getCopyBytes({ id, data, protocolData }: Copy): number {

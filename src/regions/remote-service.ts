@@ -4,6 +4,7 @@ import { ServiceNodes } from '../catalog/service-view.js';
 import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { WatchEvent } from '../client/index.js';
 import { isInstancePath } from '../codec/instance.js';
+import { memoizeWeak } from '../lib/collections/group-by.js';
 import type { Instance } from '../model/instance.js';
 import { hasReason } from '../model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../model/limits.js';
@@ -42,7 +43,7 @@ export class RemoteService {
   /** The size of each instance node by ID, including those with invalid data. */
   readonly #sizes = new Map<string, number>();
   #bytes = 0;
-  readonly #copies = new WeakMap<Instance, Copy | string>();
+  readonly #toCopy = memoizeWeak((instance: Instance) => toCopy(this.#region, instance));
   /** The end of the time in which the servers of a restored remote register again. */
   #settledAtMs = 0;
   /** The instances that were deregistered before that time. */
@@ -95,21 +96,14 @@ export class RemoteService {
     const instances = isRestored
       ? view.instances.filter((it) => !hasReason(it, 'restored'))
       : view.instances;
-    const results = selectExports(instances, parseVersionPolicy(settings)).map((instance) =>
-      this.#toCopy(instance),
-    );
-    const copies = results.filter((result) => typeof result !== 'string');
-    const error = this.#describeSkipped(results.filter((result) => typeof result === 'string'));
+    const results = selectExports(instances, parseVersionPolicy(settings)).map(this.#toCopy);
+    const copies = results.filter((it) => it.ok).map((it) => it.copy);
+    const error = this.#describeSkipped(results.filter((it) => !it.ok).map((it) => it.error));
     if (!isRestored) return { copies, error, clusterEpoch };
     const knownIds = new Set([...instances.map(({ id }) => id), ...this.#deregisteredIds]);
     const earlier = stored.filter(({ id }) => !knownIds.has(toOriginalId(id)));
     // The stored epoch stays, so that a new leader continues to prefer these copies.
     return { copies: withPreRestoreCopies(copies, earlier), error, clusterEpoch: storedEpoch };
-  }
-
-  #toCopy(instance: Instance): Copy | string {
-    if (!this.#copies.has(instance)) this.#copies.set(instance, toCopy(this.#region, instance));
-    return this.#copies.get(instance)!;
   }
 
   #describeSkipped(errors: readonly string[]): string {
