@@ -8,9 +8,14 @@ import { decodeLocation, isInstancePath, servicePath } from '../../codec/instanc
 import { groupBy } from '../../lib/collections/group-by.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { CheckStatus } from '../../model/health-check.js';
-import { HOSTS_SERVICE, type HostCheck } from '../../model/host-checks.js';
+import {
+  decodeCheckScope,
+  encodeCheckScope,
+  encodeHostChecks,
+  HOSTS_SERVICE,
+  type HostCheck,
+} from '../../model/host-checks.js';
 import { getHostName, toHostKey } from '../../model/hosts.js';
-import { CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
 import { comparePaths, lastPathSegment, parentPath } from '../../model/path.js';
 import type { ApplyContext } from '../apply-context.js';
@@ -40,7 +45,8 @@ export function annotateHostChecks(context: ApplyContext): void {
       const host = findHostKey(state, path);
       if (host !== undefined && !checksByHost.has(host))
         checksByHost.set(host, listChecks(state, root, host));
-      context.annotate(node, 'hostChecks', encodeChecks(node, checksByHost.get(host)));
+      const checks = checksByHost.get(host)?.filter((check) => appliesTo(check, node));
+      context.annotate(node, 'hostChecks', checks && encodeHostChecks(checks));
     }
   }
 }
@@ -74,7 +80,7 @@ export function findNewScope(
   const keys = listCandidates(state, extractNamespaceRoot(path), host)
     .filter((other) => !isHostEntryPath(other) && findHostKey(state, other) === host)
     .map((other) => toScopeKey(state.nodes.get(other)!));
-  const scope = JSON.stringify([...new Set(keys)].sort());
+  const scope = encodeCheckScope(keys);
   return scope === extension?.health.annotations?.checkScope ? undefined : scope;
 }
 
@@ -144,18 +150,12 @@ function listChecks(state: TreeState, root: string, host: string): ScopedCheck[]
     .sort(comparePaths)
     .flatMap((path) => {
       const { checks = [], annotations } = state.extensions.get(path)?.health ?? {};
-      const scope = annotations?.checkScope
-        ? new Set<string>(JSON.parse(annotations.checkScope))
-        : undefined;
+      const scope = decodeCheckScope(annotations?.checkScope);
       return checks.map(({ id, status }) => ({ id, status, scope }));
     })
     .sort((a, b) => BY_SEVERITY.indexOf(a.status) - BY_SEVERITY.indexOf(b.status));
 }
 
-/** Every instance carries the list, so it has only the most severe checks of a host with many. */
-function encodeChecks(node: NodeRecord, all: readonly ScopedCheck[] = []): string | undefined {
-  const checks = all
-    .filter(({ status, scope }) => status === 'passing' || (scope?.has(toScopeKey(node)) ?? true))
-    .map(({ id, status }) => ({ id, status }));
-  return checks.length === 0 ? undefined : JSON.stringify(checks.slice(0, CHECKS_PER_INSTANCE_MAX));
+function appliesTo({ status, scope }: ScopedCheck, node: NodeRecord): boolean {
+  return status === 'passing' || scope === undefined || scope.has(toScopeKey(node));
 }
