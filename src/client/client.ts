@@ -31,10 +31,11 @@ import { Connection } from './core/connection.js';
 import { type DeadlineOptions, onAbort, withDeadline } from './core/deadline.js';
 import type { Endpoints } from './core/endpoints.js';
 import type { Entropy } from './core/entropy.js';
+import { abortedError, clientClosedError, waitTimeoutError } from './core/errors.js';
 import { createWarningEmitter } from './core/log.js';
 import { MemberConnections } from './core/member-connections.js';
 import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
-import { abortedError, clientClosedError, planProbe, waitTimeoutError } from './core/operation.js';
+import { planProbe } from './core/requests.js';
 import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
 import type { UnaryResult } from './core/unary-calls.js';
 import {

@@ -11,9 +11,9 @@ import type { TreeNode } from '../model/node.js';
 import { validatePath } from '../model/path.js';
 import { bindAsyncContext } from './core/async-context.js';
 import { withDeadline } from './core/deadline.js';
+import { abortedError, clientClosedError } from './core/errors.js';
 import { AuthErrorTracker } from './core/log.js';
 import { createAbortableIterator, ObservableValue, wrapListener } from './core/observable.js';
-import { abortedError, clientClosedError } from './core/operation.js';
 import {
   checkFunction,
   checkOptions,

@@ -10,7 +10,7 @@ import { SESSION_LABEL_BYTES_MAX } from '../model/limits.js';
 import { validateNamespaceName } from '../model/namespace.js';
 import { ROOT, validatePath } from '../model/path.js';
 import { createSafeLogger, LOG_LEVELS } from './core/log.js';
-import { PathPrefix } from './core/operation.js';
+import { PathPrefix } from './core/path-prefix.js';
 import { RECONNECT_BACKOFF } from './core/timers.js';
 import { check, checkOptions, checkText } from './core/validate-arguments.js';
 import type { ClientLogger, ClientOptions, RetryPolicy, TlsOptions } from './types.js';

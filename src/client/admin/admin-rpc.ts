@@ -5,12 +5,12 @@
 
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 import { toPlainMessage } from '../../rpc/protobuf-schema.js';
+import { epochChangedError } from '../core/errors.js';
 import {
-  epochChangedError,
   type ObservedRevision,
   type ReadConsistency,
   toReadConsistency,
-} from '../core/operation.js';
+} from '../core/requests.js';
 import { UnaryCalls, type UnaryOptions, type UnaryResult } from '../core/unary-calls.js';
 import type { AuditInfo, CallOptions, MemberCallOptions } from '../types.js';
 import { type AuditFields, auditInfo } from './audit-actor.js';

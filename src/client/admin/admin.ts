@@ -16,8 +16,8 @@ import {
   fromSplitCallsMessage,
 } from '../../rpc/proto-conversions.js';
 import { services } from '../../rpc/service-definitions.js';
+import { ignoreErrorCodes } from '../core/errors.js';
 import { createAbortableIterator } from '../core/observable.js';
-import { ignoreErrorCodes } from '../core/operation.js';
 import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';

@@ -20,7 +20,7 @@ import { services } from '../../rpc/service-definitions.js';
 import type { ClientLogger } from '../types.js';
 import type { Channel } from './channel.js';
 import type { Endpoints } from './endpoints.js';
-import type { ObservedRevision } from './operation.js';
+import type { ObservedRevision } from './requests.js';
 
 export interface ClusterIdentityDeps {
   readonly endpoints: Endpoints;

@@ -22,12 +22,7 @@ import {
   classifyErrorResponse,
   clientClosedError,
   epochChangedError,
-  getResponseRevision,
   isMemberAtFault,
-  type ObservedRevision,
-  Operation,
-  type OperationMessage,
-  type OperationPlan,
   operationTimeoutError,
   poisonRequestError,
   sessionEndedError,
@@ -35,8 +30,11 @@ import {
   unreachableError,
   wasNotApplied,
   withOutcome,
-} from './operation.js';
+} from './errors.js';
+import { Operation, type OperationMessage, type OperationPlan } from './operation.js';
 import { Outbox } from './outbox.js';
+import type { ObservedRevision } from './requests.js';
+import { getResponseRevision } from './responses.js';
 import { logSessionStateChanges, type SessionConfig, SessionManager } from './session.js';
 import { SessionStream, type SessionStreamDeps } from './session-stream.js';
 import { getQueueWaitMs } from './silence-detector.js';

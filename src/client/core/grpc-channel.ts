@@ -44,7 +44,7 @@ import type {
   UnaryCallOptions,
 } from './channel.js';
 import { type ChannelSecurity, HOST_MISMATCH, type SecurityProvider } from './channel-security.js';
-import { connectionLostError } from './operation.js';
+import { connectionLostError } from './errors.js';
 import { addNamespaceHeader, addTokenHeader, TokenGuard } from './token.js';
 
 type SessionCall = ClientDuplexStream<Outgoing<wire.StreamRequest>, wire.StreamResponse>;

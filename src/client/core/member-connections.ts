@@ -20,8 +20,8 @@ import type { ClientDescription, ClientLogger, ClientState } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { ClusterIdentity, EndpointClusterCheck } from './cluster-identity.js';
 import type { Endpoints } from './endpoints.js';
+import { connectionLostError, foreignClusterError } from './errors.js';
 import { ObservableValue } from './observable.js';
-import { connectionLostError, foreignClusterError } from './operation.js';
 import { DeadlineTimer } from './timers.js';
 
 export interface MemberConnectionsOptions {

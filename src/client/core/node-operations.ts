@@ -14,20 +14,18 @@ import { toPlainMessage } from '../../rpc/protobuf-schema.js';
 import type * as api from '../types.js';
 import type { Connection } from './connection.js';
 import { createSharedDeadline } from './deadline.js';
+import { ignoreErrorCodes } from './errors.js';
+import type { OperationPlan } from './operation.js';
+import { NO_ROOT, type PathPrefix } from './path-prefix.js';
 import {
   createPlan,
-  expectResult,
   getStringLength,
-  ignoreErrorCodes,
   isWellFormedString,
-  NO_ROOT,
-  type OperationPlan,
-  type PathPrefix,
   planGet,
   planGetProtocolData,
   toReadConsistency,
-  toTreeNode,
-} from './operation.js';
+} from './requests.js';
+import { expectResult, toTreeNode } from './responses.js';
 import {
   type CallName,
   check,

@@ -12,14 +12,8 @@ import { type FailureOutcome, RollcallError } from '../../model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX, SESSION_WINDOW_SEQS_MAX } from '../../model/limits.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import { onAbort } from './deadline.js';
-import {
-  abortedError,
-  type DeadlineEntry,
-  type DeadlineList,
-  type Operation,
-  type OperationMessage,
-  withOutcome,
-} from './operation.js';
+import { abortedError, withOutcome } from './errors.js';
+import type { DeadlineEntry, DeadlineList, Operation, OperationMessage } from './operation.js';
 
 /** Maximum frame size, well below a member's message size limit. */
 export const FRAME_BYTES_MAX = 512 * 1024;

@@ -13,8 +13,8 @@ import { services } from '../../rpc/service-definitions.js';
 import type { MemberCallOptions } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { onAbort, withDeadline } from './deadline.js';
+import { abortedError, clientClosedError, unreachableError, withOutcome } from './errors.js';
 import type { FailoverReason } from './member-connections.js';
-import { abortedError, clientClosedError, unreachableError, withOutcome } from './operation.js';
 import type { SessionStreamDeps } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
 import {

@@ -13,14 +13,11 @@ import type { RollcallError } from '../../model/errors.js';
 import { fromErrorDetail } from '../../rpc/error-conversion.js';
 import { toFilterMessage } from '../../rpc/proto-conversions.js';
 import type { WatchDescription } from '../types.js';
-import {
-  classifyErrorResponse,
-  clientClosedError,
-  getWatchRevision,
-  type ObservedRevision,
-  type OperationMessage,
-} from './operation.js';
+import { classifyErrorResponse, clientClosedError } from './errors.js';
+import type { OperationMessage } from './operation.js';
 import { FRAME_BYTES_MAX, FRAME_OPERATIONS_MAX } from './outbox.js';
+import type { ObservedRevision } from './requests.js';
+import { getWatchRevision } from './responses.js';
 import type { StreamActivity } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
 import type { TreeWatch, WatchConnection, WatchPhase } from './watch.js';

@@ -17,7 +17,8 @@ import type { SnapshotCheck, WatchListener } from '../api/internal.js';
 import type * as api from '../types.js';
 import { onAbort } from './deadline.js';
 import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
-import { NO_ROOT, type PathPrefix, toTreeChanges, toTreeNode } from './operation.js';
+import { NO_ROOT, type PathPrefix } from './path-prefix.js';
+import { toTreeChanges, toTreeNode } from './responses.js';
 import { checkFunction, invalidArgumentError } from './validate-arguments.js';
 
 /** The operations that a watch needs from its connection. */

@@ -25,15 +25,14 @@ import { toPlainMessage } from '../../rpc/protobuf-schema.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import { createAbortableIterator } from '../core/observable.js';
+import type { OperationPlan } from '../core/operation.js';
 import {
   createPlan,
-  expectResult,
   getStringLength,
-  type OperationPlan,
   type ReadConsistency,
   toReadConsistency,
-  toTreeNode,
-} from '../core/operation.js';
+} from '../core/requests.js';
+import { expectResult, toTreeNode } from '../core/responses.js';
 import { checkFilter, checkOptions, checkState } from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';

@@ -9,9 +9,9 @@ import type { Random } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { withDeadline } from '../core/deadline.js';
+import { abortedError } from '../core/errors.js';
 import { getCallSite, type WarningEmitter } from '../core/log.js';
 import { createAbortableIterator, wrapListener } from '../core/observable.js';
-import { abortedError } from '../core/operation.js';
 import {
   checkFunction,
   checkNonNegativeInteger,

@@ -19,7 +19,7 @@ import {
 import { isRollcallError, isTimeout, RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { onAbort } from '../core/deadline.js';
-import { abortedError } from '../core/operation.js';
+import { abortedError } from '../core/errors.js';
 import {
   check,
   checkFunction,

@@ -10,13 +10,13 @@ import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { EndSignal } from '../core/async-context.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
-import { AuthErrorTracker } from '../core/log.js';
 import {
   abortedError,
   clientClosedError,
   ignoreErrorCodes,
   sessionEndedError,
-} from '../core/operation.js';
+} from '../core/errors.js';
+import { AuthErrorTracker } from '../core/log.js';
 import { checkFunction, checkOptions, validateTimeout } from '../core/validate-arguments.js';
 import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';
 import type { RecipeDeps } from './shared-session.js';

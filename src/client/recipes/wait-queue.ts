@@ -7,7 +7,7 @@
 import type { Cause } from '../../model/event.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { compareNodesByCreation, type TreeNode } from '../../model/node.js';
-import { ignoreErrorCodes } from '../core/operation.js';
+import { ignoreErrorCodes } from '../core/errors.js';
 import type * as api from '../types.js';
 
 export interface WaitQueue {

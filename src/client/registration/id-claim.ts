@@ -11,7 +11,7 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { InstanceSpec } from '../../model/instance.js';
 import type { Connection } from '../core/connection.js';
 import { TransactionBuilder } from '../core/node-operations.js';
-import { planGet } from '../core/operation.js';
+import { planGet } from '../core/requests.js';
 import { LINEARIZABLE, planDeregister, planRegister } from '../discovery/catalog-operations.js';
 import type { CallOptions } from '../types.js';
 import type { DesiredState } from './desired-state.js';

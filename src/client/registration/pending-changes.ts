@@ -9,7 +9,7 @@ import { startTimer } from '../../lib/time/timeout.js';
 import { RollcallError } from '../../model/errors.js';
 import { isTransient } from '../../model/registration-errors.js';
 import { onAbort } from '../core/deadline.js';
-import { abortedError, waitTimeoutError, withOutcome } from '../core/operation.js';
+import { abortedError, waitTimeoutError, withOutcome } from '../core/errors.js';
 import { checkSignal, checkTimeout } from '../core/validate-arguments.js';
 import type { CallOptions } from '../types.js';
 import { type DesiredState, revertChange } from './desired-state.js';

@@ -19,14 +19,14 @@ import { isTransient, toRollcallError } from '../../model/registration-errors.js
 import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
-import { AuthErrorTracker } from '../core/log.js';
-import { ObservableValue } from '../core/observable.js';
 import {
   abortedError,
   clientClosedError,
   ignoreErrorCodes,
   waitTimeoutError,
-} from '../core/operation.js';
+} from '../core/errors.js';
+import { AuthErrorTracker } from '../core/log.js';
+import { ObservableValue } from '../core/observable.js';
 import {
   checkNonNegativeInteger,
   checkOptions,

@@ -14,7 +14,7 @@ import { isHttp2 } from '../../lifecycle/server-drainer.js';
 import { RollcallError } from '../../model/errors.js';
 import { FIELD_DEFAULTS } from '../../model/instance.js';
 import { withDeadline } from '../core/deadline.js';
-import { abortedError, clientClosedError } from '../core/operation.js';
+import { abortedError, clientClosedError } from '../core/errors.js';
 import { check, checkOptions } from '../core/validate-arguments.js';
 import type {
   InstanceFields,

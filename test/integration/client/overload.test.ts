@@ -4,7 +4,8 @@
  * Without shedding, no call would succeed for as long as the overload lasts.
  */
 import { describe, expect, test } from 'vitest';
-import { Operation, operationTimeoutError } from '../../../src/client/core/operation.js';
+import { operationTimeoutError } from '../../../src/client/core/errors.js';
+import { Operation } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
 
 const SECONDS = 5;

@@ -6,7 +6,7 @@ import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { MemberConnections } from '../../../src/client/core/member-connections.js';
 import { TreeCalls } from '../../../src/client/core/node-operations.js';
-import { NO_ROOT, type PathPrefix } from '../../../src/client/core/operation.js';
+import { NO_ROOT, type PathPrefix } from '../../../src/client/core/path-prefix.js';
 import type { ClientLogger } from '../../../src/client/index.js';
 import type { Random } from '../../../src/lib/environment.js';
 import type { RollcallError } from '../../../src/model/errors.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { toTreeNode } from '../../../src/client/core/operation.js';
+import { toTreeNode } from '../../../src/client/core/responses.js';
 import {
   type CachedInstanceList,
   CacheFileStore,

@@ -1,7 +1,7 @@
 /** Tests sessions and watches on a client connection while members fail and recover. */
 import { describe, expect, test } from 'vitest';
 import { ClientSession } from '../../../src/client/client.js';
-import { NO_ROOT } from '../../../src/client/core/operation.js';
+import { NO_ROOT } from '../../../src/client/core/path-prefix.js';
 import {
   A,
   B,

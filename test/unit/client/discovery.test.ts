@@ -5,7 +5,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
-import { toTreeNode } from '../../../src/client/core/operation.js';
+import { toTreeNode } from '../../../src/client/core/responses.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { ServiceDiscovery } from '../../../src/client/discovery/discovery.js';
 import type { DiscoveryState, InstanceFilter, InstanceList } from '../../../src/client/index.js';

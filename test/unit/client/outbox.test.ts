@@ -4,7 +4,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { abortedError, Operation } from '../../../src/client/core/operation.js';
+import { abortedError } from '../../../src/client/core/errors.js';
+import { Operation } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
 import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
 

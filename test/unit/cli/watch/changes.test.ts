@@ -5,7 +5,7 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import { QUEUED_UPDATES_MAX } from '../../../../src/cli/limits.js';
-import { toTreeNode } from '../../../../src/client/core/operation.js';
+import { toTreeNode } from '../../../../src/client/core/responses.js';
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import { encodeSettings } from '../../../../src/codec/service-settings.js';
 import type * as wire from '../../../../src/gen/index.js';

@@ -1,0 +1,139 @@
+/** Validates the requests of a session stream, and builds their operation plans. */
+
+import type { OperationResponse } from '../../gen/index.js';
+import { RollcallError } from '../../model/errors.js';
+import type { ProtocolData } from '../../model/instance-extension.js';
+import { REQUEST_BYTES_MAX } from '../../model/limits.js';
+import type { TreeNode } from '../../model/node.js';
+import { codec } from '../../rpc/service-definitions.js';
+import type * as api from '../types.js';
+import type { OperationBody, OperationPlan } from './operation.js';
+import { expectResult, toTreeNode } from './responses.js';
+import { check, checkRequest } from './validate-arguments.js';
+
+/** Estimated per-message overhead in addition to its strings and data. */
+const ENVELOPE_BYTES = 32;
+
+/**
+ * The highest revision that this client has seen in any response, which is the minimum revision of
+ * its session reads.
+ */
+export interface ObservedRevision {
+  revision: number;
+  /** The cluster epoch of `revision`. Empty until a member has reported one. */
+  readonly clusterEpoch: string;
+}
+
+/** The StreamOperation validator. It is cached because every call uses it. */
+let validateOperation: ((body: OperationBody) => string | undefined) | undefined;
+
+interface PlanOptions<T> extends Omit<OperationPlan<T>, 'message'> {
+  readonly body: OperationBody;
+  /**
+   * True if the body was already validated. The most common operations are checked by hand, which
+   * costs a tenth of the generic validation.
+   */
+  readonly isValidated?: boolean;
+}
+
+/**
+ * Validates a request and builds its operation plan: the message to send and the response parser.
+ * The message is built once, and the rest of the client treats it as opaque.
+ */
+export function createPlan<T>(options: PlanOptions<T>): OperationPlan<T> {
+  const { body, isWrite, isSessionlessWrite, bytes, parseResponse } = options;
+  if (options.isValidated !== true) {
+    validateOperation ??= codec('StreamOperation').validate;
+    checkRequest(validateOperation(body));
+  }
+  if (bytes > REQUEST_BYTES_MAX) {
+    const text = `request of about ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes`;
+    throw new RollcallError('TOO_LARGE', text);
+  }
+  const message = { id: 0, seq: 0, timeoutMs: 0, ...body };
+  return { message, isWrite, isSessionlessWrite, bytes: ENVELOPE_BYTES + bytes, parseResponse };
+}
+
+export interface ReadConsistency {
+  /** Wire value of the consistency level: 0 for linearizable, 1 for session. */
+  readonly consistency: number;
+  readonly minRevision: number;
+}
+
+/**
+ * Returns the consistency fields of a read request. Session reads never return data older than what
+ * this client has seen.
+ */
+export function toReadConsistency(
+  { consistency = 'linearizable' }: api.CallOptions,
+  observed: ObservedRevision,
+): ReadConsistency {
+  const isValid = consistency === 'session' || consistency === 'linearizable';
+  check('consistency', isValid, 'linearizable or session');
+  return consistency === 'session'
+    ? { consistency: 1, minRevision: observed.revision }
+    : { consistency: 0, minRevision: 0 };
+}
+
+export function planGet(
+  path: string,
+  readOptions: ReadConsistency,
+): OperationPlan<TreeNode | undefined> {
+  const body = { get: { path, ...readOptions } };
+  const isValidated = isWellFormedString(path);
+  return createPlan({
+    body,
+    isWrite: false,
+    bytes: getStringLength(path),
+    parseResponse: parseGetResponse,
+    isValidated,
+  });
+}
+
+export function planGetProtocolData(
+  path: string,
+  readOptions: ReadConsistency,
+): OperationPlan<ProtocolData | undefined> {
+  return createPlan({
+    body: { get: { path, ...readOptions, withProtocolData: true } },
+    isWrite: false,
+    bytes: getStringLength(path),
+    parseResponse: (response) => {
+      const { protocolData: data } = expectResult(response, response.get);
+      return data && ({ protocol: data.protocol, json: data.json } as ProtocolData);
+    },
+  });
+}
+
+/**
+ * A cheap request used as a liveness probe. It lists services after the highest possible name, so
+ * any member returns an empty result immediately, regardless of the client's permissions.
+ */
+export const PROBE_REQUEST = {
+  services: { consistency: 1, minRevision: 0, limit: 1, after: '\u{10ffff}' },
+};
+
+export function planProbe(): OperationPlan<void> {
+  return createPlan({
+    body: PROBE_REQUEST,
+    isWrite: false,
+    bytes: 1,
+    parseResponse: () => undefined,
+  });
+}
+
+export function isWellFormedString(path: unknown): boolean {
+  return typeof path === 'string' && path.isWellFormed();
+}
+
+/**
+ * Returns the length of a string, or 0 for a non-string, which request validation rejects later.
+ */
+export function getStringLength(text: string): number {
+  return typeof text === 'string' ? text.length : 0;
+}
+
+function parseGetResponse(response: OperationResponse): TreeNode | undefined {
+  const { node } = expectResult(response, response.get);
+  return node && toTreeNode(node);
+}

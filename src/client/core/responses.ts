@@ -1,0 +1,63 @@
+/** Reads results and revisions from the responses on a session stream. */
+
+import type * as wire from '../../gen/index.js';
+import type { OperationResponse } from '../../gen/index.js';
+import { RollcallError } from '../../model/errors.js';
+import { NULL_DATA, type TreeNode } from '../../model/node.js';
+import { fromEventsMessage, fromNodeMessage } from '../../rpc/proto-conversions.js';
+import type * as api from '../types.js';
+
+/** Returns `payload`, the expected field of the response. Throws PROTOCOL if it is missing. */
+export function expectResult<T>({ result }: OperationResponse, payload: T | undefined): T {
+  if (payload !== undefined) return payload;
+  const text = `unexpected response type: ${result ?? 'no result'}`;
+  throw new RollcallError('PROTOCOL', text, { outcome: 'unknown' });
+}
+
+/**
+ * Converts a protobuf node to the public type. The data is copied, because a view into the buffer
+ * would keep the whole received frame in memory.
+ */
+export function toTreeNode(message: wire.Node): TreeNode {
+  const node = fromNodeMessage(message);
+  return { ...node, ...copyData(node) };
+}
+
+function copyData({ data }: { readonly data: Uint8Array }): Pick<TreeNode, 'data' | 'isNull'> {
+  const copy = Buffer.from(data);
+  return data === NULL_DATA ? { data: copy, isNull: true } : { data: copy };
+}
+
+export function toTreeChanges(events: wire.Events): api.TreeChange[] {
+  return fromEventsMessage(events).events.map((event) => {
+    const { type, path, stat, cause, override, extension } = event;
+    const metadata = { ...(override && { override }), ...(extension && { extension }) };
+    return { type, path, node: { path, ...copyData(event), stat, ...metadata }, cause };
+  });
+}
+
+/**
+ * Returns the revision carried by a watch response (events, snapshot, bookmark or live message), or
+ * 0 if it has none.
+ */
+export function getWatchRevision(response: wire.WatchResponse): number {
+  const { events, snapshot, bookmark, live } = response;
+  return events?.revision ?? snapshot?.revision ?? bookmark ?? live ?? 0;
+}
+
+/** Returns the revision of a response, or 0 if it has none. */
+export function getResponseRevision(response: wire.OperationResponse): number {
+  const result =
+    response.set ??
+    response.get ??
+    response.create ??
+    response.delete ??
+    response.transact ??
+    response.list ??
+    response.getAcl ??
+    response.history ??
+    response.register ??
+    response.instances ??
+    response.services;
+  return result?.revision ?? response.done ?? 0;
+}
