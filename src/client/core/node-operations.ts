@@ -18,11 +18,11 @@ import { ignoreErrorCodes } from './errors.js';
 import type { OperationPlan } from './operation.js';
 import { NO_ROOT, type PathPrefix } from './path-prefix.js';
 import {
-  createPlan,
   getStringLength,
   isWellFormedString,
   planGet,
-  planGetProtocolData,
+  planRead,
+  planWrite,
   toReadConsistency,
 } from './requests.js';
 import { expectResult, toTreeNode } from './responses.js';
@@ -57,14 +57,16 @@ export class TreeCalls implements api.Tree {
 
   get(path: string, options: api.CallOptions = {}): Promise<TreeNode | undefined> {
     const buildPlan = () =>
-      planGet(this.#root.toFullPath(path), toReadConsistency(options, this.#observed));
+      planGet(this.#root.toFullPath(path), toReadConsistency(options, this.#connection.seen));
     const pendingNode = this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
     return this.#stripRootPrefix(pendingNode, (node) => node && this.#root.toClientNode(node));
   }
 
   getProtocolData(path: string, options: api.CallOptions = {}): Promise<ProtocolData | undefined> {
-    const buildPlan = () =>
-      planGetProtocolData(this.#root.toFullPath(path), toReadConsistency(options, this.#observed));
+    const buildPlan = () => {
+      const get = { ...this.#toReadRequest(path, options), withProtocolData: true };
+      return planRead({ get }, getStringLength(get.path), parseProtocolData);
+    };
     return this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
   }
 
@@ -73,24 +75,11 @@ export class TreeCalls implements api.Tree {
     const isRecursive = options?.recursive === true;
     const buildPlan = () => {
       const { limit = 0, after = '', withData = false, recursive = false } = options;
-      const page = {
-        limit,
-        after: isRecursive ? root.toFullPath(after) : after,
-        withData,
-        recursive,
-      };
-      const list = {
-        path: root.toFullPath(path),
-        ...toReadConsistency(options, this.#observed),
-        ...page,
-      };
-      const bytes = getStringLength(list.path) + getStringLength(page.after);
-      return createPlan({
-        body: { list },
-        isWrite: false,
-        bytes,
-        parseResponse: parseListResponse,
-      });
+      const cursor = isRecursive ? root.toFullPath(after) : after;
+      const page = { limit, after: cursor, withData, recursive };
+      const list = { ...this.#toReadRequest(path, options), ...page };
+      const bytes = getStringLength(list.path) + getStringLength(cursor);
+      return planRead({ list }, bytes, parseListResponse);
     };
     return this.#stripRootPrefix(
       this.#call('list', buildPlan, options),
@@ -158,44 +147,23 @@ export class TreeCalls implements api.Tree {
       };
       const parseResponse = (response: OperationResponse) =>
         parseDeleteResponse(response, recursive);
-      return createPlan({
-        body,
-        isWrite: true,
-        bytes: getStringLength(body.delete.path),
-        parseResponse,
-      });
+      return planWrite(body, getStringLength(body.delete.path), parseResponse);
     };
     return this.#call('delete', buildPlan, options);
   }
 
   acl(path: string, options: api.CallOptions = {}): Promise<api.AclResult | undefined> {
     const buildPlan = () => {
-      const getAcl = {
-        path: this.#root.toFullPath(path),
-        ...toReadConsistency(options, this.#observed),
-      };
-      return createPlan({
-        body: { getAcl },
-        isWrite: false,
-        bytes: getStringLength(getAcl.path),
-        parseResponse: parseGetAclResponse,
-      });
+      const getAcl = this.#toReadRequest(path, options);
+      return planRead({ getAcl }, getStringLength(getAcl.path), parseGetAclResponse);
     };
     return this.#call('acl', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
   }
 
   history(path: string, options: api.CallOptions = {}): Promise<readonly api.NodeVersion[]> {
     const buildPlan = () => {
-      const history = {
-        path: this.#root.toFullPath(path),
-        ...toReadConsistency(options, this.#observed),
-      };
-      return createPlan({
-        body: { history },
-        isWrite: false,
-        bytes: getStringLength(history.path),
-        parseResponse: parseHistoryResponse,
-      });
+      const history = this.#toReadRequest(path, options);
+      return planRead({ history }, getStringLength(history.path), parseHistoryResponse);
     };
     return this.#call('history', buildPlan, options);
   }
@@ -208,12 +176,7 @@ export class TreeCalls implements api.Tree {
     const buildPlan = () => {
       const setAcl = { path: this.#root.toFullPath(path), acl, version: options.version };
       const bytes = getStringLength(setAcl.path) + estimateAclBytes(acl);
-      return createPlan({
-        body: { setAcl },
-        isWrite: true,
-        bytes,
-        parseResponse: parseSetResponse,
-      });
+      return planWrite({ setAcl }, bytes, parseSetResponse);
     };
     return this.#call('setAcl', buildPlan, options);
   }
@@ -236,8 +199,9 @@ export class TreeCalls implements api.Tree {
     return new TreeWatch(this.#connection.watches, path, { ...options, root: this.#root });
   }
 
-  get #observed() {
-    return this.#connection.seen;
+  #toReadRequest(path: string, options: api.CallOptions) {
+    const consistency = toReadConsistency(options, this.#connection.seen);
+    return { path: this.#root.toFullPath(path), ...consistency };
   }
 
   #stripRootPrefix<T>(call: Promise<T>, transform: (value: T) => T): Promise<T> {
@@ -330,12 +294,7 @@ function planCreate(
   options: api.CreateOptions,
 ): OperationPlan<api.CreateResult> {
   const create = createMessage(path, data, options);
-  return createPlan({
-    body: { create },
-    isWrite: true,
-    bytes: estimateBytes(create),
-    parseResponse: parseCreateResponse,
-  });
+  return planWrite({ create }, estimateBytes(create), parseCreateResponse);
 }
 
 function planSet(
@@ -346,13 +305,7 @@ function planSet(
   const set = { path, ...toDataFields(data), version };
   const isValidVersion = version === undefined || (Number.isSafeInteger(version) && version >= 0);
   const isValidated = isValidVersion && isWellFormedString(path);
-  return createPlan({
-    body: { set },
-    isWrite: true,
-    bytes: estimateBytes(set),
-    parseResponse: parseSetResponse,
-    isValidated,
-  });
+  return planWrite({ set }, estimateBytes(set), parseSetResponse, isValidated);
 }
 
 type NodeOptions = Pick<api.CreateOptions, 'kind' | 'sequential' | 'ttlMs' | 'acl'>;
@@ -393,6 +346,11 @@ function estimateAclBytes(acl: readonly AclEntry[]): number {
     (entry) => getStringLength(entry?.scheme) + getStringLength(entry?.id) + 16,
   );
   return lengths.reduce((sum, length) => sum + length, 0);
+}
+
+function parseProtocolData(response: OperationResponse): ProtocolData | undefined {
+  const { protocolData: data } = expectResult(response, response.get);
+  return data && ({ protocol: data.protocol, json: data.json } as ProtocolData);
 }
 
 function parseListResponse(response: OperationResponse): api.Listing {
@@ -475,7 +433,7 @@ export class TransactionBuilder implements api.Transaction {
     const body = { transact: { guards, operations, actor, reason } };
     const parseResponse = (response: OperationResponse) =>
       parseTransactResponse(response, this.#root);
-    return createPlan({ body, isWrite: true, bytes: this.#bytes, parseResponse });
+    return planWrite(body, this.#bytes, parseResponse);
   }
 
   #add(operation: Outgoing<wire.Operation>, bytes: number): this {

@@ -2,7 +2,6 @@
 
 import type { OperationResponse } from '../../gen/index.js';
 import { RollcallError } from '../../model/errors.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import { codec } from '../../rpc/service-definitions.js';
@@ -27,32 +26,36 @@ export interface ObservedRevision {
 /** The StreamOperation validator. It is cached because every call uses it. */
 let validateOperation: ((body: OperationBody) => string | undefined) | undefined;
 
-interface PlanOptions<T> extends Omit<OperationPlan<T>, 'message'> {
-  readonly body: OperationBody;
-  /**
-   * True if the body was already validated. The most common operations are checked by hand, which
-   * costs a tenth of the generic validation.
-   */
-  readonly isValidated?: boolean;
-}
-
 /**
  * Validates a request and builds its operation plan: the message to send and the response parser.
- * The message is built once, and the rest of the client treats it as opaque.
+ * The message is built once, and the rest of the client treats it as opaque. The most common
+ * operations are checked by hand (`isValidated`), which costs a tenth of the generic validation.
  */
-export function createPlan<T>(options: PlanOptions<T>): OperationPlan<T> {
-  const { body, isWrite, isSessionlessWrite, bytes, parseResponse } = options;
-  if (options.isValidated !== true) {
-    validateOperation ??= codec('StreamOperation').validate;
-    checkRequest(validateOperation(body));
-  }
-  if (bytes > REQUEST_BYTES_MAX) {
-    const text = `request of about ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes`;
-    throw new RollcallError('TOO_LARGE', text);
-  }
-  const message = { id: 0, seq: 0, timeoutMs: 0, ...body };
-  return { message, isWrite, isSessionlessWrite, bytes: ENVELOPE_BYTES + bytes, parseResponse };
-}
+const createPlanner =
+  (kind: 'read' | 'write' | 'sessionless-write') =>
+  <T>(
+    body: OperationBody,
+    bytes: number,
+    parseResponse: (response: OperationResponse) => T,
+    isValidated = false,
+  ): OperationPlan<T> => {
+    if (!isValidated) {
+      validateOperation ??= codec('StreamOperation').validate;
+      checkRequest(validateOperation(body));
+    }
+    if (bytes > REQUEST_BYTES_MAX) {
+      const text = `request of about ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes`;
+      throw new RollcallError('TOO_LARGE', text);
+    }
+    const message = { id: 0, seq: 0, timeoutMs: 0, ...body };
+    const isWrite = kind === 'write';
+    const isSessionlessWrite = kind === 'sessionless-write';
+    return { message, isWrite, isSessionlessWrite, bytes: ENVELOPE_BYTES + bytes, parseResponse };
+  };
+
+export const planRead = createPlanner('read');
+export const planWrite = createPlanner('write');
+export const planSessionlessWrite = createPlanner('sessionless-write');
 
 export interface ReadConsistency {
   /** Wire value of the consistency level: 0 for linearizable, 1 for session. */
@@ -81,28 +84,7 @@ export function planGet(
 ): OperationPlan<TreeNode | undefined> {
   const body = { get: { path, ...readOptions } };
   const isValidated = isWellFormedString(path);
-  return createPlan({
-    body,
-    isWrite: false,
-    bytes: getStringLength(path),
-    parseResponse: parseGetResponse,
-    isValidated,
-  });
-}
-
-export function planGetProtocolData(
-  path: string,
-  readOptions: ReadConsistency,
-): OperationPlan<ProtocolData | undefined> {
-  return createPlan({
-    body: { get: { path, ...readOptions, withProtocolData: true } },
-    isWrite: false,
-    bytes: getStringLength(path),
-    parseResponse: (response) => {
-      const { protocolData: data } = expectResult(response, response.get);
-      return data && ({ protocol: data.protocol, json: data.json } as ProtocolData);
-    },
-  });
+  return planRead(body, getStringLength(path), parseGetResponse, isValidated);
 }
 
 /**
@@ -114,12 +96,7 @@ export const PROBE_REQUEST = {
 };
 
 export function planProbe(): OperationPlan<void> {
-  return createPlan({
-    body: PROBE_REQUEST,
-    isWrite: false,
-    bytes: 1,
-    parseResponse: () => undefined,
-  });
+  return planRead(PROBE_REQUEST, 1, () => undefined);
 }
 
 export function isWellFormedString(path: unknown): boolean {

@@ -27,8 +27,10 @@ import { createSharedDeadline } from '../core/deadline.js';
 import { createAbortableIterator } from '../core/observable.js';
 import type { OperationPlan } from '../core/operation.js';
 import {
-  createPlan,
   getStringLength,
+  planRead,
+  planSessionlessWrite,
+  planWrite,
   type ReadConsistency,
   toReadConsistency,
 } from '../core/requests.js';
@@ -61,7 +63,7 @@ export function planRegister(
 ): OperationPlan<RegisterResult> {
   const body = { register: { ...toRegisterRequest(spec), ...params } };
   const bytes = estimateBytes(body);
-  return createPlan({ body, isWrite: true, bytes, parseResponse: parseRegisterResponse });
+  return planWrite(body, bytes, parseRegisterResponse);
 }
 
 /**
@@ -79,7 +81,7 @@ export function planUpdate(
   const parseResponse = (response: OperationResponse) => {
     return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
   };
-  return createPlan({ body, isWrite: true, bytes: estimateBytes(body), parseResponse });
+  return planWrite(body, estimateBytes(body), parseResponse);
 }
 
 /** Builds the request that reads an instance's node with its override, health and protocol data. */
@@ -89,7 +91,7 @@ export function planGetInstanceNode(path: string): OperationPlan<TreeNode | unde
     const result = expectResult(response, response.get);
     return result.node && { ...toTreeNode(result.node), ...fromInstanceMetadata(result) };
   };
-  return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
+  return planRead(body, estimateBytes(body), parseResponse);
 }
 
 /** Builds the request for one page of the paths that a session owns. */
@@ -97,7 +99,7 @@ export function planGetSession(session: number, pageCursor: string) {
   const body = { getSession: { session, ...LINEARIZABLE, limit: 0, after: pageCursor } };
   const parseResponse = (response: OperationResponse) =>
     expectResult(response, response.getSession);
-  return createPlan({ body, isWrite: false, bytes: estimateBytes(body), parseResponse });
+  return planRead(body, estimateBytes(body), parseResponse);
 }
 
 export function planAnnounceHost(
@@ -105,12 +107,7 @@ export function planAnnounceHost(
   report: AgentReport,
 ): OperationPlan<number> {
   const body = { announceHost: { ...agent, ...report } };
-  return createPlan({
-    body,
-    isWrite: true,
-    bytes: estimateBytes(body),
-    parseResponse: parseRevision,
-  });
+  return planWrite(body, estimateBytes(body), parseRevision);
 }
 
 export interface DeregisterParams {
@@ -133,13 +130,7 @@ export function planDeregister(params: DeregisterParams): OperationPlan<api.Dele
   const body = { deregister: { service, id, incarnation, actor, reason } };
   const parseResponse = (response: OperationResponse) => ({ revision: parseRevision(response) });
   const bytes = getStringLength(service) + getStringLength(id);
-  return createPlan({
-    body,
-    isWrite: inSession,
-    isSessionlessWrite: !inSession,
-    bytes,
-    parseResponse,
-  });
+  return (inSession ? planWrite : planSessionlessWrite)(body, bytes, parseResponse);
 }
 
 function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
@@ -176,12 +167,7 @@ export async function readServices(
   const parseResponse = (response: OperationResponse) => expectResult(response, response.services);
   const pages = await readPages(deps, options, (pageCursor, readOptions) => {
     const services = { ...readOptions, limit: 0, after: pageCursor };
-    return createPlan({
-      body: { services },
-      isWrite: false,
-      bytes: pageCursor.length,
-      parseResponse,
-    });
+    return planRead({ services }, pageCursor.length, parseResponse);
   });
   return pages.flatMap((page) => toPlainMessage(page).services as api.ServiceSummary[]);
 }
@@ -204,12 +190,7 @@ export async function readInstances(
       after: pageCursor,
       appliesSplits: true,
     };
-    return createPlan({
-      body: { instances },
-      isWrite: false,
-      bytes: getStringLength(service) + 64,
-      parseResponse,
-    });
+    return planRead({ instances }, getStringLength(service) + 64, parseResponse);
   });
   const { revision } = pages.at(-1)!;
   const instances = pages.flatMap((page) => page.instances.map(fromInstanceMessage));
