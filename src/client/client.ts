@@ -9,7 +9,7 @@ import { servicePath } from '../codec/instance.js';
 import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
 import type { ServiceReport } from '../model/call-stats.js';
-import { RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { ROOT, validatePath } from '../model/path.js';
 import { LOCAL_REGION } from '../model/regions.js';
@@ -40,11 +40,10 @@ import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
 import type { UnaryResult } from './core/unary-calls.js';
 import {
   check,
-  checkNonNegativeInteger,
+  checkInteger,
   checkOptions,
   checkServiceWatch,
   checkSignal,
-  invalidArgumentError,
 } from './core/validate-arguments.js';
 import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
 import { CallStatsReporter } from './discovery/call-stats-reporter.js';
@@ -228,8 +227,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     checkOptions('session', options);
     this.#checkOpen(options.signal);
     const { timeoutMs = SESSION_TIMEOUT_MS_DEFAULT, graceMs = 0, signal } = options;
-    checkNonNegativeInteger('timeoutMs', timeoutMs);
-    checkNonNegativeInteger('graceMs', graceMs);
+    checkInteger('timeoutMs', timeoutMs);
+    checkInteger('graceMs', graceMs);
     const connection = this.#context.connect(
       this.#unconfirmedSessions.takeConfig(timeoutMs, graceMs),
     );
@@ -454,8 +453,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   #checkOpen(signal: AbortSignal | undefined): void {
     checkSignal(signal);
     if (signal?.aborted === true) throw abortedError(signal);
-    if (this.#closePromise !== undefined)
-      throw new RollcallError('CLOSED', 'the client was closed');
+    if (this.#closePromise !== undefined) throw clientClosedError();
   }
 
   async #close(): Promise<void> {
@@ -483,7 +481,7 @@ function checkRecipePath(path: string): void {
   const pathError = typeof path === 'string' ? validatePath(path) : 'path must be a string';
   const validationError = path === ROOT ? 'it must not be the root node' : pathError;
   if (validationError !== undefined)
-    throw invalidArgumentError(`invalid lock, semaphore or election path: ${validationError}`);
+    throw invalidArgument(`invalid lock, semaphore or election path: ${validationError}`);
 }
 
 /** Per-member timeout for the Status RPC, which the member serves from local state. */

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { systemRandom } from '../lib/system-random.js';
 import { systemTime } from '../lib/time/system-clock.js';
-import { isRollcallError, RollcallError } from '../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../model/errors.js';
 import { normalizeNamespace } from '../model/namespace.js';
 import { messageWithoutCode } from '../rpc/error-conversion.js';
 import type { InternalClient } from './api/internal.js';
@@ -17,7 +17,7 @@ import { systemEntropy } from './core/entropy.js';
 import { createGrpcChannelFactory } from './core/grpc-channel.js';
 import { createWarningEmitter } from './core/log.js';
 import { createTokenSource, getTokenNamespace, TokenGuard } from './core/token.js';
-import { invalidArgumentError, normalizeEndpoint } from './core/validate-arguments.js';
+import { normalizeEndpoint } from './core/validate-arguments.js';
 import { findEndpoints, findTls } from './find-endpoints.js';
 import { type ClientConfig, resolveClientConfig } from './options.js';
 import { systemHostNetwork } from './registration/address/host-network.js';
@@ -92,13 +92,13 @@ function createChannelFactory(
 function parseEndpoints(input: string | readonly string[]): string[] {
   const texts = typeof input === 'string' ? [input] : input;
   if (!Array.isArray(texts) || texts.some((text) => typeof text !== 'string'))
-    throw invalidArgumentError(
+    throw invalidArgument(
       'endpoints must be HOST:PORT or an array of them; ' +
         'to pass only options, use connect(undefined, options)',
     );
   const addresses = texts.flatMap((text) => text.split(',')).filter((text) => text.trim() !== '');
   if (addresses.length === 0)
-    throw invalidArgumentError(
+    throw invalidArgument(
       'no endpoint was given; pass the HOST:PORT of a member (default port 8655)',
     );
   return addresses.map(normalizeEndpoint);

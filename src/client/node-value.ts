@@ -6,7 +6,7 @@
  */
 
 import type { Time } from '../lib/environment.js';
-import { RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import type { TreeNode } from '../model/node.js';
 import { validatePath } from '../model/path.js';
 import { bindAsyncContext } from './core/async-context.js';
@@ -66,7 +66,7 @@ export class NodeValue<T> implements api.Value<T> {
 
   constructor(deps: NodeValueDeps, path: string, options: api.ValueOptions<T>) {
     const pathError = typeof path === 'string' ? validatePath(path) : 'path must be a string';
-    if (pathError !== undefined) throw new RollcallError('INVALID_ARGUMENT', pathError);
+    if (pathError !== undefined) throw invalidArgument(pathError);
     checkOptions('value', options);
     const { parse = (text) => text as T, signal } = options;
     checkFunction('parse', parse);

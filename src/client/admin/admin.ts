@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { formatToken, validateTokenCharacters } from '../../codec/api-token.js';
 import type * as wire from '../../gen/index.js';
 import { type AccessMode, type RuleKind, serviceRole } from '../../model/access.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import { findTokenNamespace, normalizeNamespace } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
@@ -492,8 +492,7 @@ export function createAccessApi(rpc: AdminRpc, namespace: string): api.AccessAdm
       const { ttlMs, overlapMs } = tokenOptions;
       const roles = resolveTokenRoles(tokenOptions);
       const validationError = validateTokenCharacters(String(name));
-      if (validationError !== undefined)
-        throw new RollcallError('INVALID_ARGUMENT', `name: ${validationError}`);
+      if (validationError !== undefined) throw invalidArgument(`name: ${validationError}`);
       // Resolve the namespace before writing the token. If this failed afterwards, the old token
       // would be replaced and the new one could not be returned.
       const tokenNamespace = normalizeNamespace(

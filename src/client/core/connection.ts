@@ -11,7 +11,7 @@
 import type * as wire from '../../gen/index.js';
 import { backoffDelayMs } from '../../lib/backoff.js';
 import type { Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { fromErrorDetail } from '../../rpc/error-conversion.js';
 import type { Outgoing } from '../../rpc/message-types.js';
@@ -231,10 +231,8 @@ export class Connection {
   #getRejection(timeoutMs: number, signal: AbortSignal | undefined): RollcallError | undefined {
     if (this.#state !== 'open') return this.endError ?? clientClosedError();
     const validationError = validateTimeout(timeoutMs);
-    if (validationError !== undefined)
-      return new RollcallError('INVALID_ARGUMENT', validationError);
-    if (!isSignal(signal))
-      return new RollcallError('INVALID_ARGUMENT', 'signal must be an AbortSignal');
+    if (validationError !== undefined) return invalidArgument(validationError);
+    if (!isSignal(signal)) return invalidArgument('signal must be an AbortSignal');
     if (signal?.aborted === true) return abortedError(signal);
     if (this.#outbox.isFull) return new RollcallError('OVERLOADED', 'too many pending calls');
     return undefined;

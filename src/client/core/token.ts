@@ -8,7 +8,7 @@ import type { Metadata } from '@grpc/grpc-js';
 import { parseToken, validateTokenCharacters } from '../../codec/api-token.js';
 import { extractHost, isLoopback } from '../../lib/net/address.js';
 import { Secret } from '../../lib/secret.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { findTokenNamespace } from '../../model/namespace.js';
 import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
@@ -53,10 +53,7 @@ function readInitialToken(sourceName: string, read: () => string): Secret | unde
   try {
     return toSecret(read());
   } catch (error) {
-    throw new RollcallError(
-      'INVALID_ARGUMENT',
-      `cannot get a token from ${sourceName}: ${describeErrorRedacted(error)}`,
-    );
+    throw invalidArgument(`cannot get a token from ${sourceName}: ${describeErrorRedacted(error)}`);
   }
 }
 

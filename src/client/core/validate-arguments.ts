@@ -10,7 +10,7 @@ import {
   type OptionSchemaFor,
   validateOptionNames,
 } from '../../model/check-options.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import { INSTANCE_STATES, REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
 import { validateName } from '../../model/path.js';
 import { validateString } from '../../rpc/protobuf-schema.js';
@@ -19,7 +19,7 @@ import type { PruneResumedOptions } from '../api/internal.js';
 import type * as api from '../types.js';
 
 export function check(option: string, isValid: boolean, expected: string): asserts isValid {
-  if (!isValid) throw invalidArgumentError(`option ${option} must be ${expected}`);
+  if (!isValid) throw invalidArgument(`option ${option} must be ${expected}`);
 }
 
 /** Throws INVALID_ARGUMENT unless a required argument is an object. */
@@ -36,7 +36,7 @@ export function checkFunction(option: string, value: unknown): void {
  * `.field: expected value`.
  */
 export function checkRequest(validationError: string | undefined): void {
-  if (validationError !== undefined) throw invalidArgumentError(validationError.replace(/^\./, ''));
+  if (validationError !== undefined) throw invalidArgument(validationError.replace(/^\./, ''));
 }
 
 /**
@@ -45,12 +45,12 @@ export function checkRequest(validationError: string | undefined): void {
 export function checkText(option: string, value: unknown): asserts value is string {
   check(option, typeof value === 'string', 'a string');
   const validationError = validateString(value);
-  if (validationError !== undefined) throw invalidArgumentError(option + validationError);
+  if (validationError !== undefined) throw invalidArgument(option + validationError);
 }
 
 export function checkName(label: string, name: unknown): void {
   const validationError = typeof name === 'string' ? validateName(name) : 'must be a string';
-  if (validationError !== undefined) throw invalidArgumentError(`${label}: ${validationError}`);
+  if (validationError !== undefined) throw invalidArgument(`${label}: ${validationError}`);
 }
 
 /** Returns an error message if the timeout is invalid, otherwise undefined. */
@@ -62,13 +62,13 @@ export function validateTimeout(timeoutMs: number): string | undefined {
 
 export function checkTimeout(timeoutMs: number): void {
   const validationError = validateTimeout(timeoutMs);
-  if (validationError !== undefined) throw invalidArgumentError(validationError);
+  if (validationError !== undefined) throw invalidArgument(validationError);
 }
 
-/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from 0 to TIMER_MS_MAX. */
-export function checkNonNegativeInteger(option: string, value: number | undefined): void {
-  const isValid = value === undefined || (Number.isInteger(value) && value >= 0);
-  check(option, isValid && (value ?? 0) <= TIMER_MS_MAX, `an integer from 0 to ${TIMER_MS_MAX}`);
+/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from `min` to `max`. */
+export function checkInteger(option: string, value?: number, min = 0, max = TIMER_MS_MAX): void {
+  const isValid = value === undefined || (Number.isInteger(value) && value >= min && value <= max);
+  check(option, isValid, `an integer from ${min} to ${max}`);
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
@@ -129,13 +129,18 @@ export function checkWatch(path: string, options: api.WatchOptions): void {
  */
 export function normalizeEndpoint(text: string): string {
   const endpoint = parseEndpoint(text);
-  if (endpoint === undefined)
-    throw invalidArgumentError(`an endpoint must be HOST:PORT, got "${text}"`);
+  if (endpoint === undefined) throw invalidArgument(`an endpoint must be HOST:PORT, got "${text}"`);
   return endpoint;
 }
 
-export function invalidArgumentError(message: string): RollcallError {
-  return new RollcallError('INVALID_ARGUMENT', message);
+/** Returns a listening server's address. Throws INVALID_ARGUMENT unless it has a TCP port. */
+export function getListenAddress(server: Pick<api.ServerLike, 'address'>) {
+  const hostPort = server.address();
+  if (hostPort === null || typeof hostPort === 'string') {
+    const text = 'the server is not listening on a TCP port; a Unix socket cannot be registered';
+    throw invalidArgument(text);
+  }
+  return { address: hostPort.address, port: hostPort.port };
 }
 
 const CALL_OPTIONS: OptionSchemaFor<api.CallOptions> = {

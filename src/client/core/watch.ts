@@ -7,7 +7,7 @@
 import type * as wire from '../../gen/index.js';
 import { WatchScope } from '../../gen/index.js';
 import { realTimers } from '../../lib/time/system-clock.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
 import type { InstanceFilter } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
 import { comparePaths } from '../../model/path.js';
@@ -19,7 +19,7 @@ import { onAbort } from './deadline.js';
 import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
 import { NO_ROOT, type PathPrefix } from './path-prefix.js';
 import { toTreeChanges, toTreeNode } from './responses.js';
-import { checkFunction, invalidArgumentError } from './validate-arguments.js';
+import { checkFunction } from './validate-arguments.js';
 
 /** The operations that a watch needs from its connection. */
 export interface WatchConnection {
@@ -231,7 +231,7 @@ export class TreeWatch implements api.Watch {
    */
   #claimConsumer(): void {
     if (this.#hasConsumer && !this.isEnded)
-      throw invalidArgumentError('this watch already has a consumer; start another watch instead');
+      throw invalidArgument('this watch already has a consumer; start another watch instead');
     this.#hasConsumer = true;
   }
 

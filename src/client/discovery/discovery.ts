@@ -14,7 +14,7 @@ import { getCallSite, type WarningEmitter } from '../core/log.js';
 import { createAbortableIterator, wrapListener } from '../core/observable.js';
 import {
   checkFunction,
-  checkNonNegativeInteger,
+  checkInteger,
   checkOptions,
   checkSignal,
   checkText,
@@ -113,7 +113,7 @@ export class ServiceDiscovery implements api.Discovery {
     checkOptions('discovery.ready', options);
     const { min = 1, timeoutMs = READY_TIMEOUT_MS_DEFAULT, signal } = options;
     checkTimeout(timeoutMs);
-    checkNonNegativeInteger('min', min);
+    checkInteger('min', min);
     checkSignal(signal);
     const { time } = this.#deps;
     const instanceSet = await withDeadline({ time, timeoutMs, signal }, (deadlineSignal) =>

@@ -15,7 +15,7 @@ import { decodeInstance, encodeInstance, instancePath } from '../../codec/instan
 import { decodeSettings } from '../../codec/service-settings.js';
 import { asString, type JsonObject, parseObject } from '../../codec/untrusted-json.js';
 import type { Time } from '../../lib/environment.js';
-import { writeFileAtomic } from '../../lib/fs/atomic-write.js';
+import { ignoreNotFound, writeFileAtomic } from '../../lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
 import { DISK_CACHE_FILE_BYTES_MAX, DISK_CACHE_FILES_MAX } from '../../model/client-limits.js';
 import { asRevision } from '../../model/id-types.js';
@@ -338,15 +338,6 @@ async function readServiceName(path: string): Promise<string | undefined> {
   const head = await text(createReadStream(path, { end: SERVICE_FIELD_BYTES_MAX }));
   const [, quotedName] = SERVICE_FIELD.exec(head) ?? [];
   return quotedName === undefined ? undefined : JSON.parse(quotedName);
-}
-
-async function ignoreNotFound<T>(promise: Promise<T>): Promise<T | undefined> {
-  try {
-    return await promise;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
 }
 
 const NAME_PREFIX_CHARS_MAX = 60;

@@ -4,7 +4,12 @@
  */
 import type { Time } from '../../lib/environment.js';
 import { sleep } from '../../lib/time/timeout.js';
-import { isRetryable, isRollcallError, RollcallError } from '../../model/errors.js';
+import {
+  invalidArgument,
+  isRetryable,
+  isRollcallError,
+  RollcallError,
+} from '../../model/errors.js';
 import type { Cause } from '../../model/event.js';
 import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
@@ -130,8 +135,7 @@ export function acquire(
   { timeoutMs, signal }: LockOptions,
 ): Promise<AcquiredLock> {
   const validationError = timeoutMs === undefined ? undefined : validateTimeout(timeoutMs);
-  if (validationError !== undefined)
-    return Promise.reject(new RollcallError('INVALID_ARGUMENT', validationError));
+  if (validationError !== undefined) return Promise.reject(invalidArgument(validationError));
   const isTryLock = timeoutMs === 0;
   const { time } = deps;
   const deadlineOptions = { time, timeoutMs: isTryLock ? deps.timeoutMs : timeoutMs, signal };

@@ -20,12 +20,7 @@ import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
-import {
-  check,
-  checkName,
-  checkNonNegativeInteger,
-  checkTimeout,
-} from '../core/validate-arguments.js';
+import { check, checkInteger, checkName, checkTimeout } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import {
   AddressDetector,
@@ -296,8 +291,8 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
 }
 
 function checkTimeouts(options: PruneResumedOptions): void {
-  checkNonNegativeInteger('sessionTimeoutMs', options.sessionTimeoutMs);
-  checkNonNegativeInteger('graceMs', options.graceMs);
+  checkInteger('sessionTimeoutMs', options.sessionTimeoutMs);
+  checkInteger('graceMs', options.graceMs);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
 }
 

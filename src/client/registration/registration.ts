@@ -28,7 +28,7 @@ import {
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import {
-  checkNonNegativeInteger,
+  checkInteger,
   checkOptions,
   checkSignal,
   checkText,
@@ -256,7 +256,7 @@ export class ServiceRegistration implements api.Registration {
 
   async drain(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     checkOptions('drain', options);
-    checkNonNegativeInteger('waitMs', options.waitMs);
+    checkInteger('waitMs', options.waitMs);
     if (this.#isEnded) return;
     await this.announceDrain(options.waitMs);
     await this.close();

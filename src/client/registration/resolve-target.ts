@@ -11,11 +11,11 @@ import { generateCandidateIds } from '../../catalog/registration-spec.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
 import { isHttp2 } from '../../lifecycle/server-drainer.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
 import { FIELD_DEFAULTS } from '../../model/instance.js';
 import { withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/errors.js';
-import { check, checkOptions } from '../core/validate-arguments.js';
+import { check, checkOptions, getListenAddress } from '../core/validate-arguments.js';
 import type {
   InstanceFields,
   InstanceTarget,
@@ -58,7 +58,8 @@ export async function resolveTarget(
   );
   if (!isServer(target)) checkOptions('target of register', target);
   const server = isServer(target) ? target : undefined;
-  const hostPort = isServer(target) ? await getListenAddress(target, context) : target;
+  if (server !== undefined && !server.listening) await waitUntilListening(server, context);
+  const hostPort = isServer(target) ? getListenAddress(target) : target;
   const callerFields: CallerFields = {
     ...omitUndefined(server === undefined ? target : {}),
     ...omitUndefined(context.options),
@@ -93,8 +94,7 @@ export function generateIds(hostPort: Pick<InstanceFields, 'address' | 'port'>):
 function getAdvertisedAddress({ advertise }: CallerFields): AdvertisedAddress | undefined {
   if (advertise === undefined) return undefined;
   const parseResult = parseAdvertisedAddress(advertise);
-  if (typeof parseResult === 'string')
-    throw new RollcallError('INVALID_ARGUMENT', `advertise ${parseResult}`);
+  if (typeof parseResult === 'string') throw invalidArgument(`advertise ${parseResult}`);
   return parseResult;
 }
 
@@ -107,19 +107,6 @@ function isServer(target: ServerLike | InstanceTarget): target is ServerLike {
 
 function omitUndefined(fields: object): object {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
-}
-
-async function getListenAddress(
-  server: ServerLike,
-  context: TargetOptions,
-): Promise<{ address: string; port: number }> {
-  if (!server.listening) await waitUntilListening(server, context);
-  const hostPort = server.address();
-  if (hostPort === null || typeof hostPort === 'string') {
-    const text = 'the server is not listening on a TCP port; a Unix socket cannot be registered';
-    throw new RollcallError('INVALID_ARGUMENT', text);
-  }
-  return { address: hostPort.address, port: hostPort.port };
 }
 
 /**

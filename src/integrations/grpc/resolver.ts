@@ -10,7 +10,7 @@ import { effectiveEndpoints } from '../../catalog/routing.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../client/index.js';
 import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import { createHealthWatches, type HealthOptions } from './health.js';
 import { ROLLCALL_POLICY, registerRollcallPolicy } from './policy/load-balancer.js';
 import type { PickerOptions } from './policy/picker.js';
@@ -106,7 +106,7 @@ function withoutSubsetting(balancing: DiscoverOptions['balancing']): DiscoverOpt
   const message =
     'options balancing.subset and pick are mutually exclusive, ' +
     'because a pick based on call metadata may need any instance';
-  throw new RollcallError('INVALID_ARGUMENT', message);
+  throw invalidArgument(message);
 }
 
 /** The resolver listener of grpc-js, whose shape depends on the version. */

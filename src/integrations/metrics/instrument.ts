@@ -7,7 +7,7 @@ import type { Metric, Registry } from 'prom-client';
 import type * as api from '../../client/index.js';
 import { CallTimes } from '../../lib/latency-histogram.js';
 import { validateOptionNames } from '../../model/check-options.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import type { InstanceState } from '../../model/instance.js';
 
 /** Options for `instrument`. */
@@ -62,19 +62,13 @@ function validateArguments(
   validateOptionNames('instrument', options, { registry: true, prefix: true });
   const { registry, prefix = DEFAULT_PREFIX } = options ?? {};
   if (typeof (discovery as api.Discovery | undefined)?.watchCalls !== 'function') {
-    throw new RollcallError(
-      'INVALID_ARGUMENT',
-      'discovery must be a Discovery returned by client.discover()',
-    );
+    throw invalidArgument('discovery must be a Discovery returned by client.discover()');
   }
   if (typeof registry?.registerMetric !== 'function') {
-    throw new RollcallError('INVALID_ARGUMENT', 'registry must be a prom-client Registry');
+    throw invalidArgument('registry must be a prom-client Registry');
   }
   if (typeof prefix !== 'string' || !PREFIX_PATTERN.test(prefix)) {
-    throw new RollcallError(
-      'INVALID_ARGUMENT',
-      'prefix must contain only letters, digits, _ and :',
-    );
+    throw invalidArgument('prefix must contain only letters, digits, _ and :');
   }
   return { registry, prefix };
 }
@@ -115,7 +109,7 @@ class MetricSet {
     const { service } = discovery;
     if (this.#listOpenViews().some((view) => view.discovery.service === service)) {
       const message = `a view of ${service} is already instrumented: use another prefix for this one`;
-      throw new RollcallError('INVALID_ARGUMENT', message);
+      throw invalidArgument(message);
     }
     const view = new InstrumentedView(discovery);
     this.#views.set(service, view);
@@ -156,7 +150,7 @@ class MetricSet {
     if (this.#isOwnMetric(name)) return true;
     if (this.#registry.getSingleMetric(name) === undefined) return false;
     const message = `the registry already has a metric named ${name}: set a different prefix`;
-    throw new RollcallError('INVALID_ARGUMENT', message);
+    throw invalidArgument(message);
   }
 
   #isOwnMetric(name: string): boolean {

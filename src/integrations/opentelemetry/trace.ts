@@ -14,7 +14,7 @@ import {
 } from '@opentelemetry/api';
 import type { Discovery, Instance, RunContext, RunOptions } from '../../client/index.js';
 import { validateOptionNames } from '../../model/check-options.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 
 /** Options for `trace`. */
 export interface TraceOptions {
@@ -37,10 +37,7 @@ type Call<T> = (instance: Instance, context: RunContext) => Promise<T>;
  */
 export function trace(discovery: Discovery, options: TraceOptions = {}): Discovery['run'] {
   if (typeof discovery?.run !== 'function') {
-    throw new RollcallError(
-      'INVALID_ARGUMENT',
-      'discovery must be a Discovery returned by client.discover()',
-    );
+    throw invalidArgument('discovery must be a Discovery returned by client.discover()');
   }
   validateOptionNames('trace', options, { tracer: true });
   const { tracer = api.getTracer('rollcall') } = options;

@@ -6,7 +6,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as SecureServer } from 'node:https';
 import type * as api from '../../client/index.js';
 import type { GracefulShutdown } from '../../lifecycle/graceful-shutdown.js';
-import { RollcallError } from '../../model/errors.js';
+import { invalidArgument, type RollcallError } from '../../model/errors.js';
 
 /** A Node.js HTTP or HTTPS server, whether or not it is listening yet. */
 export type HttpServerLike = Server | SecureServer;
@@ -83,10 +83,6 @@ export interface ServerAdapter {
   setServing(isServing: boolean): void;
   /** Closes the application's own resources after it has been deregistered. */
   close(): Promise<void>;
-}
-
-export function invalidArgument(message: string, cause?: unknown): RollcallError {
-  return new RollcallError('INVALID_ARGUMENT', message, { cause });
 }
 
 /**

@@ -12,9 +12,9 @@ import {
   type ServerDrainer,
   type ServerDrainerHooks,
 } from '../../lifecycle/graceful-shutdown.js';
+import { invalidArgument } from '../../model/errors.js';
 import {
   type GrpcServerLike,
-  invalidArgument,
   type ListenAddress,
   listenError,
   type ServeOptions,

@@ -7,13 +7,14 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import { constants } from 'node:os';
+import { check, checkInteger, getListenAddress } from '../../client/core/validate-arguments.js';
 import type { CheckUpdate, Client } from '../../client/index.js';
 import { validatePeriodicChecks } from '../../health/local/check-options.js';
 import { PORT_MAX } from '../../lib/net/address.js';
-import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
 import { getGracefulShutdown, registerFastifyInstance } from '../../lifecycle/server-drainer.js';
 import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
+import { invalidArgument } from '../../model/errors.js';
 import { REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
 import { splitChecks } from '../../model/periodic-check.js';
 import {
@@ -24,8 +25,6 @@ import {
   type HonoLike,
   type HttpServerLike,
   hasMethods,
-  invalidArgument,
-  type ListenAddress,
   listenError,
   type RunningServer,
   type ServeOptions,
@@ -88,59 +87,27 @@ async function startAdapter(app: App, options: ServeOptions): Promise<ServerAdap
 function validateOptions(options: ServeOptions): void {
   validateOptionNames('serve', options, SERVE_OPTION_SCHEMA);
   const { port = 0, boundPort = 1, host = '', health, healthFailures = 1 } = options;
-  assertOption('port', isIntegerInRange(port, 0, PORT_MAX), `a port from 0 to ${PORT_MAX}`);
-  assertOption(
-    'boundPort',
-    isIntegerInRange(boundPort, 1, PORT_MAX),
-    `a port from 1 to ${PORT_MAX}`,
-  );
+  checkInteger('port', port, 0, PORT_MAX);
+  checkInteger('boundPort', boundPort, 1, PORT_MAX);
   const isHost = typeof host === 'string' && !host.includes('/');
-  assertOption('host', isHost, 'an IP address or a host name: callers cannot reach a unix socket');
-  assertOption('health', health === undefined || typeof health === 'function', 'a function');
-  assertOption(
-    'healthFailures',
-    isIntegerInRange(healthFailures, 1, TIMER_MS_MAX),
-    'a positive integer',
-  );
+  check('host', isHost, 'an IP address or a host name: callers cannot reach a unix socket');
+  check('health', health === undefined || typeof health === 'function', 'a function');
+  checkInteger('healthFailures', healthFailures, 1);
   const { signals = [], healthNames = [] } = options;
   const areSignals = Array.isArray(signals) && signals.every(isSignal);
-  assertOption(
-    'signals',
-    signals === false || areSignals,
-    'an array of catchable signals, or false',
-  );
-  assertOption('healthNames', Array.isArray(healthNames), 'an array of service names');
+  check('signals', signals === false || areSignals, 'an array of catchable signals, or false');
+  check('healthNames', Array.isArray(healthNames), 'an array of service names');
   const { healthIntervalMs = 1, drainWaitMs = 0, deadlineMs = 0 } = options;
-  assertOption(
-    'healthIntervalMs',
-    isIntegerInRange(healthIntervalMs, 1, TIMER_MS_MAX),
-    'a positive integer (milliseconds)',
-  );
-  assertOption(
-    'drainWaitMs',
-    isIntegerInRange(drainWaitMs, 0, TIMER_MS_MAX),
-    'a non-negative integer (milliseconds)',
-  );
-  assertOption(
-    'deadlineMs',
-    isIntegerInRange(deadlineMs, 0, TIMER_MS_MAX),
-    'a non-negative integer (milliseconds)',
-  );
+  checkInteger('healthIntervalMs', healthIntervalMs, 1);
+  checkInteger('drainWaitMs', drainWaitMs, 0);
+  checkInteger('deadlineMs', deadlineMs, 0);
   const { checks = [] } = options;
-  assertOption('checks', Array.isArray(checks), 'an array of health checks');
+  check('checks', Array.isArray(checks), 'an array of health checks');
   validatePeriodicChecks(listPeriodicChecks(options), splitChecks<CheckUpdate>(checks).others);
-}
-
-function assertOption(option: string, isValid: boolean, expectation: string): void {
-  if (!isValid) throw invalidArgument(`option ${option} must be ${expectation}`);
 }
 
 function isSignal(name: string): boolean {
   return Object.hasOwn(constants.signals, name) && !UNCATCHABLE_SIGNALS.has(name);
-}
-
-function isIntegerInRange(value: number, min: number, max: number): boolean {
-  return Number.isInteger(value) && value >= min && value <= max;
 }
 
 const SERVE_OPTION_SCHEMA: OptionSchemaFor<ServeOptions> = {
@@ -255,15 +222,6 @@ function assertListenAddressMatches(server: HttpServerLike, { port, host }: Serv
     throw invalidArgument(
       `the server is already listening on ${listenAddress.address} port ${listenAddress.port}`,
     );
-}
-
-function getListenAddress(server: HttpServerLike): ListenAddress {
-  const listenAddress = server.address();
-  if (listenAddress === null || typeof listenAddress === 'string')
-    throw invalidArgument(
-      'the server is not listening on a TCP port; a Unix socket cannot be registered',
-    );
-  return { address: listenAddress.address, port: listenAddress.port };
 }
 
 /**

@@ -6,7 +6,7 @@
 
 import type { Cancel, Time } from '../../../lib/environment.js';
 import { extractHost, isLinkLocal, isLoopback, isWildcard } from '../../../lib/net/address.js';
-import { isRollcallError, RollcallError } from '../../../model/errors.js';
+import { invalidArgument, isRollcallError } from '../../../model/errors.js';
 import type { ObservableValue } from '../../core/observable.js';
 import type { CallOptions, ClientLogger, ClientState } from '../../types.js';
 import type { HostNetwork } from './host-network.js';
@@ -35,7 +35,7 @@ export class AddressDetector {
    */
   async detect(boundAddress: string | undefined, options: CallOptions): Promise<AddressChoice> {
     const addressChoice = chooseAddress(boundAddress, await this.#inspectNetwork(options));
-    if ('error' in addressChoice) throw new RollcallError('INVALID_ARGUMENT', addressChoice.error);
+    if ('error' in addressChoice) throw invalidArgument(addressChoice.error);
     return addressChoice;
   }
 
