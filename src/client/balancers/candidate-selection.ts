@@ -5,9 +5,7 @@
  * were filtered out earlier, by `route`. Each stage is a pure, single pass over the list.
  */
 import { getRole } from '../../catalog/roles.js';
-import type { Instance } from '../../model/instance.js';
 import type { BalancingConfig } from './config.js';
-import type { Load } from './load-tracker.js';
 import type { WeightedEndpoint } from './policy-interfaces.js';
 
 export type SelectionConfig = Pick<BalancingConfig, 'failover' | 'zone' | 'overprovisioning'>;
@@ -130,9 +128,7 @@ function isSubset(
 }
 
 /** An endpoint that may be given to a picker, with its client-side health. */
-export interface Candidate {
-  readonly instance: Instance;
-  readonly load: Load;
+export interface Candidate extends WeightedEndpoint {
   /**
    * The instance's weight, reduced during slow start. It is not validated and may be any number.
    */

@@ -90,13 +90,7 @@ export class LoadTracker {
    * Drops the load entries of removed instances once they have no in-flight requests. `before` and
    * `after` are the parts in which the old and new lists differ.
    */
-  pruneDeparted({
-    before,
-    after,
-  }: {
-    readonly before: InstanceIds;
-    readonly after: InstanceIds;
-  }): void {
+  pruneDeparted({ before, after }: Record<'before' | 'after', InstanceIds>): void {
     for (const { id } of before) this.#departedIds.add(id);
     for (const { id } of after) this.#departedIds.delete(id);
     for (const id of this.#departedIds) {

@@ -1,5 +1,4 @@
 /** Round-robin and weighted round-robin load-balancing policies. */
-import type { Random } from '../../lib/environment.js';
 import type { Load } from './load-tracker.js';
 import type {
   Picker,
@@ -101,62 +100,34 @@ interface ScheduleOffset {
  * deadlines.
  */
 export function createWeightedRoundRobin({ random }: PolicyOptions): Policy {
-  const offsets = new ScheduleOffsets(random);
+  const offsets = new WeakMap<Load, ScheduleOffset>();
+  const addOffset = (load: Load, periods = random.below(SCALE) / SCALE): ScheduleOffset => {
+    const offset = { periods };
+    offsets.set(load, offset);
+    return offset;
+  };
   let currentPicker: ReturnType<typeof createWeightedRoundRobinPicker> | undefined;
   return {
     createPicker(endpoints) {
       currentPicker?.save();
       const usableEndpoints = filterPositiveWeight(endpoints);
-      if (!usableEndpoints.some((endpoint) => offsets.has(endpoint)))
-        offsets.initialize(usableEndpoints);
-      currentPicker = createWeightedRoundRobinPicker(usableEndpoints, offsets);
+      const loads = usableEndpoints.map(({ load }) => load);
+      // Start a new schedule with an endpoint sampled by weight. With only random offsets, the
+      // heaviest endpoint would come first more often than its share warrants.
+      if (loads.length > 0 && !loads.some((load) => offsets.has(load)))
+        addOffset(loads[createAliasSampler(normalizeWeights(usableEndpoints), random)()]!, 0);
+      const endpointOffsets = loads.map((load) => offsets.get(load) ?? addOffset(load));
+      currentPicker = createWeightedRoundRobinPicker(usableEndpoints, endpointOffsets);
       return currentPicker;
     },
   };
 }
 
-/**
- * Stores each instance's time until its next weighted round-robin turn, so that the schedule
- * survives changes of the instance list.
- */
-class ScheduleOffsets {
-  readonly #byLoad = new WeakMap<Load, ScheduleOffset>();
-  readonly #random: Random;
-
-  constructor(random: Random) {
-    this.#random = random;
-  }
-
-  has({ load }: WeightedEndpoint): boolean {
-    return this.#byLoad.has(load);
-  }
-
-  /**
-   * Starts the schedule with an endpoint sampled by weight; all others get a random offset.
-   * Otherwise the heaviest endpoint would come first more often than its share warrants.
-   */
-  initialize(endpoints: readonly WeightedEndpoint[]): void {
-    if (endpoints.length === 0) return;
-    const firstIndex = createAliasSampler(normalizeWeights(endpoints), this.#random)();
-    this.#byLoad.set(endpoints[firstIndex]!.load, { periods: 0 });
-  }
-
-  getOrCreate({ load }: WeightedEndpoint): ScheduleOffset {
-    let offset = this.#byLoad.get(load);
-    if (offset === undefined) {
-      offset = { periods: this.#random.below(SCALE) / SCALE };
-      this.#byLoad.set(load, offset);
-    }
-    return offset;
-  }
-}
-
 function createWeightedRoundRobinPicker(
   endpoints: readonly WeightedEndpoint[],
-  offsets: ScheduleOffsets,
+  endpointOffsets: readonly ScheduleOffset[],
 ) {
   const weights = normalizeWeights(endpoints);
-  const endpointOffsets = endpoints.map((endpoint) => offsets.getOrCreate(endpoint));
   /** The time of each endpoint's next pick. */
   const deadlines = weights.map((weight, index) => endpointOffsets[index]!.periods / weight);
   /**

@@ -94,8 +94,6 @@ interface PickerSet {
   readonly lastResortPicker: () => Picker;
   readonly isPanic: boolean;
   readonly tier: string;
-  /** The instances that receive calls if subsetting is enabled; otherwise empty. */
-  readonly instances: readonly Instance[];
   readonly inUse: Selection['inUse'];
 }
 
@@ -402,30 +400,18 @@ export class LoadBalancer {
   #buildPickerSet(key: string, criteria: PickCriteria): PickerSet {
     const policy = this.#policies.get(key) ?? this.#createPolicy();
     this.#policies.set(key, policy);
-    const { endpoints, isPanic, tier, ...selection } = this.#selectCandidates(criteria);
+    const { endpoints, isPanic, tier, fallbacks, healthy, inUse } =
+      this.#selectCandidates(criteria);
     const picker = policy.createPicker(endpoints);
     const createLazyPicker = (pickerEndpoints: Selection['endpoints']): (() => Picker) => {
       let cachedPicker = pickerEndpoints === endpoints ? picker : undefined;
       return () => (cachedPicker ??= this.#createPolicy().createPicker(pickerEndpoints));
     };
-    const [fallbackPicker, healthyPicker] = [
-      createLazyPicker(selection.fallbacks),
-      createLazyPicker(selection.healthy),
-    ];
-    const instances =
-      this.#config.subset === 0 ? [] : selection.inUse.map(({ instance }) => instance);
+    const fallbackPicker = createLazyPicker(fallbacks);
+    const healthyPicker = createLazyPicker(healthy);
     let lastResort: Picker | undefined;
     const lastResortPicker = (): Picker => (lastResort ??= this.#buildLastResortPicker(criteria));
-    return {
-      picker,
-      fallbackPicker,
-      healthyPicker,
-      lastResortPicker,
-      isPanic,
-      tier,
-      instances,
-      inUse: selection.inUse,
-    };
+    return { picker, fallbackPicker, healthyPicker, lastResortPicker, isPanic, tier, inUse };
   }
 
   /** Builds a picker over the endpoints that a call could use if none had failed. */
@@ -486,9 +472,9 @@ export class LoadBalancer {
    */
   #getSubsetInstances(): readonly Instance[] {
     const { weight = 0 } = this.#split ?? {};
-    const oldInstances = weight < 100 ? this.#getPickerSet(NO_PICK_OPTIONS, false).instances : [];
-    const newInstances = weight > 0 ? this.#getPickerSet(NO_PICK_OPTIONS, true).instances : [];
-    return [...new Set([...oldInstances, ...newInstances])];
+    const oldEndpoints = weight < 100 ? this.#getPickerSet(NO_PICK_OPTIONS, false).inUse : [];
+    const newEndpoints = weight > 0 ? this.#getPickerSet(NO_PICK_OPTIONS, true).inUse : [];
+    return [...new Set([...oldEndpoints, ...newEndpoints].map(({ instance }) => instance))];
   }
 
   #createPolicy(): Policy {

@@ -12,7 +12,7 @@
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import type { Random } from '../../lib/environment.js';
 import type { BreakerState } from '../api/balancing.js';
-import type { BreakerConfig } from '../balancers/config.js';
+import type { BalancingConfig, BreakerConfig } from '../balancers/config.js';
 import { SlidingCounts } from './sliding-window.js';
 
 /**
@@ -217,10 +217,7 @@ type BreakerChangeListener<T extends BreakerHolder> = (
 ) => void;
 
 /** Configuration of the per-instance and service-wide breakers. An undefined one is disabled. */
-interface BreakerSetConfig {
-  readonly breaker: BreakerConfig | undefined;
-  readonly serviceBreaker: BreakerConfig | undefined;
-}
+type BreakerSetConfig = Pick<BalancingConfig, 'breaker' | 'serviceBreaker'>;
 
 const NEVER_MS = Number.POSITIVE_INFINITY;
 const DISABLED_CHANGE: BreakerChange = {

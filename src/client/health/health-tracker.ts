@@ -62,7 +62,6 @@ export class HealthTracker {
   readonly #breakers: CircuitBreakerSet<InstanceRecord>;
   /** The latest instance list, or undefined before the first one. */
   #instances: readonly Instance[] | undefined;
-  #upCount = 0;
   #inFlight = 0;
   /**
    * Incremented whenever the result of `isUsable`, `isHalfOpen` or `slowStartFactor` may have
@@ -148,7 +147,7 @@ export class HealthTracker {
     }
     this.#breakers.recordServiceResult(result, latencyMs, nowMs);
     const startedAtMs = nowMs - latencyMs + ROUNDING_MS;
-    if (!record.isListed || startedAtMs < record.sinceMs) return;
+    if (!record.isUp || startedAtMs < record.sinceMs) return;
     const change = record.breaker?.end(result, latencyMs, nowMs);
     if (change !== undefined) this.#onBreakerChange(record, change);
     if (!(startedAtMs < record.admittedAtMs))
@@ -183,13 +182,12 @@ export class HealthTracker {
     const isFirst = this.#instances === undefined;
     const difference = diffInstanceLists(this.#instances ?? [], instances);
     this.#instances = instances;
-    this.#upCount = instances.length;
     const { replaced, removed } = this.#records.setInstances(instances, difference);
     for (const record of replaced) this.#onTakeover(record, nowMs);
     for (const record of removed) this.#resetRecord(record, nowMs);
-    this.#slowStart.setInstances(isFirst ? NO_DIFFERENCE : difference, this.#upCount, nowMs);
+    this.#slowStart.setInstances(isFirst ? NO_DIFFERENCE : difference, instances.length, nowMs);
     this.#onReadmitted(
-      this.#outlierDetector?.resize(this.#upCount, nowMs),
+      this.#outlierDetector?.resize(instances.length, nowMs),
       'too few instances remain',
     );
     this.version++;
@@ -281,7 +279,7 @@ export class HealthTracker {
       outlierDetector?.reconfigure(config);
       this.#outlierDetector ??= new OutlierDetector(config);
       this.#onReadmitted(
-        this.#outlierDetector.resize(this.#upCount, nowMs),
+        this.#outlierDetector.resize(this.#instances?.length ?? 0, nowMs),
         'the ejection limit was lowered',
       );
       return;
@@ -380,7 +378,6 @@ class SlowStart {
  */
 export interface InstanceRecord extends OutlierState {
   readonly id: string;
-  isListed: boolean;
   /**
    * Time at which the current server took over the ID. Calls that started earlier went to its
    * predecessor.
@@ -411,7 +408,6 @@ export class InstanceRecords {
     const record: InstanceRecord = {
       ...createOutlierState(nowMs),
       id,
-      isListed: true,
       sinceMs: Number.NEGATIVE_INFINITY,
       inFlight: 0,
       breaker: undefined,
@@ -426,7 +422,7 @@ export class InstanceRecords {
    */
   release(record: InstanceRecord): void {
     record.inFlight--;
-    if (record.inFlight === 0 && !record.isListed) this.#byId.delete(record.id);
+    if (record.inFlight === 0 && !record.isUp) this.#byId.delete(record.id);
   }
 
   /**
@@ -441,7 +437,6 @@ export class InstanceRecords {
       departedById.delete(instance.id);
       const record = this.#byId.get(instance.id);
       if (record === undefined) continue;
-      record.isListed = true;
       record.isUp = true;
       if (previousInstance !== undefined && !isSameServer(instance, previousInstance))
         replaced.push(record);
@@ -458,7 +453,6 @@ export class InstanceRecords {
     for (const id of ids) {
       const record = this.#byId.get(id);
       if (record === undefined) continue;
-      record.isListed = false;
       record.isUp = false;
       removed.push(record);
       if (record.inFlight === 0) this.#byId.delete(id);
@@ -468,7 +462,7 @@ export class InstanceRecords {
 
   #findMissingIds(instances: readonly Instance[]): string[] {
     const instancesById = indexById(instances);
-    const listedRecords = [...this.#byId.values()].filter(({ isListed }) => isListed);
+    const listedRecords = [...this.#byId.values()].filter(({ isUp }) => isUp);
     return listedRecords.map(({ id }) => id).filter((id) => !instancesById.has(id));
   }
 }
