@@ -18,6 +18,7 @@ import {
 import { services } from '../../rpc/service-definitions.js';
 import { ignoreErrorCodes } from '../core/errors.js';
 import { createAbortableIterator } from '../core/observable.js';
+import { readAllPages } from '../core/responses.js';
 import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
@@ -80,17 +81,12 @@ const createSessionMethods: AdminMethodsFactory<'sessions' | 'session' | 'revoke
   },
   async session(id, options = {}) {
     checkOptions('admin read', options);
-    const readOptions = rpc.readOptions(options);
-    const paths: string[] = [];
-    for (let pageCursor = ''; ; ) {
-      const request = { session: id, ...readOptions, limit: 0, after: pageCursor };
-      const pendingPage = rpc.read(services.Sessions.Get, request, options);
-      const page = await pendingPage.catch(ignoreErrorCodes('SESSION_EXPIRED'));
-      if (page?.session === undefined) return undefined;
-      paths.push(...page.paths);
-      if (page.nextAfter === '') return { ...toSessionSummary(page.session), paths };
-      pageCursor = page.nextAfter;
-    }
+    const request = { session: id, ...rpc.readOptions(options), limit: 0 };
+    const pages = await readAllPages((after) =>
+      rpc.read(services.Sessions.Get, { ...request, after }, options),
+    ).catch(ignoreErrorCodes('SESSION_EXPIRED'));
+    const session = pages?.at(-1)?.session;
+    return session && { ...toSessionSummary(session), paths: pages.flatMap(({ paths }) => paths) };
   },
   async revokeSession(id, options = {}) {
     checkOptions('admin write', options);
@@ -119,22 +115,10 @@ const createServiceMethods: AdminMethodsFactory<'service' | 'setService'> = (rpc
 const createSuspectMethods: AdminMethodsFactory<'suspects' | 'dropSuspects'> = (rpc) => ({
   async suspects(service, options = {}) {
     checkOptions('admin read', options);
-    const suspects: RememberedSuspect[] = [];
-    for (let pageCursor = ''; ; ) {
-      const request = { service, ...rpc.readOptions(options), after: pageCursor };
-      const page = await rpc.read(services.Catalog.Suspects, request, options);
-      for (const { instance, source, ...suspectFields } of page.suspects) {
-        // Pass through unknown `source` values that a newer server may add.
-        const suspectSource = source as RememberedSuspect['source'];
-        suspects.push({
-          instance: fromInstanceMessage(instance!),
-          source: suspectSource,
-          ...suspectFields,
-        });
-      }
-      if (page.nextAfter === '') return suspects;
-      pageCursor = page.nextAfter;
-    }
+    const pages = await readAllPages((after) =>
+      rpc.read(services.Catalog.Suspects, { service, ...rpc.readOptions(options), after }, options),
+    );
+    return pages.flatMap((page) => page.suspects.map(toSuspect));
   },
   async dropSuspects(service, options = {}) {
     checkOptions('admin write', options);
@@ -174,18 +158,11 @@ const createOverrideMethods: AdminMethodsFactory<OverrideMethodName> = (rpc) => 
     },
     async overrides(options = {}) {
       checkOptions('overrides', options);
-      const overrides: api.OverrideView[] = [];
-      for (let pageCursor = ''; ; ) {
-        const request = {
-          service: options.service,
-          ...rpc.readOptions(options),
-          after: pageCursor,
-        };
-        const page = await rpc.read(services.Catalog.Overrides, request, options);
-        overrides.push(...page.overrides.map(toOverrideView));
-        if (page.nextAfter === '') return overrides;
-        pageCursor = page.nextAfter;
-      }
+      const pages = await readAllPages((after) => {
+        const request = { service: options.service, ...rpc.readOptions(options), after };
+        return rpc.read(services.Catalog.Overrides, request, options);
+      });
+      return pages.flatMap((page) => page.overrides.map(toOverrideView));
     },
   };
 };
@@ -324,6 +301,11 @@ const EMPTY_SETTINGS = { policy: '', minimumHealthy: 0, fields: {}, version: 0, 
 
 function toSessionSummary({ session, ...otherFields }: wire.SessionInfo): api.SessionSummary {
   return { id: session, ...otherFields };
+}
+
+/** Passes through unknown `source` values that a newer server may add. */
+function toSuspect({ instance, ...fields }: wire.SuspectsResponse['suspects'][number]) {
+  return { instance: fromInstanceMessage(instance!), ...fields } as RememberedSuspect;
 }
 
 function toOverrideView({ service, id, override }: wire.OverrideOf): api.OverrideView {

@@ -61,3 +61,12 @@ export function getResponseRevision(response: wire.OperationResponse): number {
     response.services;
   return result?.revision ?? response.done ?? 0;
 }
+
+/** Reads a list page by page. `after` is the cursor of the previous page, and empty for the first. */
+export async function readAllPages<Page extends { readonly nextAfter: string }>(
+  read: (after: string) => Promise<Page>,
+): Promise<Page[]> {
+  const pages = [await read('')];
+  while (pages.at(-1)!.nextAfter !== '') pages.push(await read(pages.at(-1)!.nextAfter));
+  return pages;
+}

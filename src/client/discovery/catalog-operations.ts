@@ -34,7 +34,7 @@ import {
   type ReadConsistency,
   toReadConsistency,
 } from '../core/requests.js';
-import { expectResult, toTreeNode } from '../core/responses.js';
+import { expectResult, readAllPages, toTreeNode } from '../core/responses.js';
 import { checkFilter, checkOptions, checkState } from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
@@ -211,11 +211,10 @@ async function readPages<Page extends { readonly nextAfter: string }>(
   const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => time.nowMs());
   for (;;) {
     const { clusterEpoch } = seen;
-    const pages: Page[] = [];
-    do {
-      const plan = planPage(pages.at(-1)?.nextAfter ?? '', toReadConsistency(options, seen));
-      pages.push(await connection.call(plan, { ...options, timeoutMs: nextTimeoutMs() }));
-    } while (pages.at(-1)!.nextAfter !== '');
+    const pages = await readAllPages((after) => {
+      const plan = planPage(after, toReadConsistency(options, seen));
+      return connection.call(plan, { ...options, timeoutMs: nextTimeoutMs() });
+    });
     if (clusterEpoch === '' || clusterEpoch === seen.clusterEpoch) return pages;
   }
 }

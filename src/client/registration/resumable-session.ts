@@ -12,6 +12,7 @@ import type { InstanceSpec } from '../../model/instance.js';
 import type { Connection } from '../core/connection.js';
 import { clientClosedError, ignoreErrorCodes } from '../core/errors.js';
 import { planGet, planProbe } from '../core/requests.js';
+import { readAllPages } from '../core/responses.js';
 import type { SessionConfig } from '../core/session.js';
 import { check } from '../core/validate-arguments.js';
 import { LINEARIZABLE, planDeregister, planGetSession } from '../discovery/catalog-operations.js';
@@ -173,14 +174,10 @@ function isStoredSession(value: Partial<StoredSession> | null): boolean {
 }
 
 async function listPaths(connection: Connection, getOptions: GetCallOptions): Promise<Set<string>> {
-  const paths = new Set<string>();
-  for (let pageCursor = ''; ; ) {
-    const plan = planGetSession(connection.sessionManager.id!, pageCursor);
-    const page = await connection.call(plan, getOptions());
-    for (const path of page.paths) paths.add(path);
-    if (page.nextAfter === '') return paths;
-    pageCursor = page.nextAfter;
-  }
+  const pages = await readAllPages((after) =>
+    connection.call(planGetSession(connection.sessionManager.id!, after), getOptions()),
+  );
+  return new Set(pages.flatMap(({ paths }) => paths));
 }
 
 /** Deregisters the instance at a path, unless another session has taken it over. */
