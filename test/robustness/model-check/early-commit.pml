@@ -1,5 +1,5 @@
 /*
- * Spin model of early commit (DECISIONS.md 5) for three voters. It checks that no two entries are
+ * Spin model of early commit (DECISIONS.md) for three voters. It checks that no two entries are
  * committed at one index, and that a new leader has every committed entry.
  *
  * An entry is represented by its term. Messages are never removed, which covers delay, loss,

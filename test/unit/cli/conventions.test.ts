@@ -1,4 +1,4 @@
-/** Checks the conventions of decision 56 on every command of the CLI. */
+/** Checks every command against "The CLI has one verb for each action" in DECISIONS.md. */
 import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { getCommandPath } from '../../../src/cli/help.js';

@@ -29,6 +29,12 @@ test('docs/internals/guarantees.md lists every guarantee code only once', () => 
   expect(new Set(guaranteeCodes).size).toBe(guaranteeCodes.length);
 });
 
+test('the index of DECISIONS.md lists every decision, in order', () => {
+  const list = (pattern: RegExp) =>
+    [...read('DECISIONS.md').matchAll(pattern)].map(([, title]) => title);
+  expect(list(/^ {2}- \[(.*)\]\(#.*\)$/gm)).toEqual(list(/^### (.*)$/gm));
+});
+
 test('every .mjs file that a package.json script runs exists', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
   const files = Object.values(scripts).flatMap((line) => line.match(/\S+\.mjs/g) ?? []);
