@@ -241,6 +241,18 @@ export const CATALOG_OPERATIONS: OperationsOf<
       nextAfter: more ? suspects.at(-1)!.instance.id : '',
     }),
   ),
+  Explain: readOperation(
+    'traffic',
+    ({ service, id, after, limit }) =>
+      validateTarget(service, id) ?? {
+        type: 'traffic',
+        service,
+        after,
+        limit,
+        ...(id && { ids: [id] }),
+      },
+    ({ instances, nextAfter }) => ({ instances, nextAfter }),
+  ),
   DropSuspects: writeOperation(
     ({ service, actor, reason }) => ({ kind: 'dropSuspects', service, actor, reason }),
     (delivery) => {
@@ -272,11 +284,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
   ),
   Departures: readOperation(
     'departures',
-    ({ service, id }) => {
-      const validationError =
-        validateServiceName(service) ?? (id === '' ? undefined : validateNameField('id', id));
-      return validationError ?? { type: 'departures', service, id };
-    },
+    ({ service, id }) => validateTarget(service, id) ?? { type: 'departures', service, id },
     ({ departures }, _, service) => {
       const getMemberName = createMemberNameLookup(service);
       const messages = departures.map(({ timeoutMs, member, ...rest }) => {
@@ -349,6 +357,11 @@ function parseSettings(message: wire.ServiceSettings | undefined): ServiceSettin
 
 export function validateServiceName(service: string): RollcallError | undefined {
   return validateNameField('service', service);
+}
+
+/** An empty `id` stands for all instances of the service. */
+function validateTarget(service: string, id: string): RollcallError | undefined {
+  return validateServiceName(service) ?? (id === '' ? undefined : validateNameField('id', id));
 }
 
 function validateNameField(field: string, name: string): RollcallError | undefined {

@@ -117,6 +117,14 @@ export interface TrafficExplanation {
   readonly reasons: readonly TrafficReason[];
 }
 
+export interface InstanceTraffic extends TrafficExplanation {
+  readonly id: string;
+  /** "receives traffic", "receives traffic, although …" or "receives no traffic, because …". */
+  readonly explanation: string;
+  /** The steps that together give it traffic, with commands in backticks. Empty if it has traffic. */
+  readonly remedies: readonly string[];
+}
+
 /**
  * Explains the result of `route` for the same arguments. The returned function accepts any instance
  * of the service, including a suspect that is not served and a copy from a region that is not selected.

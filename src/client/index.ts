@@ -2,6 +2,7 @@
  * Public entry point of the SDK, with explicitly listed exports. Importing it opens no connections.
  */
 
+export type { InstanceTraffic, TrafficExplanation, TrafficReason } from '../catalog/routing.js';
 export type { AgentReport, RefusedRegistration } from '../model/agent-problems.js';
 export type { InstanceAnnotations } from '../model/annotations.js';
 export type { AuditAction, DepartureReason, ValueAction } from '../model/audit-records.js';

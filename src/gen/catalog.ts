@@ -84,6 +84,11 @@ export type Catalog = {
    */
   readonly Suspects: Method<SuspectsRequest, SuspectsResponse>;
   /**
+   * Says whether each instance of a service receives traffic from callers without a filter, and why
+   * not. It includes the copies from all regions, and the suspects that are not served.
+   */
+  readonly Explain: Method<ExplainTrafficRequest, ExplainTrafficResponse>;
+  /**
    * Removes all suspects (timed-out instances that may still be alive) of a service, whether or not
    * they are served to clients.
    */
@@ -903,6 +908,40 @@ export interface SuspectsResponse {
    * omitted.
    */
   readonly suspects: readonly Suspect[];
+  readonly revision: number;
+  /** Cursor for the next page, or empty on the last page. */
+  readonly nextAfter: string;
+}
+
+export interface ExplainTrafficRequest {
+  readonly service: string;
+  readonly consistency: number;
+  readonly minRevision: number;
+  /** Page size, at most 1000 (0 means 1000). */
+  readonly limit: number;
+  /** Pagination cursor: the `next_after` of the previous response. */
+  readonly after: string;
+  /** Explains only this instance. The list is empty if it is neither registered nor a suspect. */
+  readonly id: string;
+}
+
+export interface InstanceTraffic {
+  readonly id: string;
+  readonly receivesTraffic: boolean;
+  /**
+   * Without traffic: all causes, the decisive one first. With traffic: those in spite of which it is
+   * served. Those of `Instance.reasons`, standby_region, restored_not_needed, idle_version or zero_weight.
+   */
+  readonly reasons: readonly string[];
+  /** "receives traffic", "receives traffic, although ..." or "receives no traffic, because ...". */
+  readonly explanation: string;
+  /** The steps that together give it traffic, with commands in backticks. Empty if it has traffic. */
+  readonly remedies: readonly string[];
+}
+
+export interface ExplainTrafficResponse {
+  /** Sorted by ID. Those that the caller may not read are omitted. */
+  readonly instances: readonly InstanceTraffic[];
   readonly revision: number;
   /** Cursor for the next page, or empty on the last page. */
   readonly nextAfter: string;

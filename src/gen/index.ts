@@ -76,6 +76,8 @@ export interface Messages {
   ExpiringToken: cluster.ExpiringToken;
   ExplainRequest: access.ExplainRequest;
   ExplainResponse: access.ExplainResponse;
+  ExplainTrafficRequest: catalog.ExplainTrafficRequest;
+  ExplainTrafficResponse: catalog.ExplainTrafficResponse;
   ForwardConsulRequest: cluster.ForwardConsulRequest;
   ForwardConsulResponse: cluster.ForwardConsulResponse;
   ForwardToMemberRequest: cluster.ForwardToMemberRequest;
@@ -106,6 +108,7 @@ export interface Messages {
   InstanceFilter: catalog.InstanceFilter;
   InstanceHealth: tree.InstanceHealth;
   InstanceSnapshot: catalog.InstanceSnapshot;
+  InstanceTraffic: catalog.InstanceTraffic;
   InstancesRequest: catalog.InstancesRequest;
   InstancesResponse: catalog.InstancesResponse;
   LargeNode: cluster.LargeNode;

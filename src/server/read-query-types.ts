@@ -3,6 +3,7 @@
  * a read runs.
  */
 
+import type { InstanceTraffic } from '../catalog/routing.js';
 import type { AccessMode, AuthorizationResult, NamedRule, Verb } from '../model/access.js';
 import type { Departure, DisplayedAuditEntry, NodeVersion } from '../model/audit-records.js';
 import type { ManagedChange, Register } from '../model/command.js';
@@ -94,6 +95,8 @@ export type Query =
    * The page cursor `after` is an instance ID.
    */
   | (ServiceQuery<'suspects'> & PageParams)
+  /** A query for whether instances receive traffic: those with `ids`, or else a page sorted by ID. */
+  | (ServiceQuery<'traffic'> & PageParams & { readonly ids?: readonly string[] })
   /**
    * A query for the deregistration records of an instance, or of all instances of the service if
    * `id` is empty.
@@ -228,6 +231,7 @@ export type QueryResult =
   | { readonly type: 'service'; readonly service: ServiceQueryResult }
   | (PagedResult & { readonly type: 'overrides'; readonly overrides: readonly InstanceOverride[] })
   | (PagedResult & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
+  | { readonly type: 'traffic'; readonly instances: InstanceTraffic[]; readonly nextAfter: string }
   /**
    * Result of a TTL registration lookup. `claim` is undefined if the instance ID is not registered,
    * or is registered without a TTL.

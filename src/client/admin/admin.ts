@@ -1,6 +1,7 @@
 /** Implements the admin API. Each operation is a separate unary RPC to any reachable member. */
 
 import { createHash, randomBytes } from 'node:crypto';
+import type { InstanceTraffic } from '../../catalog/routing.js';
 import { formatToken, validateTokenCharacters } from '../../codec/api-token.js';
 import type * as wire from '../../gen/index.js';
 import { type AccessMode, type RuleKind, serviceRole } from '../../model/access.js';
@@ -41,7 +42,7 @@ export function createAdminApi(rpc: AdminRpc, namespace: string): api.Admin {
     ...createOverrideMethods(rpc),
     ...createHostMethods(rpc),
     ...createRegionMethods(rpc),
-    ...createSuspectMethods(rpc),
+    ...createTrafficMethods(rpc),
     ...createPrimaryMethods(rpc),
     ...createMemberMethods(rpc),
     ...createQuotaMethods(rpc),
@@ -112,7 +113,20 @@ const createServiceMethods: AdminMethodsFactory<'service' | 'setService'> = (rpc
   },
 });
 
-const createSuspectMethods: AdminMethodsFactory<'suspects' | 'dropSuspects'> = (rpc) => ({
+const createTrafficMethods: AdminMethodsFactory<'explain' | 'suspects' | 'dropSuspects'> = (
+  rpc,
+) => ({
+  async explain(service, { id = '', ...options } = {}) {
+    checkOptions('admin read', options);
+    const instances: InstanceTraffic[] = [];
+    for (let after = ''; ; ) {
+      const request = { service, id, after, ...rpc.readOptions(options) };
+      const page = await rpc.read(services.Catalog.Explain, request, options);
+      instances.push(...(page.instances as InstanceTraffic[]));
+      if (page.nextAfter === '') return instances;
+      after = page.nextAfter;
+    }
+  },
   async suspects(service, options = {}) {
     checkOptions('admin read', options);
     const pages = await readAllPages((after) =>

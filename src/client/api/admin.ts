@@ -3,6 +3,7 @@
  * audit log.
  */
 
+import type { InstanceTraffic } from '../../catalog/routing.js';
 import type * as wire from '../../gen/index.js';
 import type { DrainPreview, Host } from '../../model/hosts.js';
 import type { RememberedSuspect } from '../../model/instance.js';
@@ -184,6 +185,14 @@ export interface Admin {
    * Includes those that are not served to clients.
    */
   suspects(service: string, options?: CallOptions): Promise<readonly RememberedSuspect[]>;
+  /**
+   * Says whether each instance, or only `options.id`, receives traffic, and why not. The list is
+   * sorted by ID, and includes copies from other regions and suspects that are not served.
+   */
+  explain(
+    service: string,
+    options?: CallOptions & { readonly id?: string | undefined },
+  ): Promise<readonly InstanceTraffic[]>;
   /**
    * Removes the suspects of a service: instances that timed out or were restored from a backup, and
    * have not registered since. They may register again.

@@ -27,9 +27,7 @@ import {
 import { type InstanceOverride, NO_NAMES, READ, type TreeNode, WRITE } from '../../model/node.js';
 import { compareNames, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { NO_SETTINGS } from '../../model/settings.js';
-import { isAllowedByEntries } from '../../state/acl.js';
 import type { RecordedDeparture } from '../../state/departed-instances.js';
-import type { SuspectInfo } from '../../state/service-instance-reader.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
@@ -45,11 +43,12 @@ import { listRegions } from './region-queries.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader, VersionReader } from './service-health.js';
+import { canReadSuspect, explainTraffic } from './traffic-queries.js';
 
 interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
   readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
-  readonly routing: Pick<RoutingIndex, 'weights'>;
+  readonly routing: Pick<RoutingIndex, 'weights' | 'explain'>;
   readonly healthOf: HealthReader;
   readonly versions: VersionReader;
 }
@@ -251,6 +250,11 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
     },
   },
   suspects: { ...SERVICE_QUERY_DEFAULTS, execute: listSuspects },
+  traffic: {
+    ...SERVICE_QUERY_DEFAULTS,
+    execute: (tree, query, context) =>
+      explainTraffic(tree, { ...query, limit: pageLimit(query.limit) }, context),
+  },
   departures: {
     ...SERVICE_QUERY_DEFAULTS,
     aclPaths: ({ service, id }) => {
@@ -530,11 +534,6 @@ function listSuspects(
   { service, after, limit }: QueryOfType<'suspects'>,
   { identities }: QueryContext,
 ): QueryResult {
-  // A timed-out instance (suspect) that is not served to clients has no node, so check the ACL
-  // stored with its record.
-  const isReadable = ({ path, row }: SuspectInfo) =>
-    tree.canRead(path, identities) &&
-    (isAllowedByEntries(row.acl, READ, identities) || tree.rbac.isAdmin(identities, path));
   const suspectsAfterCursor = tree.members
     .suspects(servicePath(service))
     .map((suspect) => ({ id: lastPathSegment(suspect.path), suspect }))
@@ -544,7 +543,7 @@ function listSuspects(
   const suspects: RememberedSuspect[] = [];
   let bytes = 0;
   for (const { suspect } of suspectsAfterCursor) {
-    if (!isReadable(suspect)) continue;
+    if (!canReadSuspect(tree, suspect, identities)) continue;
     const { row, isListed: served, timedOutAt } = suspect;
     bytes += row.data.length + estimateHealthBytes(tree.extensions.get(row.path)?.health);
     if (suspects.length === pageLimit(limit) || (bytes > PAGE_BYTES_MAX && suspects.length > 0))

@@ -5,7 +5,12 @@
  */
 
 import { applyFilter, decodeInstances } from '../../catalog/instance-filter.js';
-import { getEffectiveInstances, needsRouting } from '../../catalog/routing.js';
+import {
+  explainRoute,
+  getEffectiveInstances,
+  needsRouting,
+  type TrafficExplanation,
+} from '../../catalog/routing.js';
 import { InstanceList, readSettingsView, type SettingsView } from '../../catalog/service-view.js';
 import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import {
@@ -67,6 +72,8 @@ export class RoutingIndex {
    * recently read first.
    */
   readonly #lists = new Map<string, InstanceList>();
+  /** The results of `explainRoute`, by the identity of a decoded list. */
+  readonly #explainers = new WeakMap<readonly Instance[], ReturnType<typeof explainRoute>>();
 
   constructor(state: State) {
     this.#state = state;
@@ -112,6 +119,22 @@ export class RoutingIndex {
         filter,
       ),
     );
+  }
+
+  /** Explains an instance for the default lookup. `listed` is its decoded node, if it has one. */
+  explain(service: string, instance: Instance, listed: Instance | undefined): TrafficExplanation {
+    const path = servicePath(service);
+    const entry = this.#getOrCreateEntry(path);
+    const dependsOnOthers =
+      entry && (entry.hasVersionPolicy || entry.toRoute.size > 0 || needsRouting(instance));
+    if (!dependsOnOthers) return explainRoute(applyFilter(listed ? [listed] : [], {}))(instance);
+    const list = this.#lists.get(path) ?? this.#decode(path);
+    this.#lists.delete(path);
+    this.#lists.set(path, list);
+    const instances = getRegionList(list.instances, undefined);
+    if (!this.#explainers.has(instances))
+      this.#explainers.set(instances, explainRoute(instances, parseVersionPolicy(entry.settings)));
+    return this.#explainers.get(instances)!(instance);
   }
 
   #getOrCreateEntry(path: string): RoutingEntry | undefined {

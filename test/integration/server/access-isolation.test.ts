@@ -212,6 +212,7 @@ const QUERIES: Examples<Query, 'type'> = {
   service: { type: 'service', service: 'web' },
   overrides: { type: 'overrides', service: '', ...PAGE },
   suspects: { type: 'suspects', service: 'web', after: '', limit: 0 },
+  traffic: { type: 'traffic', service: 'web', after: '', limit: 0 },
   departures: { type: 'departures', service: 'web', id: '' },
   findDepartures: { type: 'findDepartures', find: '' },
   sessions: { type: 'sessions', after: NO_SESSION_ID, limit: 0 },

@@ -108,6 +108,7 @@ const CALLS: readonly (readonly [string, object, RequestBuilder])[] = [
   ['Catalog.ResetPrimary', Catalog.ResetPrimary, serviceRequest],
   ['Catalog.Overrides', Catalog.Overrides, serviceRequest],
   ['Catalog.Suspects', Catalog.Suspects, serviceRequest],
+  ['Catalog.Explain', Catalog.Explain, serviceRequest],
   ['Catalog.Departures', Catalog.Departures, serviceRequest],
   [
     'Catalog.Departures of an instance',

@@ -62,7 +62,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'server/disk': { imports: `${SUBSYSTEM} storage`, packages: 'node:' },
   'server/watches': { imports: SUBSYSTEM },
-  'server/clients': { imports: `${SUBSYSTEM} catalog server/watches` },
+  'server/clients': { imports: `${SUBSYSTEM} catalog format server/watches` },
   'server/events': { imports: `${SUBSYSTEM} catalog` },
   'server/writes': { imports: `${SUBSYSTEM} server/clients` },
   'server/membership': { imports: `${SUBSYSTEM} server/writes` },

@@ -103,6 +103,7 @@ describe('service definitions', () => {
       'AddRegion',
       'RemoveRegion',
       'Suspects',
+      'Explain',
       'DropSuspects',
       'Promote',
       'ResetPrimary',

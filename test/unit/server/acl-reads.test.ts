@@ -30,6 +30,7 @@ describe('ACLs on reads', () => {
     { type: 'departures', service: 'web', id: '' },
     { type: 'departures', service: 'web', id: 'x' },
     { type: 'suspects', service: 'web', after: '', limit: 0 },
+    { type: 'traffic', service: 'web', after: '', limit: 0 },
     { type: 'overrides', service: 'web', after: '', limit: 0 },
   ];
 

@@ -43,7 +43,7 @@ const anonymousContext = {
     getCounts: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
     advanceCount: () => 0,
   },
-  routing: { weights: () => undefined },
+  routing: { weights: () => undefined, explain: () => ({ receivesTraffic: true, reasons: [] }) },
   healthOf: () => makeServiceHealth(),
   versions: { summarize: () => undefined },
   authorizer: createAllowAllAuthorizer(),

@@ -67,6 +67,11 @@ const SERVICE_ROUTES: readonly Route[] = [
     operation: CATALOG_OPERATIONS.Services,
   }),
   ...INSTANCE_ROUTES,
+  operationRoute('GET /services/{service}/traffic', 'which instances receive traffic, or why not', {
+    rpc: 'ExplainTraffic',
+    query: ['id', 'after', 'limit'],
+    operation: CATALOG_OPERATIONS.Explain,
+  }),
   {
     verb: 'GET',
     path: '/services/{service}/why',

@@ -1,0 +1,130 @@
+/** Says why an instance receives no traffic, and what changes that. All interfaces use this text. */
+import type { InstanceTraffic, TrafficExplanation, TrafficReason } from '../catalog/routing.js';
+import { formatVersionTag, getTagValue } from '../catalog/traffic-split.js';
+import { hasActiveVersion } from '../catalog/version-policy.js';
+import { shellQuote } from '../lib/shell-quote.js';
+import { HOSTS_SERVICE } from '../model/host-checks.js';
+import type { Instance } from '../model/instance.js';
+import { toOriginalId } from '../model/regions.js';
+import type { VersionPolicy } from '../model/split.js';
+import { describeInactiveCause } from './version-policy.js';
+
+export interface TrafficContext {
+  readonly versions?: VersionPolicy | undefined;
+  /** The regions that may receive the service's traffic, including the local one. */
+  readonly regions?: readonly string[];
+  /** Absent for the default namespace. */
+  readonly namespace?: string;
+}
+
+type Subject = Instance & TrafficContext;
+type Text = readonly [cause: string, remedy: string];
+
+const REGISTER_AGAIN = 'have its server register again';
+/** The share that a suggested split gives an idle version. It is small, as it may be faulty. */
+const SUGGESTED_PERCENT = 5;
+
+const TEXT_BY_REASON: Readonly<Record<TrafficReason, (subject: Subject) => Text>> = {
+  drained: (it) => ['an operator has drained it', run(it, 'undrain', `${it.service}/${it.id}`)],
+  host_drained: (it) => {
+    const host = it.override?.host ?? it.annotations?.drainedHost ?? '';
+    return [`an operator has drained its host ${host}`, run(it, 'undrain', '--host', host)];
+  },
+  invalid_address: () => ['its address is invalid', 'register it with a valid address and port'],
+  reported_starting: (it) => describeReport(it, 'STARTING'),
+  reported_draining: (it) => describeReport(it, 'DRAINING'),
+  reported_down: (it) => describeReport(it, 'DOWN'),
+  maintenance: () => ['it is in maintenance mode', 'have its owner end maintenance mode'],
+  no_port: () => ['it has no port', 'register it with a port'],
+  session_timeout: () => ['its session timed out', REGISTER_AGAIN],
+  check_timeout: () => ['a check timed out', 'have its server respond or send a heartbeat in time'],
+  remote_suspect: (it) => describeReport(it, 'SUSPECT'),
+  no_response: () => ['a check gets no response', 'start its server, or make it reachable'],
+  no_result: () => ['a check has no result yet', 'wait for the first probe, or send a heartbeat'],
+  check_failed: () => ['a check fails', 'fix what the check reports'],
+  host_check_failed: (it) => [
+    'a check of its host fails',
+    `${run(it, 'instances', HOSTS_SERVICE)} and fix what the check reports`,
+  ],
+  restored: () => ['it was restored from a backup and is unconfirmed', REGISTER_AGAIN],
+  stale_copy: (it) => ['it is a stale copy', `${run(it, 'regions')} and repair the link`],
+  standby_region: describeStandby,
+  restored_not_needed: () => ['enough other instances have registered again', REGISTER_AGAIN],
+  idle_version: (it) => [describeInactiveCause(it, it.versions)!, suggestActivation(it)],
+  zero_weight: () => [
+    'it has weight 0 while other instances have a weight',
+    'register it with a weight above 0',
+  ],
+};
+
+export function describeTraffic(
+  instance: Instance,
+  { receivesTraffic, reasons }: TrafficExplanation,
+  context: TrafficContext = {},
+): InstanceTraffic {
+  const texts = reasons.map((reason) => TEXT_BY_REASON[reason]({ ...instance, ...context }));
+  const causes = texts.map(([cause]) => cause).join(', and ');
+  const setting = instance.annotations?.failOpen ? ' (--fail-open)' : '';
+  const explanation = receivesTraffic
+    ? `receives traffic${causes && `, although ${causes}${setting}`}`
+    : `receives no traffic, because ${causes}`;
+  const remedies = receivesTraffic ? [] : [...new Set(texts.map(([, remedy]) => remedy))];
+  return { id: instance.id, receivesTraffic, reasons, explanation, remedies };
+}
+
+/** Returns the explanation and its remedies as sentences about `subject`, such as "web/a". */
+export function toTrafficSentences(
+  subject: string,
+  { explanation, remedies }: Pick<InstanceTraffic, 'explanation' | 'remedies'>,
+): string[] {
+  const advice = remedies.length === 0 ? [] : [`To change that, ${remedies.join('; and ')}.`];
+  return [`${subject} ${explanation}.`, ...advice];
+}
+
+function run({ namespace }: TrafficContext, ...args: string[]): string {
+  const flags = namespace ? ['--namespace', namespace] : [];
+  return `run \`rollcall ${[...args, ...flags].map(shellQuote).join(' ')}\``;
+}
+
+/** A copy has the state of its original, and only that one's region knows the cause. */
+function describeReport({ service, id, region }: Subject, state: string): Text {
+  if (region === undefined) return [`it reports ${state}`, 'have its server report UP'];
+  const command = run({}, 'why', `${service}/${toOriginalId(id)}`);
+  return [`region ${region} reports it as ${state}`, `${command} in region ${region}`];
+}
+
+function describeStandby(subject: Subject): Text {
+  const { service, region, regions = [], annotations } = subject;
+  const setRegions = (...args: string[]) =>
+    run(subject, 'services', 'set', service, '--regions', ...args);
+  if (region === undefined)
+    return [
+      `the service has failed over to region ${annotations?.failover}`,
+      `${setRegions('')} to turn failover off`,
+    ];
+  const order = [...new Set([region, ...regions])].join();
+  return [
+    `its region ${region} is on standby`,
+    `${setRegions(order, '--region-minimum', '1')} to prefer that region`,
+  ];
+}
+
+/** A version can be idle because of the split, for lack of approval, or both. */
+function suggestActivation(subject: Subject): string {
+  const { service, versions: { split, approved } = {} } = subject;
+  const weight = split?.weight === 0 ? SUGGESTED_PERCENT : 100 - SUGGESTED_PERCENT;
+  const steps: string[] = [];
+  if (split && !hasActiveVersion(subject, { split }))
+    steps.push(run(subject, 'split', service, formatVersionTag(split), '--weight', `${weight}`));
+  if (approved && !hasActiveVersion(subject, { approved, split: split && { ...split, weight } })) {
+    const value = getTagValue(subject, approved.tag);
+    const version = formatVersionTag({ ...approved, value });
+    // A rollout needs a tag, and may be unable to replace a split.
+    steps.push(
+      split === undefined && value !== ''
+        ? run(subject, 'rollout', 'start', service, version)
+        : `${run(subject, 'services', 'set', service, '--require-rollout', version)} to approve its version instead`,
+    );
+  }
+  return steps.join(', then ');
+}
