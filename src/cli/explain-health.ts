@@ -30,15 +30,7 @@ export function explainHealth(instance: Instance, now: number): string[] {
       ({ id }) =>
         `The check "${id}" of its host is critical: see \`rollcall instances ${HOSTS_SERVICE}\`.`,
     );
-  return [...maintenance, ...hostChecks, ...checks, ...probers, ...explainAnnotations(instance)];
-}
-
-function explainAnnotations({ service, annotations = {} }: Instance): string[] {
-  return annotations.failOpen
-    ? [
-        `It is served all the same, because too few instances of ${service} are healthy (--fail-open).`,
-      ]
-    : [];
+  return [...maintenance, ...hostChecks, ...checks, ...probers];
 }
 
 const OUTCOME_TEXTS: Readonly<Record<Prober['outcome'], string>> = {

@@ -24,7 +24,7 @@ export function describeHostDrain(host: Host | undefined, now: number): string[]
   const { name, drain } = host;
   const attribution = `${describeAuthor(drain)}, revision ${drain.revision}`;
   return [
-    `An operator has drained host ${name}, ${describeUntil(drain.until, now, name)} (${attribution}); undo it with \`rollcall undrain --host ${name}\`.`,
+    `An operator has drained host ${name}, ${describeUntil(drain.until, now, name)} (${attribution}).`,
   ];
 }
 
@@ -101,16 +101,17 @@ export function findSharedEndpoints(instances: readonly Instance[]): (readonly I
 }
 
 /** Maximum number of instances to name. A gateway can have hundreds. */
-const SHARERS_MAX = 10;
+const LISTED_NAMES_MAX = 10;
 
-export function listSharers(names: readonly string[]): string {
-  const more = names.length > SHARERS_MAX ? ` and ${names.length - SHARERS_MAX} more` : '';
-  return names.slice(0, SHARERS_MAX).join(', ') + more;
+export function listNames(names: readonly string[]): string {
+  const more =
+    names.length > LISTED_NAMES_MAX ? ` and ${names.length - LISTED_NAMES_MAX} more` : '';
+  return names.slice(0, LISTED_NAMES_MAX).join(', ') + more;
 }
 
 export function describeEndpointSharers(names: readonly string[] = []): string[] {
   if (names.length === 0) return [];
   return [
-    `Other instances are registered at its address and port: ${listSharers(names)}. Its probes pass whichever process responds there.`,
+    `Other instances are registered at its address and port: ${listNames(names)}. Its probes pass whichever process responds there.`,
   ];
 }

@@ -6,6 +6,7 @@ import type { Client } from '../client/index.js';
 import { getFailoverPolicy } from '../codec/balancing-fields.js';
 import { describeLinkState, describeSelection, findLinkIssues } from '../format/regions.js';
 import { asSentence } from '../format/sentence-case.js';
+import { toTrafficSentences } from '../format/traffic-reasons.js';
 import { describeAgo } from '../format/units.js';
 import { getDisplayState } from '../model/instance.js';
 import { ALL_REGIONS, getCopyRegion, type Regions, toOriginalId } from '../model/regions.js';
@@ -44,11 +45,8 @@ async function explainSelection(
     const names = [local, ...links.map(({ region }) => region)].join();
     return `${service} is imported from ${sources}, but failover is off: \`rollcall services set ${service} --regions ${names}\` turns it on.`;
   }
-  // A read does not say which suspects were restored, and those count as healthy. A watch does.
-  await using view = await client
-    .discover(service, { filter: { region: ALL_REGIONS } })
-    .ready({ min: 0 });
-  const selection = selectRegion(view.instances, {
+  const { instances } = await client.instances(service, { filter: { region: ALL_REGIONS } });
+  const selection = selectRegion(instances, {
     ...policy,
     local,
     versions: parseVersionPolicy(settings),
@@ -69,16 +67,19 @@ export async function explainCopy(
   const region = getCopyRegion(id);
   const { instances } = await client.instances(service, { filter: { region } });
   const copy = instances.find((instance) => instance.id === id);
+  const [traffic] = await client.admin.explain(service, { id });
   const hint = `for its history, run \`rollcall why ${service}/${toOriginalId(id)}\` in region ${region}`;
-  if (copy === undefined) throw new Failure(`there is no copy ${service}/${id}`, hint);
+  if (copy === undefined || traffic === undefined)
+    throw new Failure(`there is no copy ${service}/${id}`, hint);
   const explanation = [
-    `${service}/${id} is a copy from region ${region}, and is ${getDisplayState(copy)} at ${copy.url}.`,
+    ...toTrafficSentences(`${service}/${id}`, traffic),
+    `It is a copy from region ${region}, and is ${getDisplayState(copy)} at ${copy.url}.`,
     ...(await explainRegions(client, service)),
     asSentence(hint),
   ];
   if (isDataFormat(output))
     await printObject(
-      { service, id, registered: true, instance: toInstanceJson(copy), explanation, hint },
+      { service, ...traffic, registered: true, instance: toInstanceJson(copy), explanation, hint },
       output,
     );
   else for (const line of explanation) printText(line);

@@ -13,6 +13,7 @@ import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
 import { describeInactiveCause } from '../format/version-policy.js';
+import { getCondition } from '../model/instance-status.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSnapshot } from './service-settings.js';
 
@@ -42,20 +43,28 @@ export function getInstancesUnderPolicy(
 export function describeSuspect(
   suspect: RememberedSuspect,
   snapshot: ServiceSnapshot,
+  receivesTraffic: boolean,
   now: number,
 ): string[] {
   const { source, timedOutAt, timeoutMs, expiresAt } = suspect;
   const ago = describeAgo(timedOutAt, now);
   const recoveryCondition = source === 'session' ? 'it registers' : 'its check passes';
+  // A drain, a weight or fail-open can overrule the leader's decision.
+  const isDecisive =
+    suspect.served === receivesTraffic && getCondition(suspect.instance) === 'timed_out';
   return [
     source === 'session'
       ? `It is a suspect: its session timed out ${ago}, after ${describeDuration(timeoutMs)} without a response.`
       : `It is a suspect: a check timed out ${ago}.`,
-    suspect.served
-      ? `It may be dead, but it is served, because ${explainServed(suspect, snapshot)}.`
-      : `It is not served, because ${explainNotServed(suspect, snapshot)}.`,
+    ...(isDecisive ? [explainFallback(suspect, snapshot)] : []),
     `It is retained ${describeUntil(expiresAt, now)}, unless ${recoveryCondition} again before then.`,
   ];
+}
+
+function explainFallback(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
+  return suspect.served
+    ? `It may be dead, but it is served, because ${explainServed(suspect, snapshot)}.`
+    : `It is not served, because ${explainNotServed(suspect, snapshot)}.`;
 }
 
 function isSelected(
@@ -80,8 +89,6 @@ function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): s
 }
 
 function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {
-  const { state } = suspect.instance;
-  if (state !== 'UP') return `it is ${state}`;
   const healthyCount = snapshot.instances.filter(isCapacity).length;
   if (healthyCount > 0) return `${snapshot.service} has ${count(healthyCount, 'healthy instance')}`;
   if (isSelected(suspect, snapshot, { versions: undefined, minimumHealthy: 0 })) {

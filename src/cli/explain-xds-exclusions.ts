@@ -1,5 +1,7 @@
 /** Explains why xDS clients do not call an instance that is UP, for `rollcall why`. */
-import { type Exclusion, partitionByIpAddress } from '../catalog/ip-endpoints.js';
+
+import { type Exclusion, partitionByIpAddress, routeByIpAddress } from '../catalog/ip-endpoints.js';
+import { route } from '../catalog/routing.js';
 import type { Instance } from '../client/index.js';
 import { count } from '../format/units.js';
 import type { VersionPolicy } from '../model/split.js';
@@ -16,6 +18,9 @@ export function explainXdsExclusion(
 ): string[] {
   const exclusion = partitionByIpAddress(instances, versions).excluded.get(id);
   if (exclusion !== undefined) return [`xDS clients do not call it: ${describe(exclusion)}.`];
+  const endpoint = routeByIpAddress(instances, versions).endpoints.find((it) => it.id === id);
+  if (endpoint !== undefined && route(instances, versions).isIdle(endpoint))
+    return ['xDS clients call it nevertheless, because they can use no active instance.'];
   const portNames = new Set(instances.flatMap(({ ports }) => Object.keys(ports)));
   return [...portNames].slice(0, LISTED_MAX).flatMap((name) => {
     const portExclusion = partitionByIpAddress(instances, versions, name).excluded.get(id);

@@ -116,9 +116,10 @@ export interface ServiceSnapshot {
 export async function readServiceSnapshot(
   client: Client,
   service: string,
+  fetchSettings = requireSettings,
 ): Promise<ServiceSnapshot> {
   const [settings, { instances }, suspects] = await Promise.all([
-    requireSettings(client, service),
+    fetchSettings(client, service),
     client.instances(service, LOCAL_ONLY),
     client.admin.suspects(service),
   ]);

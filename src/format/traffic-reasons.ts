@@ -64,12 +64,24 @@ export function describeTraffic(
 ): InstanceTraffic {
   const texts = reasons.map((reason) => TEXT_BY_REASON[reason]({ ...instance, ...context }));
   const causes = texts.map(([cause]) => cause).join(', and ');
-  const setting = instance.annotations?.failOpen ? ' (--fail-open)' : '';
   const explanation = receivesTraffic
-    ? `receives traffic${causes && `, although ${causes}${setting}`}`
+    ? `receives traffic${describeFallback(instance, causes, context)}`
     : `receives no traffic, because ${causes}`;
   const remedies = receivesTraffic ? [] : [...new Set(texts.map(([, remedy]) => remedy))];
   return { id: instance.id, receivesTraffic, reasons, explanation, remedies };
+}
+
+function describeFallback(
+  instance: Instance,
+  causes: string,
+  { versions }: TrafficContext,
+): string {
+  const inactive = describeInactiveCause(instance, versions);
+  const clauses = [
+    instance.annotations?.failOpen ? `${causes} (--fail-open)` : causes,
+    inactive && `${inactive}, because the intended version is not available`,
+  ].filter(Boolean);
+  return clauses.length === 0 ? '' : `, although ${clauses.join(', and ')}`;
 }
 
 /** Returns the explanation and its remedies as sentences about `subject`, such as "web/a". */

@@ -1,6 +1,6 @@
 /**
- * `rollcall why SERVICE[/ID]`: explains why an instance is or is not registered, based on the
- * cluster's record of recent deregistrations.
+ * `rollcall why SERVICE[/ID]`: prints the member's explanation of whether an instance receives
+ * traffic, and adds its checks and the cluster's record of recent deregistrations.
  */
 
 import { getFailingSince } from '../../catalog/state-since.js';
@@ -12,12 +12,13 @@ import type {
   DepartureView,
   Host,
   Instance,
+  InstanceTraffic,
   MemberEvents,
   OverrideView,
   RememberedSuspect,
   TreeNode,
 } from '../../client/index.js';
-import { decodeInstance, instancePath } from '../../codec/instance.js';
+import { instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import { describeActor } from '../../format/actors.js';
 import { describeSession, formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
@@ -28,7 +29,7 @@ import {
   leftOnTokenExpiry,
 } from '../../format/deregistration-reasons.js';
 import { describeAgentProblems } from '../../format/hosts.js';
-import { describeHealthFailures } from '../../format/instance-health.js';
+import { toTrafficSentences } from '../../format/traffic-reasons.js';
 import {
   count,
   describeAge,
@@ -37,10 +38,9 @@ import {
   describeTime,
   describeUntil,
 } from '../../format/units.js';
+import { groupBy } from '../../lib/collections/group-by.js';
 import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
-import { hasPort, isHealthy } from '../../model/instance.js';
-import { toClientExtension } from '../../model/instance-extension.js';
 import { hasReason } from '../../model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { getCopyRegion, LOCAL_ONLY } from '../../model/regions.js';
@@ -66,6 +66,7 @@ import {
   fetchEndpointSharers,
   fetchHost,
   getAgentHint,
+  listNames,
 } from '../explain-host.js';
 import {
   explainMissingPrimary,
@@ -74,7 +75,6 @@ import {
 } from '../explain-primary.js';
 import { explainCopy, explainRegions } from '../explain-regions.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
-import { explainServiceVersions, explainVersion } from '../explain-versions.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
 import {
@@ -93,14 +93,14 @@ import {
   parseName,
 } from '../option-parsers.js';
 import { printList, printObject, printText } from '../output.js';
-import { readSettings, type ServiceSnapshot } from '../service-settings.js';
+import { readServiceSnapshot, readSettings, type ServiceSnapshot } from '../service-settings.js';
 
 export function addWhy(program: Command): void {
   program
-    .child('why', 'explain why an instance is registered or not, and how it left')
+    .child('why', 'explain whether an instance receives traffic, and how it left')
     .argument(
       '<service[/id]>',
-      'an instance, or a service to list its departed instances',
+      'an instance, or a service to list its instances without traffic',
       parseTarget,
     )
     .output()
@@ -110,8 +110,8 @@ export function addWhy(program: Command): void {
         : explainInstance(client, target, output),
     )
     .examples([
-      ['web', 'which instances left, when and how'],
-      ['web/host1-8080', 'when and why it left, and what to do'],
+      ['web', 'which instances get no traffic or left, and why'],
+      ['web/host1-8080', 'why it gets no traffic, and what to do'],
       ['web/host1-8080 -o json', 'with every recorded departure'],
       ["web/a -o json | jq -r '.departures[-1].reason'", 'for scripts'],
     ]);
@@ -147,16 +147,33 @@ async function explainService(client: Client, service: string, output: Output): 
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
   const versions = parseVersionPolicy(await readSettings(client, service));
   const lines = [
+    ...describeServiceTraffic(service, await client.admin.explain(service)),
     ...describeDeparted(serviceState, wallMs()),
     ...regionLines,
     ...agentLines,
     ...explainServiceHealth(instances),
-    ...explainServiceVersions(instances, versions),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
     ...explainXdsExclusions(service, instances, versions),
   ];
   for (const line of lines) printText(line);
+}
+
+/** Counts the instances that receive traffic, and explains the others once for each cause. */
+function describeServiceTraffic(service: string, all: readonly InstanceTraffic[]): string[] {
+  const excluded = all.filter(({ receivesTraffic }) => !receivesTraffic);
+  const groups = [...groupBy(excluded, ({ explanation }) => explanation).values()];
+  const served = all.length - excluded.length;
+  const omitted = groups.slice(LISTED_MAX).flatMap((group) => group.map(({ id }) => id));
+  return [
+    `${served} of ${count(all.length, 'instance')} of ${service} ${served === 1 ? 'receives' : 'receive'} traffic.`,
+    ...groups.slice(0, LISTED_MAX).flatMap(([first, ...others]) => {
+      const [verdict, advice] = toTrafficSentences(`${service}/${first!.id}`, first!);
+      const ids = listNames(others.map(({ id }) => id));
+      return [`${verdict}${ids && ` The same applies to ${ids}.`}`, `  ${advice}`];
+    }),
+    ...(omitted.length === 0 ? [] : [`Other causes apply to ${listNames(omitted)}.`]),
+  ];
 }
 
 async function explainInstance(client: Client, name: InstanceName, output: Output): Promise<void> {
@@ -177,10 +194,13 @@ async function createUnknownInstanceError(client: Client, details: InstanceDetai
 }
 
 function toWhyJson(details: InstanceDetails, now: number): object {
-  const { service, id, current, override, departures, bulkChange, record } = details;
+  const { service, id, traffic, current, override, departures, bulkChange, record } = details;
   return {
     service,
     id,
+    receivesTraffic: traffic?.receivesTraffic ?? false,
+    reasons: traffic?.reasons ?? ['not_registered'],
+    remedies: traffic?.remedies ?? [],
     registered: current !== undefined,
     instance: current === undefined ? null : toInstanceJson(current.instance),
     joinedTime: current === undefined ? null : toIsoTime(current.joinedTime),
@@ -228,16 +248,14 @@ function describeRestored({ instance, session, restored }: CurrentInstance, now:
 
 export function describeWhy(details: InstanceDetails, now: number): string[] {
   const lastDeparture = details.departures.at(-1);
-  const { current, override, bulkChange, record } = details;
+  const { traffic, current, override, bulkChange, record } = details;
   return [
+    ...(traffic === undefined ? [] : toTrafficSentences(describeInstanceName(details), traffic)),
     describePresence(details, now),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current === undefined ? [] : explainPrimary(current.instance)),
-    ...(current === undefined
-      ? []
-      : explainVersion(current.instance, current.serviceInstances ?? [], current.versions)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
-    ...(current === undefined ? [] : describeUnreachable(current)),
+    ...(current === undefined ? [] : describeAddressError(current.instance)),
     ...explainXdsExclusion(current?.serviceInstances ?? [], current?.versions, details.id),
     ...describeEndpointSharers(current?.endpointSharers),
     ...(current === undefined ? [] : describeRestored(current, now)),
@@ -257,16 +275,17 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
   ];
 }
 
-function describeSuspicion({ suspect }: InstanceDetails, now: number): string[] {
-  return suspect === undefined ? [] : describeSuspect(suspect.suspectRecord, suspect.service, now);
+function describeSuspicion({ suspect, traffic }: InstanceDetails, now: number): string[] {
+  if (suspect === undefined || traffic === undefined) return [];
+  return describeSuspect(suspect.suspectRecord, suspect.service, traffic.receivesTraffic, now);
 }
 
-function describePresence(
-  { service, id, current, override, drainedHost }: InstanceDetails,
-  now: number,
-): string {
+function describePresence({ service, id, current, traffic }: InstanceDetails, now: number): string {
   const name = describeInstanceName({ service, id });
-  if (current === undefined) return `${name} is not registered.`;
+  if (current === undefined)
+    return traffic
+      ? 'It is not registered.'
+      : `${name} receives no traffic, because it is not registered.`;
   const { instance, changedTime, session } = current;
   const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
   const since = getFailingSince(instance);
@@ -277,13 +296,7 @@ function describePresence(
       : `, failing for ${describeAge(since, now)} (since ${describeTime(since, now)})`;
   const host = getHostName(instance);
   const location = formatAddress(instance) + (host === instance.address ? '' : ` on host ${host}`);
-  const isDrainedByOperator = override?.action === 'drain' || drainedHost !== undefined;
-  const hasHealth = instance.checks !== undefined || instance.maintenance !== undefined;
-  const ownStateLabel = hasHealth ? 'without the drain it would be' : 'its self-reported state is';
-  const state = isDrainedByOperator
-    ? `DRAINING (set by an operator) at ${location}; ${ownStateLabel} ${instance.state}`
-    : `${getDisplayState(instance)} at ${location}`;
-  return `${name} is registered: ${state}${sinceText}, revision ${instance.revision}; ${owner}.`;
+  return `It is registered: ${getDisplayState(instance)} at ${location}${sinceText}, revision ${instance.revision}; ${owner}.`;
 }
 
 function describeStarting({ connectError, registrar }: StartingDetails): string {
@@ -299,14 +312,9 @@ function describeStarting({ connectError, registrar }: StartingDetails): string 
  * Explains an instance with an invalid address or port. The SDK and the members reject these, but
  * direct writes to the tree are not validated.
  */
-function describeUnreachable({ instance }: CurrentInstance): string[] {
-  if (isHealthy(instance) && !hasPort(instance))
-    return ['It has no port, so it receives no calls.'];
-  const isPortValid =
-    hasPort(instance) || describeHealthFailures(instance).length > 0 || instance.overridden;
-  const error = isPortValid ? validateInstanceUrl(instance) : 'port 0 is not a valid port';
-  if (error === undefined) return [];
-  return [`It is DOWN because callers cannot reach the address in its node: ${error}.`];
+function describeAddressError(instance: Instance): string[] {
+  const error = validateInstanceUrl(instance);
+  return error === undefined ? [] : [`Callers cannot reach the address in its node: ${error}.`];
 }
 
 function describeOverride(override: OverrideView, now: number): string {
@@ -500,6 +508,8 @@ function describeOmitted(departed: readonly DepartureView[], now: number): strin
 const PROBE_TIMEOUT_MS = 1_000;
 
 export interface InstanceDetails extends InstanceName {
+  /** Undefined if the instance is neither registered nor a suspect. */
+  readonly traffic?: InstanceTraffic | undefined;
   /** The current registration, or undefined if the instance is not registered. */
   readonly current: CurrentInstance | undefined;
   readonly override: OverrideView | undefined;
@@ -595,22 +605,22 @@ export async function fetchInstanceDetails(
   name: InstanceName,
 ): Promise<InstanceDetails> {
   const { service, id } = name;
-  const [{ node, instances }, overrides, serviceDepartures, suspect] = await Promise.all([
-    readInstanceNode(client, name),
+  const [node, snapshot, [traffic], overrides, serviceDepartures] = await Promise.all([
+    client.get(instancePath(service, id)),
+    readServiceSnapshot(client, service, readSettings),
+    client.admin.explain(service, { id }),
     client.admin.overrides({ service }),
     client.admin.departures(service),
-    readSuspect(client, name),
   ]);
-  const instance = node === undefined ? undefined : decodeInstance(node);
-  // The instance left between the concurrent reads, so the results are inconsistent. Read again.
-  if (
-    serviceDepartures.some(
-      (departure) => departure.id === id && departure.incarnation === instance?.incarnation,
-    )
-  )
+  const instance = node && snapshot.instances.find((it) => it.id === id);
+  const suspectRecord = snapshot.suspects.find((it) => it.instance.id === id);
+  const suspect = suspectRecord && { suspectRecord, service: snapshot };
+  const isEnd = (it: DepartureView) => it.id === id && it.incarnation === instance?.incarnation;
+  // The instance left or joined between the concurrent reads, so they are inconsistent. Read again.
+  if (instance && (traffic === undefined || serviceDepartures.some(isEnd)))
     return fetchInstanceDetails(client, name);
   const currentInstance =
-    node && instance && (await fetchCurrentInstance(client, { node, instance, instances }));
+    node && instance && (await fetchCurrentInstance(client, node, instance, snapshot));
   const knownInstance = instance ?? suspect?.suspectRecord.instance;
   const departures = serviceDepartures.filter((departure) => departure.id === id);
   const lastDeparture = departures.at(-1);
@@ -622,6 +632,7 @@ export async function fetchInstanceDetails(
   return {
     service,
     id,
+    traffic,
     current: currentInstance,
     suspect,
     override: overrides.find((override) => override.id === id),
@@ -650,17 +661,15 @@ export async function fetchInstanceDetails(
 
 async function fetchCurrentInstance(
   client: Client,
-  {
-    node,
-    instance,
-    instances,
-  }: { node: TreeNode; instance: Instance; instances: readonly Instance[] },
+  node: TreeNode,
+  instance: Instance,
+  { instances, settings }: ServiceSnapshot,
 ): Promise<CurrentInstance> {
   const { createTime, modifyTime, owner } = node.stat;
   return {
     instance,
     serviceInstances: instances,
-    versions: parseVersionPolicy(await readSettings(client, instance.service)),
+    versions: parseVersionPolicy(settings),
     endpointSharers: await fetchEndpointSharers(client, instance),
     joinedTime: createTime,
     changedTime: modifyTime,
@@ -673,45 +682,6 @@ async function fetchCurrentInstance(
   };
 }
 
-/** Reads an instance's node with its health, which only the service's instance list has. */
-async function readInstanceNode(
-  client: Client,
-  { service, id }: InstanceName,
-): Promise<{ readonly node?: TreeNode; readonly instances: readonly Instance[] }> {
-  const node = await client.get(instancePath(service, id));
-  if (node === undefined) return { instances: [] };
-  const { instances } = await client.instances(service, LOCAL_ONLY);
-  const {
-    checks = [],
-    maintenance = [],
-    annotations,
-    revision,
-  } = instances.find((row) => row.id === id) ?? {};
-  if (revision === undefined || (checks.length + maintenance.length === 0 && !annotations))
-    return { node, instances };
-  const extension = toClientExtension({
-    checks,
-    maintenance,
-    ...(annotations && { annotations }),
-    revision,
-  });
-  return { node: { ...node, extension }, instances };
-}
-
-async function readSuspect(
-  client: Client,
-  { service, id }: InstanceName,
-): Promise<SuspectDetails | undefined> {
-  const suspects = await client.admin.suspects(service);
-  const suspectRecord = suspects.find(({ instance }) => instance.id === id);
-  if (suspectRecord === undefined) return undefined;
-  const [settings, { instances }] = await Promise.all([
-    readSettings(client, service),
-    client.instances(service, LOCAL_ONLY),
-  ]);
-  return { suspectRecord, service: { service, settings, instances, suspects } };
-}
-
 async function fetchRestoredPlaceholder(
   client: Client,
   owner: number,
@@ -722,10 +692,10 @@ async function fetchRestoredPlaceholder(
 
 async function diagnoseStarting(
   client: Client,
-  { state, address, port }: Instance,
+  { reasons, address, port }: Instance,
   owner: number,
 ): Promise<StartingDetails | undefined> {
-  if (state !== 'STARTING') return undefined;
+  if (!reasons?.includes('reported_starting')) return undefined;
   const { findConnectError } = await import('../../health/probes/probe.js');
   const [connectError, session] = await Promise.all([
     findConnectError({ host: address, port }, PROBE_TIMEOUT_MS),

@@ -218,10 +218,10 @@ describe('rollcall why', () => {
       );
       // On a busy machine the first process may have re-registered by itself, which also counts as
       // a replacement.
-      const isTakenOver = explanation[0]!.includes(`127.0.0.1:${ports[IDS.length]}`);
+      const isTakenOver = explanation[1]!.includes(`127.0.0.1:${ports[IDS.length]}`);
       return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
     }, 'the takeover');
-    expect(redactExplanation(explanationLines.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
+    expect(redactExplanation(explanationLines.slice(0, 4).join('\n'))).toMatchInlineSnapshot(`
       "web/replaced is registered: UP at 127.0.0.1:<port>, last written <duration> ago (<time>), revision <revision>; session <session>.
       It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took over its id.
       It kept its position in the join order."
@@ -231,7 +231,7 @@ describe('rollcall why', () => {
   it('`rollcall why` reports that an instance registered again, and lists its earlier deregistrations in JSON', async () => {
     registrars.set('closed', register('closed', ports[0]!));
     const row = await waitForWhy('closed', ({ registered }) => registered);
-    expect(redactExplanation(row.explanation[2])).toMatchInlineSnapshot(
+    expect(redactExplanation(row.explanation.at(-1))).toMatchInlineSnapshot(
       `"It registered again <duration> later, at <time>."`,
     );
     expect(row.registered).toBe(true);

@@ -94,7 +94,7 @@ test('`drain --host` covers every kind of instance and waits, and `undrain` leav
   await expect.poll(() => sdk.instance.state, WAIT).toBe('DRAINING');
   expect(await listDrained()).toEqual(['db/a', 'web/a', 'web/late', 'web/sdk']);
   expect(await run('hosts')).toMatch(/one +DRAINING/);
-  expect(await run('why', 'web/sdk')).toMatch(/DRAINING.*on host one.*undrain --host one/s);
+  expect(await run('why', 'web/sdk')).toMatch(/undrain --host one.*DRAINING.*on host one/s);
   await expect(run('undrain', 'web/sdk')).rejects.toThrow(/host one is drained/);
   expect(await run('undrain', '--host', 'one')).toMatch(/db\/a stays drained.*corrupt disk/);
   expect(await listDrained()).toEqual(['db/a']);

@@ -92,9 +92,12 @@ test('the commands show idle instances, and when they receive traffic', async ()
     "
   `);
   expect(await rollcall('why web')).toMatchInlineSnapshot(`
-    "3 instances of web are registered; no instance has left recently.
-    1 instance is idle, because the split gives version=8 0 %: b.
-    1 instance is idle, because the service requires a rollout (approved: version=7): c.
+    "1 of 3 instances of web receives traffic.
+    web/b receives no traffic, because the split gives version=8 0 %.
+      To change that, run \`rollcall split web version=8 --weight 5\`.
+    web/c receives no traffic, because the service requires a rollout (approved: version=7).
+      To change that, run \`rollcall services set web --require-rollout version=9\` to approve its version instead.
+    3 instances of web are registered; no instance has left recently.
     "
   `);
   expect(
@@ -109,7 +112,7 @@ test('the commands show idle instances, and when they receive traffic', async ()
   `);
   await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
   expect(await rollcall('why web/b')).toContain('the intended version is not available');
-  expect(await rollcall('why web/c')).toContain('It receives no traffic.');
+  expect(await rollcall('why web/c')).toContain('web/c receives no traffic');
   expect(JSON.parse(await rollcall('instances web -o json'))).toMatchObject([
     { id: 'b', idle: false, receivesTraffic: true },
     { id: 'c', idle: true, receivesTraffic: false },

@@ -75,3 +75,24 @@ it('pages list instances and unserved suspects once each, sorted by ID', async (
   }
   expect(await explain('unknown')).toBeUndefined();
 });
+
+it('`rollcall why` says that weight 0 receives no traffic only beside a weighted instance', async () => {
+  for (const id of 'bc') await register(id, { weight: 0 });
+  expect(await rollcall('why web/b')).toMatch(
+    /^web\/b receives no traffic, because it has weight 0/,
+  );
+  expect(JSON.parse(await rollcall('why web/b -o json'))).toMatchObject({
+    receivesTraffic: false,
+    reasons: ['zero_weight'],
+  });
+  expect(await rollcall('why web')).toMatchInlineSnapshot(`
+    "1 of 3 instances of web receives traffic.
+    web/b receives no traffic, because it has weight 0 while other instances have a weight. The same applies to c.
+      To change that, register it with a weight above 0.
+    3 instances of web are registered; no instance has left recently.
+    "
+  `);
+  await rollcall('deregister web/a --reason x');
+  expect(await rollcall('why web/b')).toMatch(/^web\/b receives traffic\./);
+  expect(await rollcall('why web/a')).toMatch(/^web\/a receives no traffic, because it is not reg/);
+});

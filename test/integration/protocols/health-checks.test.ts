@@ -286,7 +286,9 @@ describe('operators', () => {
   test('`rollcall why` does not attribute the DOWN of a failing check to a drained instance itself', async () => {
     await registerFailing('drained');
     await fixture.client.admin.drain('drained', 'a', { force: true });
-    expect(await fixture.rollcall('why drained/a')).toContain('without the drain it would be DOWN');
+    expect(await fixture.rollcall('why drained/a')).toContain(
+      'because an operator has drained it, and a check fails.',
+    );
   });
 
   test('a check that changes 100 times is one event', async () => {

@@ -101,8 +101,9 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   ],
   [/^(\d) (?:of 3 )?members diagnosed(?:, without ([r\d, ]+))?: \d+ findings?$/, always],
   // Output of `rollcall why`.
-  [/^web\/here is registered: UP at 10\.0\.0\.7:80, last written .*; no session\.$/, isOperational],
-  [/^web\/gone is not registered\.$/, isOperational],
+  [/^web\/here receives traffic\.$/, isOperational],
+  [/^It is registered: UP at 10\.0\.0\.7:80, last written .*; no session\.$/, isOperational],
+  [/^web\/gone receives no traffic, because it is not registered\.$/, isOperational],
   [/^It left .*: .*(?:operator|hand|deregister|removed)/, isOperational],
   [
     /^(?:It was at 10\.0\.0\.8:80|For other events at that time|Hint: |The cluster records the last \d+ departures of web)/,

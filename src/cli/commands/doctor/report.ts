@@ -30,7 +30,7 @@ import { count, describeDuration, describeSize } from '../../../format/units.js'
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
 import type { ServicesStatus } from '../../cluster-status.js';
-import { listSharers } from '../../explain-host.js';
+import { listNames } from '../../explain-host.js';
 import { DESCRIPTORS_RESERVED } from '../../limits.js';
 import { describeInstanceName } from '../../option-parsers.js';
 import { printable } from '../../output.js';
@@ -202,7 +202,7 @@ function checkSharedEndpoints({ sharedEndpoints = [] }: ClusterDiagnostics): Fin
     check: 'services',
     level: 'warning',
     subject: formatAddress(instances[0]!),
-    message: `${listSharers(instances.map(describeInstanceName))} share this address and port, and a probe passes whichever process responds${i === SHARED_ENDPOINTS_MAX - 1 && others > 0 ? ` (and ${count(others, 'other endpoint')})` : ''}`,
+    message: `${listNames(instances.map(describeInstanceName))} share this address and port, and a probe passes whichever process responds${i === SHARED_ENDPOINTS_MAX - 1 && others > 0 ? ` (and ${count(others, 'other endpoint')})` : ''}`,
     hint: 'unless one process serves them all, remove those that have stopped with `rollcall deregister SERVICE/ID`',
   }));
 }

@@ -2,6 +2,7 @@
  * Checks that `rollcall why` gives a clear and accurate explanation for every way in which an
  * instance can leave.
  */
+
 import { describe, expect, it } from 'vitest';
 import {
   describeWhy,
@@ -11,6 +12,7 @@ import {
 import { findLostTokens } from '../../../../src/cli/explain-authentication.js';
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
 import { getDepartureHint } from '../../../../src/format/deregistration-reasons.js';
+import { describeTraffic } from '../../../../src/format/traffic-reasons.js';
 import { asRevision } from '../../../../src/model/id-types.js';
 import { instance } from '../../../support/builders/instance.js';
 import { departure, NOW, override } from './departures.js';
@@ -45,12 +47,12 @@ describe('an instance that is STARTING', () => {
   );
 });
 
-it('explains that an instance is DOWN because callers cannot reach its address', () => {
+it('explains why callers cannot reach the address of an instance', () => {
   const { instance: registeredInstance, ...rest } = registeredSince(NOW, 5000)!;
   const current = { ...rest, instance: { ...registeredInstance, address: 'fe80::1%eth0' } };
   const [, line] = describeWhy(makeWhyInput({ current }), NOW);
   expect(line).toMatchInlineSnapshot(
-    `"It is DOWN because callers cannot reach the address in its node: address "fe80::1%eth0": an IPv6 zone id is only valid locally; specify an address without one."`,
+    `"Callers cannot reach the address in its node: address "fe80::1%eth0": an IPv6 zone id is only valid locally; specify an address without one."`,
   );
 });
 
@@ -155,7 +157,7 @@ describe('an instance that left', () => {
     const current = registeredSince(NOW - 191_000, 5320);
     const lines = describeWhy(makeWhyInput({ departures: [departure()], current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
-      `"web/a is registered: UP at 127.0.0.1:41873, last written 3m11s ago (14:02:20), revision 5320; session 0x190."`,
+      `"It is registered: UP at 127.0.0.1:41873, last written 3m11s ago (14:02:20), revision 5320; session 0x190."`,
     );
     expect(lines.slice(1)).toMatchInlineSnapshot(`
       [
@@ -193,7 +195,7 @@ describe('an instance that left', () => {
     const lines = describeWhy(makeWhyInput({ departures: [lastDeparture], current }), NOW);
     expect(lines).toMatchInlineSnapshot(`
       [
-        "web/a is registered: UP at 127.0.0.1:41873, last written 8m20s ago (13:57:11), revision 4000; session 0x190.",
+        "It is registered: UP at 127.0.0.1:41873, last written 8m20s ago (13:57:11), revision 4000; session 0x190.",
         "It was replaced 3m20s ago (14:02:11), revision 5312: another registration (at 10.0.0.6:8080) took over its id.",
         "It kept its position in the join order.",
         "Hint: two processes use the id a: if both should run, give each its own with --id.",
@@ -208,7 +210,7 @@ describe('an instance that left', () => {
     const lines = describeWhy(makeWhyInput({ departures }), NOW);
     expect(lines).toMatchInlineSnapshot(`
       [
-        "web/a is not registered.",
+        "web/a receives no traffic, because it is not registered.",
         "It left 1m40s ago (14:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
         "Hint: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
@@ -224,7 +226,7 @@ describe('an instance that left', () => {
       describeWhy(makeWhyInput({ departures: nonFlappingDepartures }), NOW),
     ).toMatchInlineSnapshot(`
       [
-        "web/a is not registered.",
+        "web/a receives no traffic, because it is not registered.",
         "It was replaced 3m20s ago (14:02:11), revision 5312: another registration took over its id.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
         "Hint: two processes use the id a: if both should run, give each its own with --id.",
@@ -236,7 +238,7 @@ describe('an instance that left', () => {
     }));
     expect(describeWhy(makeWhyInput({ departures: oldDepartures }), NOW)).toMatchInlineSnapshot(`
       [
-        "web/a is not registered.",
+        "web/a receives no traffic, because it is not registered.",
         "It left 1h1m ago (13:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
         "Hint: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
@@ -301,13 +303,19 @@ describe('operator overrides', () => {
     );
   });
 
-  it('`rollcall why` shows an instance that an operator drained as DRAINING, along with its self-reported state', () => {
+  it('`rollcall why` shows an instance that an operator drained without traffic, along with its self-reported state', () => {
     const current = registeredSince(NOW - 191_000, 5320);
-    const lines = describeWhy(makeWhyInput({ override: override({ until: 0 }), current }), NOW);
-    expect(lines[0]).toMatchInlineSnapshot(
-      `"web/a is registered: DRAINING (set by an operator) at 127.0.0.1:41873; its self-reported state is UP, last written 3m11s ago (14:02:20), revision 5320; session 0x190."`,
+    const reasons = ['drained', 'reported_down'] as const;
+    const traffic = describeTraffic(current!.instance, { receivesTraffic: false, reasons });
+    const lines = describeWhy(
+      makeWhyInput({ override: override({ until: 0 }), current, traffic }),
+      NOW,
     );
-    expect(lines[1]).toContain('`rollcall undrain`');
+    expect(lines[0]).toMatchInlineSnapshot(
+      `"web/a receives no traffic, because an operator has drained it, and it reports DOWN."`,
+    );
+    expect(lines[1]).toContain('`rollcall undrain web/a`');
+    expect(lines[3]).toContain('`rollcall undrain`');
   });
 });
 
@@ -341,7 +349,7 @@ describe('an instance that was lost together with many others, and has no indivi
     const lines = describeWhy(makeWhyInput({ bulkChange }), NOW);
     expect(lines.slice(0, 3)).toMatchInlineSnapshot(`
       [
-        "web/a is not registered.",
+        "web/a receives no traffic, because it is not registered.",
         "It was lost 3m20s ago (14:02:11), with 199 others within 3s: zone b; disconnected; web.",
         "For other events at that time, run \`rollcall events --since 5m\`.",
       ]
