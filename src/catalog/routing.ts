@@ -302,6 +302,15 @@ export function receivesTraffic({ state, weight }: Pick<Instance, 'state' | 'wei
   return state === 'UP' && weight > 0;
 }
 
+/** Explains an instance from `effectiveInstances`, which omits idle versions and standby regions. */
+export function explainEffective(instance: Routable): TrafficExplanation {
+  const { reasons = [] } = instance;
+  if (receivesTraffic(instance) || !isRoutable(instance))
+    return { receivesTraffic: receivesTraffic(instance), reasons };
+  const cause = hasReason(instance, 'restored') ? 'restored_not_needed' : 'zero_weight';
+  return { receivesTraffic: false, reasons: [cause, ...reasons] };
+}
+
 /** Like `effectiveInstances`, but only the instances that receive traffic. */
 export function effectiveEndpoints<T extends Routable>(
   instances: readonly T[],

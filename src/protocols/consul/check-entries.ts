@@ -2,21 +2,17 @@
  * Converts the health of instances to Consul's checks. Checks are the only signal that tells a
  * Consul client whether an instance may be called, so they also carry the result of routing.
  */
-import { receivesTraffic } from '../../catalog/routing.js';
+
+import { explainEffective, receivesTraffic } from '../../catalog/routing.js';
+import { describeTraffic } from '../../format/traffic-reasons.js';
 import {
   type CheckStatus,
   type HealthCheck,
   type Maintenance,
   worstStatus,
 } from '../../model/health-check.js';
-import {
-  type HostCheck,
-  hasCriticalHostCheck,
-  isHostEntry,
-  listHostChecks,
-} from '../../model/host-checks.js';
-import { hasPort, type Instance, isHealthy } from '../../model/instance.js';
-import { hasReason } from '../../model/instance-status.js';
+import { type HostCheck, isHostEntry, listHostChecks } from '../../model/host-checks.js';
+import { type Instance, isHealthy } from '../../model/instance.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
 import {
   type ListedInstance,
@@ -220,15 +216,7 @@ function toSyntheticCheck(instance: Instance): ConsulCheck {
 
 /** Returns why the instance receives no traffic or is a suspect, or else an empty string. */
 function explainRouting(instance: Instance): string {
-  const { state, override, suspect, annotations } = instance;
-  if (state === 'DOWN' && hasCriticalHostCheck(instance))
-    return 'DOWN: a check of its node is critical';
-  if (state !== 'UP') return override?.reason ? `${state}: ${override.reason}` : state;
-  if (hasReason(instance, 'restored'))
-    return 'suspect: restored from a backup, and has not registered since';
-  if (!receivesTraffic(instance) && !hasPort(instance))
-    return 'no traffic: no port while other instances have one';
-  if (!receivesTraffic(instance)) return 'no traffic: weight 0 while other instances have a weight';
-  if (annotations?.failOpen) return 'suspect: fails its checks, and its service fails open';
-  return suspect ? 'suspect: timed out, and is served as a last resort' : '';
+  if (receivesTraffic(instance) && !instance.suspect) return '';
+  const { explanation } = describeTraffic(instance, explainEffective(instance));
+  return instance.override?.reason ? `${explanation} ("${instance.override.reason}")` : explanation;
 }

@@ -78,6 +78,10 @@ test('a drained service shows no passing check', async () => {
   const { id } = (await consul.client.instances('drained')).instances[0]!;
   await consul.client.admin.drain('drained', id, { reason: 'move', force: true });
   expect((await get('health/checks/drained')).body).toMatchObject([
-    { CheckID: 'drained-ttl', Status: 'critical', Output: 'DRAINING: move' },
+    {
+      CheckID: 'drained-ttl',
+      Status: 'critical',
+      Output: 'receives no traffic, because an operator has drained it ("move")',
+    },
   ]);
 });

@@ -134,7 +134,11 @@ describe('a listed suspect', () => {
       {
         Checks: [
           { CheckID: 'serfHealth' },
-          { Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') },
+          {
+            Status: 'passing',
+            Notes: 'suspect',
+            Output: mentioning('although its session timed out'),
+          },
         ],
       },
     ]);

@@ -99,7 +99,11 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'protocols/consul-common': { imports: 'model', packages: 'valibot' },
   'protocols/grpc': { ...ADAPTER, packages: `${GRPC} grpc-health-check` },
   'protocols/http': { ...ADAPTER, imports: `${ADAPTER.imports} format`, packages: WEB },
-  'protocols/consul': { ...ADAPTER, packages: 'valibot node:' },
+  'protocols/consul': {
+    ...ADAPTER,
+    imports: `${ADAPTER.imports} format`,
+    packages: 'valibot node:',
+  },
   'protocols/eureka': { ...ADAPTER, packages: 'saxes valibot node:' },
   'protocols/zookeeper/jute': { imports: 'model codec' },
   'protocols/dns/wire': { imports: 'model' },
@@ -301,8 +305,6 @@ const MAY_COMPARE_UP = [
   'integrations/servers/served-app.ts',
   'cli/commands/mirror/kubernetes-source.ts',
   'cli/instance-event-format.ts',
-  'cli/explain-suspect-instances.ts',
-  'protocols/consul/check-entries.ts',
   'protocols/eureka/status.ts',
 ];
 

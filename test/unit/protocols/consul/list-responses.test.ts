@@ -99,7 +99,9 @@ test.each<[string, Partial<Instance>, string[], string]>([
 
 test('the synthetic check of an instance of another protocol names the failing check', async () => {
   const [check] = await listChecks(toService([instance({ checks: FAILING, state: 'DOWN' })]));
-  expect(check!.Output).toBe('DOWN; check c1 is critical: o1');
+  expect(check!.Output).toBe(
+    'receives no traffic, because it reports DOWN; check c1 is critical: o1',
+  );
 });
 
 test('maintenance adds critical checks, and that of a node is listed once and not by service', async () => {
