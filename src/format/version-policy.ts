@@ -38,19 +38,6 @@ export function describeInactiveCause(
     : `the split gives ${formatVersionTag(split!)} ${split!.weight} %`;
 }
 
-/** Returns sentences that say why an instance of an inactive version is idle, or why it is not. */
-export function describeInactive(
-  instance: Instance,
-  policy: VersionPolicy | undefined,
-  isIdle: boolean,
-): string | undefined {
-  const cause = describeInactiveCause(instance, policy);
-  if (cause === undefined) return undefined;
-  return isIdle
-    ? `It is idle: ${cause}. It receives no traffic.`
-    : `Its version is in use although ${cause}, because the intended version is not available.`;
-}
-
 /** Returns the command that approves a version, which is given as TAG=VALUE. */
 export function formatApproval(service: string, version: string): string {
   return `rollcall services set ${shellQuote(service)} --require-rollout ${shellQuote(version)}`;

@@ -240,8 +240,8 @@ export interface InstanceRow
   };
   /** The cluster's decision about the instance's claim to the primary role, if it has one. */
   readonly primary?: PrimaryStatus;
-  /** Why the version policy holds the instance back, if it is not active. */
-  readonly inactive?: string;
+  /** Sentences that say whether it receives traffic, and what changes that. */
+  readonly traffic: readonly string[];
   /** A short description of the most severe failing check or of maintenance mode, if any. */
   readonly health?: string;
   /** Maintenance mode and all failing checks, each with the start of its output. */

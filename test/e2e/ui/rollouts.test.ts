@@ -112,9 +112,7 @@ test('a failing canary is listed, compared with the old version, paused, resumed
     split: { weight: 0 },
   });
   expect(await panel.getByRole('button').allTextContents()).toEqual(['Set weight']);
-  await page
-    .getByText('It is idle: the split gives version=8 0 %. It receives no traffic.')
-    .waitFor();
+  await page.getByText('It receives no traffic, because the split gives version=8 0 %.').waitFor();
   await expectAccessible(page);
   expect(browserErrors).toEqual([]);
 });
@@ -170,7 +168,7 @@ test('the first weight above 0 makes the versions in use the old ones', async ()
   await processes.run('split', 'blog', 'version=8', '--weight', '0');
   for (const version of ['7', '8']) await register('blog', version, version);
   const { page } = await open('services/blog');
-  await page.getByText('It is idle').waitFor();
+  await page.getByText(/It receives no traffic, because.* the split gives/).waitFor();
   await page.getByLabel('Weight of the new version').fill('100');
   await confirm(page, 'Set weight');
   expect(parseSplit(await readSettings(client, 'blog'))?.oldValues).toEqual(['6', '7']);

@@ -1,8 +1,6 @@
 /** Builds the web UI's view of one service: its instances, recent departures and callers. */
 
 import { validateServiceName } from '../../../api/catalog-operations.js';
-import { route } from '../../../catalog/routing.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import { getExpectedCount } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
 import { getDisplayState } from '../../../format/addresses-and-ids.js';
@@ -11,7 +9,7 @@ import {
   shorten,
   summarizeHealth,
 } from '../../../format/instance-health.js';
-import { describeInactive } from '../../../format/version-policy.js';
+import { toTrafficSentences } from '../../../format/traffic-reasons.js';
 import { RollcallError } from '../../../model/errors.js';
 import { getHostName } from '../../../model/hosts.js';
 import type { Instance } from '../../../model/instance.js';
@@ -54,17 +52,13 @@ export async function buildServiceView(
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields } = service.settings;
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
-  const versions = parseVersionPolicy(service.settings);
-  const { isIdle } = route(serviceState.instances, versions);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
   const emptySince = service.exists ? 0 : departures[0]!.time;
   const since = failingSince.get(name) ?? (service.counts.since || emptySince);
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
-    instances: await toInstanceRows(source, page, calls, (instance) =>
-      describeInactive(instance, versions, isIdle(instance)),
-    ),
+    instances: await toInstanceRows(source, name, page, calls),
     matching: matchingInstances.length,
     callsUnreachableMembers: allCalls.unreachableMembers,
     departures,
@@ -107,20 +101,22 @@ function matchesQuery(
 
 async function toInstanceRows(
   source: ViewDataSource,
+  service: string,
   instances: readonly Instance[],
   { byName }: RecentCallStats,
-  describeVersion: (instance: Instance) => string | undefined,
 ): Promise<InstanceRow[]> {
-  const queries = instances.map(({ service, id }) => {
-    return { type: 'stat', path: instancePath(service, id) } as const;
-  });
-  const { results } = await source.read({ type: 'batch', queries }, 'batch');
+  const ids = instances.map(({ id }) => id);
+  const queries = ids.map((id) => ({ type: 'stat', path: instancePath(service, id) }) as const);
+  const [{ results }, traffic] = await Promise.all([
+    source.read({ type: 'batch', queries }, 'batch'),
+    source.read({ type: 'traffic', service, ids, after: '', limit: 0 }, 'traffic'),
+  ]);
+  const sentences = new Map(traffic.instances.map((it) => [it.id, toTrafficSentences('It', it)]));
   return instances.map((instance, i) => {
     const result = results[i];
     const stat = result?.type === 'stat' ? result.stat : undefined;
     const { id, state, address, port, url, zone, weight, tags, override } = instance;
     const calls = byName.get(id);
-    const inactive = describeVersion(instance);
     return {
       id,
       state,
@@ -137,7 +133,7 @@ async function toInstanceRows(
       host: getHostName(instance),
       ...(override && { override: toOverrideRow(override) }),
       ...(instance.annotations?.primary && { primary: instance.annotations.primary }),
-      ...(inactive && { inactive }),
+      traffic: sentences.get(id) ?? [],
       ...toHealthFields(instance),
       ...(calls && { calls }),
     };

@@ -328,6 +328,12 @@ function InstanceDetails({
   };
   return (
     <div class="details">
+      <p class="traffic">
+        {row.traffic
+          .join(' ')
+          .split('`')
+          .map((text, i) => (i % 2 === 0 ? text : <code key={text}>{text}</code>))}
+      </p>
       <dl class="properties">
         <DetailItem name="Address" text={`${address}:${port}`} canCopy />
         <DetailItem name="URL" text={url} canCopy />
@@ -398,15 +404,13 @@ function DetailItem({ name, text, canCopy = false }: DetailItemProps) {
   );
 }
 
-function StatusNotes({ row: { primary, inactive, health } }: { readonly row: InstanceRow }) {
+function StatusNotes({ row: { primary, traffic, health } }: { readonly row: InstanceRow }) {
   return (
     <>
+      <p class="health-note">
+        <bdi>{traffic[0]}</bdi>
+      </p>
       {primary && <p class="health-note">It {describePrimaryStatus(primary)}.</p>}
-      {inactive && (
-        <p class="health-note">
-          <bdi>{inactive}</bdi>
-        </p>
-      )}
       {health && (
         <p class="health-note">
           <bdi>{health}</bdi>

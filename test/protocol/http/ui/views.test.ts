@@ -113,7 +113,7 @@ test('an old rollout leaves no label and no panel once its split has expired', a
   await send('PUT', 'services/settled/settings', withoutSplit(settings));
   expect(await fetchView('service', 'name=undone')).toMatchObject({
     split: { isInForce: true, notice: mentioning('only servers with version=8') },
-    instances: [{ inactive: mentioning('in use', 'not available') }],
+    instances: [{ traffic: [mentioning('receives traffic, although', 'not available')] }],
   });
   expect((await fetchView('services', 'find=undone')).rows[0]!.split).toBe(
     'split: version=8 at 0 %',
