@@ -2,6 +2,7 @@
  * The search page. It also finds departed instances, so that a user looking for a missing server
  * sees when it left and why.
  */
+import { formatHostPort } from '../../lib/net/address.js';
 import type { SearchView } from '../../model/ui-views.js';
 import { Command, formatCommand } from '../components/cli-command.js';
 import { EventList } from '../components/event-list.js';
@@ -93,7 +94,8 @@ function DepartedInstances({ view }: { readonly view: SearchView }) {
             <Icon name="gone" />
             <div>
               <h3>
-                <bdi>{`${service}/${id}`}</bdi> <span class="faint">{`${address}:${port}`}</span>
+                <bdi>{`${service}/${id}`}</bdi>{' '}
+                <span class="faint">{formatHostPort(address, port)}</span>
               </h3>
               <p>{text}</p>
               <p class="faint">

@@ -10,6 +10,7 @@ import {
   summarizeHealth,
 } from '../../../format/instance-health.js';
 import { toTrafficSentences } from '../../../format/traffic-reasons.js';
+import { formatHostPort } from '../../../lib/net/address.js';
 import { RollcallError } from '../../../model/errors.js';
 import { getHostName } from '../../../model/hosts.js';
 import type { Instance } from '../../../model/instance.js';
@@ -87,7 +88,7 @@ function matchesQuery(
   const { id, address, port, tags } = instance;
   const [name = '', ...value] = tag.split('=');
   const tagTexts = Object.entries(tags).map((entry) => entry.join('='));
-  const matchesSearch = [id, `${address}:${port}`, ...tagTexts]
+  const matchesSearch = [id, formatHostPort(address, port), ...tagTexts]
     .join(' ')
     .toLowerCase()
     .includes(find.toLowerCase());

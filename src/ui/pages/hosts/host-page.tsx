@@ -1,9 +1,11 @@
 /** The page of one host: its agent, its instances and their checks. */
+
 import {
   describeAgentProblems,
   describeDrainScope,
   describeSharedName,
 } from '../../../format/hosts.js';
+import { formatHostPort } from '../../../lib/net/address.js';
 import type { HostInstanceRow, HostRow } from '../../../model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
@@ -111,7 +113,7 @@ function HostInstance({ row }: { readonly row: HostInstanceRow }) {
         </p>
         <div class="narrow-only">{checks.length > 0 && <Checks checks={checks} />}</div>
       </th>
-      <td class="wide code">{`${address}:${port}`}</td>
+      <td class="wide code">{formatHostPort(address, port)}</td>
       <td class="wide">
         {checks.length > 0 ? <Checks checks={checks} /> : <span class="faint">none</span>}
       </td>

@@ -4,6 +4,7 @@ import { signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { describePrimaryStatus } from '../../../format/primary-status.js';
 import { describeLatency } from '../../../format/units.js';
+import { formatHostPort } from '../../../lib/net/address.js';
 import type {
   DepartedInstanceRow,
   InstanceRow,
@@ -194,7 +195,7 @@ function DepartedRow({
       <th scope="row">
         <bdi>{id}</bdi>
       </th>
-      <td class="wide code">{`${address}:${port}`}</td>
+      <td class="wide code">{formatHostPort(address, port)}</td>
       <td colSpan={hasCalls ? 6 : 3} class="wide">
         {reason} <Moment at={time} />
       </td>
@@ -237,7 +238,7 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
           {row.override && <OverrideNote override={row.override} />}
           {!isRemoved && <StatusNotes row={row} />}
         </th>
-        <td class="wide code">{`${address}:${port}`}</td>
+        <td class="wide code">{formatHostPort(address, port)}</td>
         <td class="wide">{zone}</td>
         <td class="wide">
           <Tags tags={tags} />
@@ -335,7 +336,7 @@ function InstanceDetails({
           .map((text, i) => (i % 2 === 0 ? text : <code key={text}>{text}</code>))}
       </p>
       <dl class="properties">
-        <DetailItem name="Address" text={`${address}:${port}`} canCopy />
+        <DetailItem name="Address" text={formatHostPort(address, port)} canCopy />
         <DetailItem name="URL" text={url} canCopy />
         <div>
           <dt>Host</dt>

@@ -1,4 +1,5 @@
 /** The page of one service: its instances, recent departures, callers and settings. */
+import { formatHostPort } from '../../../lib/net/address.js';
 import type { DepartedInstanceRow, InstanceRow, ServicePageView } from '../../../model/ui-views.js';
 import { confirmDrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
@@ -218,7 +219,7 @@ function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[
       <div>
         {rows.map(({ id, address, port }) => (
           <h3 key={id}>
-            <bdi>{id}</bdi> <span class="faint">{`${address}:${port}`}</span>
+            <bdi>{id}</bdi> <span class="faint">{formatHostPort(address, port)}</span>
           </h3>
         ))}
         <p>
