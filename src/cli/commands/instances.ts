@@ -140,7 +140,9 @@ export async function listInstances(
   const policy = instances.some((instance) => instance.region)
     ? undefined
     : parseVersionPolicy(settings);
-  const listing = policy === undefined ? LISTING : withUsersColumn(policy, instances);
+  // These keep the annotation of a failover, during which they receive no traffic.
+  const local = listed.filter((instance) => instance.region === undefined);
+  const listing = policy === undefined ? LISTING : withUsersColumn(policy, local);
   await printRows(
     instances,
     output,

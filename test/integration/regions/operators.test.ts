@@ -86,3 +86,19 @@ test('`tree remove` removes nothing from a subtree with copies, and its dry run 
   expect(await east.run('tree remove -r /services')).toMatch(/error: .*@west:w1/);
   expect(await east.list('local', 'db')).toEqual(['e1']);
 });
+
+test('`rollcall why` names the commands that move the traffic to a standby region and back', async () => {
+  const { east } = await startPair();
+  for (const name of ['web/@west:w1', 'web/e1']) {
+    const { reasons, remedies } = JSON.parse(await east.run(`why ${name} -o json`));
+    expect(reasons).toEqual(['standby_region']);
+    await east.run(/`rollcall (.*)`/.exec(remedies[0])![1]!.replace(" ''", '='));
+    expect(await east.run(`why ${name}`)).toContain(`${name} receives traffic.`);
+  }
+});
+
+test('`rollcall instances` gives the local instances no traffic during a failover', async () => {
+  const { east } = await startPair();
+  await east.run('services set web --regions west,east --require-rollout version=');
+  expect(await east.run('instances web -o json')).toMatch(/"receivesTraffic": ?false/);
+});
