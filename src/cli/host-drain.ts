@@ -2,6 +2,7 @@
  * `rollcall drain --host` and `undrain --host`. Each is one write, and what they print about its
  * effect is read from the cluster afterwards.
  */
+
 import { isCurrentPrimary } from '../catalog/roles.js';
 import type { Client, DrainPreview, Host, Instance } from '../client/index.js';
 import {
@@ -14,6 +15,7 @@ import { describeDuration, describeUntil } from '../format/units.js';
 import { sleep } from '../lib/time/timeout.js';
 import { isRollcallError } from '../model/errors.js';
 import { namesOtherHost, toHostKey } from '../model/hosts.js';
+import { hasReason } from '../model/instance-status.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import type { Flags } from './command-helpers.js';
 import { Failure } from './errors.js';
@@ -83,7 +85,7 @@ async function previewHostDrain(
   }
 }
 
-const isHostDrained = ({ annotations }: Instance) => annotations?.drainedHost !== undefined;
+const isHostDrained = (instance: Instance) => hasReason(instance, 'host_drained');
 
 /** Waits until callers know of the drain. Throws if the host receives traffic again by then. */
 async function waitForCallers(client: Client, name: string, waitMs: number): Promise<void> {
