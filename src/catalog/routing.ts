@@ -106,8 +106,10 @@ export function route<T extends Routable>(
 /** Why an instance receives no traffic although its status would allow it. */
 export type RouteReason = 'standby_region' | 'restored_not_needed' | 'idle_version' | 'zero_weight';
 
+/** A reason of the instance's own status, or one that depends on the other instances. */
 export type TrafficReason = StatusReason | RouteReason;
 
+/** Whether callers without a filter select an instance. */
 export interface TrafficExplanation {
   readonly receivesTraffic: boolean;
   /**
@@ -117,6 +119,7 @@ export interface TrafficExplanation {
   readonly reasons: readonly TrafficReason[];
 }
 
+/** A `TrafficExplanation` with its text. */
 export interface InstanceTraffic extends TrafficExplanation {
   readonly id: string;
   /** "receives traffic", "receives traffic, although …" or "receives no traffic, because …". */

@@ -86,6 +86,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'node:',
   },
   server: {
+    types: 'catalog',
     imports: `${SUBSYSTEM} lib storage gen rpc security transport api`,
     packages: 'prom-client node:',
   },

@@ -329,12 +329,7 @@ function InstanceDetails({
   };
   return (
     <div class="details">
-      <p class="traffic">
-        {row.traffic
-          .join(' ')
-          .split('`')
-          .map((text, i) => (i % 2 === 0 ? text : <code key={text}>{text}</code>))}
-      </p>
+      <p class="traffic">{renderCommands(row.traffic.join(' '))}</p>
       <dl class="properties">
         <DetailItem name="Address" text={formatHostPort(address, port)} canCopy />
         <DetailItem name="URL" text={url} canCopy />
@@ -382,6 +377,11 @@ function InstanceDetails({
       )}
     </div>
   );
+}
+
+/** Renders the parts of a text that are in backticks as code. */
+function renderCommands(text: string) {
+  return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
 }
 
 interface DetailItemProps {
