@@ -133,7 +133,7 @@ describe('rollcall why', () => {
     const explanationLines = await explainDeparture('closed');
     expect(explanationLines[2]).toContain(`127.0.0.1:${ports[0]}`);
     expect(redactExplanation(explanationLines.join('\n'))).toMatchInlineSnapshot(`
-      "web/closed is not registered.
+      "web/closed receives no traffic, because it is not registered.
       It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through <member>).
       It was at 127.0.0.1:<port>, and had joined at revision <revision>.
       Hint: if that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."
@@ -151,7 +151,7 @@ describe('rollcall why', () => {
 
   it('`why` explains a hung process by how long it missed heartbeats', async () => {
     registrars.get('hung')!.kill('SIGSTOP');
-    const [, departureLine] = await explainDeparture('hung');
+    const departureLine = (await explainDeparture('hung')).find((it) => it.startsWith('It left'));
     registrars.get('hung')!.kill('SIGKILL');
     expect(departureLine).toMatch(/\b4s\b/);
     expect(redactExplanation(departureLine)).toMatchInlineSnapshot(
@@ -222,7 +222,8 @@ describe('rollcall why', () => {
       return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
     }, 'the takeover');
     expect(redactExplanation(explanationLines.slice(0, 4).join('\n'))).toMatchInlineSnapshot(`
-      "web/replaced is registered: UP at 127.0.0.1:<port>, last written <duration> ago (<time>), revision <revision>; session <session>.
+      "web/replaced receives traffic.
+      It is registered: UP at 127.0.0.1:<port>, last written <duration> ago (<time>), revision <revision>; session <session>.
       It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took over its id.
       It kept its position in the join order."
     `);
@@ -290,7 +291,7 @@ describe('drain', () => {
       outputLines.find((line) => line.includes('DRAINING')),
     );
     expect(redactExplanation((await runForLines('why', 'web/here'))[0])).toMatchInlineSnapshot(
-      `"web/here is registered: DRAINING (set by an operator) at 127.0.0.1:<port>; its self-reported state is UP, last written <duration> ago (<time>), revision <revision>; session <session>."`,
+      `"web/here receives no traffic, because an operator has drained it."`,
     );
     expect(redactExplanation((await runForLines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
       `"web/here undrained; it was drained by <operator>: "new disk", revision <revision>"`,

@@ -89,6 +89,20 @@ test('`tree remove` removes nothing from a subtree with copies, and its dry run 
 
 test('`rollcall why` names the commands that move the traffic to a standby region and back', async () => {
   const { east } = await startPair();
+  expect(JSON.parse(await get(east, '/api/v1/services/web/traffic'))).toMatchObject({
+    instances: [
+      { id: '@west:w1', receivesTraffic: false, reasons: ['standby_region'] },
+      {
+        id: 'e1',
+        receivesTraffic: true,
+        reasons: [],
+        explanation: 'receives traffic',
+        remedies: [],
+      },
+    ],
+    nextAfter: '',
+    revision: expect.any(Number),
+  });
   for (const name of ['web/@west:w1', 'web/e1']) {
     const { reasons, remedies } = JSON.parse(await east.run(`why ${name} -o json`));
     expect(reasons).toEqual(['standby_region']);

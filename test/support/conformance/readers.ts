@@ -343,7 +343,7 @@ const consulPassing: Reader = {
         address: Service.Address,
         port: Service.Port,
         weight: Service.Weights.Passing,
-        suspect: Checks.some(({ Output }) => /suspect/i.test(Output)),
+        suspect: Checks.some(({ Output }) => Output.startsWith('receives traffic, although')),
       }));
     },
   }),

@@ -91,7 +91,10 @@ function isOfEmptyNode(mismatch: Mismatch): boolean {
 function isSyntheticCheck(mismatch: Mismatch): boolean {
   if (isAgentQuery(mismatch) || !isEntryOnlyIn('rollcall', mismatch)) return false;
   const { CheckID, ServiceID, Status, Output } = mismatch.found as Entry;
-  const hasNoResult = Status === 'passing' ? Output === '' : Output === 'DOWN';
+  const hasNoResult =
+    Status === 'passing'
+      ? Output === ''
+      : /^receives no traffic, because [^;]*$/.test(String(Output));
   return CheckID === `service:${ServiceID}` && hasNoResult;
 }
 
