@@ -157,6 +157,7 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
       id: `host${host}-8080`,
       state: isDrained ? 'DRAINING' : 'UP',
       isSuspect: false,
+      traffic: ['It receives traffic.'],
       address: `10.0.0.${host}`,
       host: `host${host}`,
       port: 8080,
