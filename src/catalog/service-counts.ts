@@ -109,7 +109,7 @@ export function toRoutable(instance: Routable): Routable {
   const { id, port, state, weight, tags, createRevision, incarnation } = instance;
   const { region, reasons, suspect, annotations } = instance;
   const fields = { id, port, state, weight, tags, createRevision, incarnation };
-  if (region === undefined && reasons === undefined) return fields;
+  if (region === undefined && reasons === undefined && !annotations?.failOpen) return fields;
   return Object.assign(
     fields,
     region && { region },

@@ -91,6 +91,16 @@ test.each<[string, (service: Service, id: string) => void]>([
   expect(service.endpoints).toBe('ab');
 });
 
+test('an instance that recovers while it fails open loses its annotation', () => {
+  const service = new Service();
+  service.configure(0);
+  service.join('a');
+  service.report('a', 'critical');
+  expect(readInstance(service, 'a')!.annotations?.failOpen).toBe('true');
+  service.report('a', 'passing');
+  expect(readInstance(service, 'a')!.annotations?.failOpen).toBeUndefined();
+});
+
 const STEPS = {
   join: (service, id) => service.join(id),
   pass: (service, id) => service.report(id, 'passing'),
