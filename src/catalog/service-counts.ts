@@ -99,7 +99,7 @@ export class ServiceCounts {
 }
 
 function toKey(instance: Routable, versions: VersionPolicy | undefined): string {
-  const { region, weight, state, reasons, annotations } = instance;
+  const { region = '', weight, state, reasons, annotations } = instance;
   const version = versions && getVersionKey(instance, versions);
   return `${region} ${weight > 0} ${state} ${reasons} ${annotations?.failOpen} ${version}`;
 }

@@ -1,0 +1,15 @@
+/** Tests which instances `ServiceCounts` keeps apart. */
+import { expect, test } from 'vitest';
+import { applySpecDefaults } from '../../../src/catalog/registration-spec.js';
+import { ServiceCounts } from '../../../src/catalog/service-counts.js';
+import { NO_INDEX } from '../../../src/model/id-types.js';
+
+// A group has the fields of its first instance, which can be another one after a restart.
+test('a copy from a region named "undefined" is not grouped with local instances', () => {
+  const spec = applySpecDefaults({ service: 'web', id: 'a', address: '10.0.0.1', port: 80 });
+  const local = { ...spec, createRevision: NO_INDEX, incarnation: NO_INDEX };
+  const counts = new ServiceCounts();
+  counts.set('local', local);
+  counts.set('copy', { ...local, region: 'undefined' });
+  expect(counts.listGroups()).toHaveLength(2);
+});
