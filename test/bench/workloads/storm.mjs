@@ -27,6 +27,8 @@ const CLIENTS_PER_PROTOCOL = 9;
 const SETTLE_SECONDS = 2;
 const BEFORE_SECONDS = 4;
 const OBSERVE_SECONDS_MAX = 60;
+/** The extra CPU that the sizing guide requires for TLS and tokens. */
+const SECURED_CPU_FACTOR = 2.5;
 
 const killLeader = ({ cluster, leader }) => cluster.signal(leader, 'SIGKILL');
 
@@ -69,7 +71,10 @@ function createCases({ name, inject, isSecured }) {
     label: `${name}, ${label}`,
     select: ({ figures, ...usage }) => ({ ...usage, ...figures[key] }),
   }));
-  return sharedCases((context) => measure(context, inject), metrics);
+  return sharedCases((context) => {
+    const millicores = context.settings.millicores * (isSecured ? SECURED_CPU_FACTOR : 1);
+    return measure({ ...context, settings: { ...context.settings, millicores } }, inject);
+  }, metrics);
 }
 
 async function hangLeader({ cluster, leader, settings }) {
