@@ -360,10 +360,7 @@ export async function readServicesStatus(
   };
 }
 
-/**
- * Counts the instances that are UP. Suspects (timed-out instances that may still be alive) are not
- * counted.
- */
+/** Counts the instances that are UP. Suspects are not counted. */
 export function countUp(instances: readonly api.Instance[]): number {
   return instances.filter(isHealthy).length;
 }

@@ -1,8 +1,8 @@
 /**
  * Codecs for the checkpoint rows of the state machine's auxiliary tables: operator overrides,
- * quotas, departures (deregistration records), audit entries, access rules, suspects (timed-out
- * instances), instance extensions, hosts and their maintenance mode. Each key starts with a table id
- * byte. Numbers in keys are big-endian, so that rows sort in creation order.
+ * quotas, departures (deregistration records), audit entries, access rules, suspects, instance
+ * extensions, hosts and their maintenance mode. Each key starts with a table id byte. Numbers in
+ * keys are big-endian, so that rows sort in creation order.
  */
 
 import { type NamedRule, RULE_KINDS } from '../model/access.js';

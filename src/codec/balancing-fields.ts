@@ -48,8 +48,8 @@ const CUSTOM_FIELD_PREFIX = 'x-';
  */
 export const EXPECTED_FIELD = 'expected';
 /**
- * Name of the service setting for how long a timed-out instance (suspect) is remembered, in
- * milliseconds. A value of 0 removes such instances immediately.
+ * Name of the service setting for how long a suspect is remembered, in milliseconds. A value of 0
+ * removes such instances immediately.
  */
 export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
 /** If on, instances that fail their checks are served while too few are healthy. Default: off. */

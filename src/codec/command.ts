@@ -53,7 +53,7 @@ import { formatTooLarge, toValidationError } from './validation-error.js';
 const HAS_NAMESPACE_FLAG = 0x80;
 /**
  * Bit in the command kind byte that encodes `Envelope.hidesSuspects`: the client must not see
- * suspects (timed-out instances that may still be alive).
+ * suspects.
  */
 const HIDES_SUSPECTS_FLAG = 0x40;
 const KIND_MASK = 0x3f;

@@ -85,8 +85,8 @@ function countServers(endpoints: readonly Instance[]): string {
 }
 
 /**
- * Returns how many suspects (timed-out instances) would receive traffic in the old or new version
- * of a split (`side`), or 0 if that version has a healthy instance.
+ * Returns how many suspects would receive traffic in the old or new version of a split (`side`), or
+ * 0 if that version has a healthy instance.
  */
 export function countSuspectsIfNoneHealthy(
   { instances, suspects, settings }: ServiceInstances,

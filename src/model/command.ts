@@ -332,8 +332,7 @@ export interface RemoveNamespace extends ChangeAuthor {
 }
 
 /**
- * Leader-only command that starts serving a suspect (a timed-out instance that may still be alive)
- * to clients, stops serving it, or removes it.
+ * Leader-only command that starts serving a suspect to clients, stops serving it, or removes it.
  */
 export interface UpdateSuspect {
   readonly kind: 'updateSuspect';
@@ -570,8 +569,8 @@ export interface ExpireSession {
   readonly cause: 'expiry' | 'grace';
   /**
    * What happens to the session's instances. With `none`, the client closed the connection and they
-   * are deregistered. Otherwise the session timed out and they become suspects (possibly still
-   * alive), which are served to clients if `listed` and withheld if `unlisted`.
+   * are deregistered. Otherwise the session timed out and they become suspects, which are served to
+   * clients if `listed` and withheld if `unlisted`.
    */
   readonly suspects: 'none' | 'listed' | 'unlisted';
 }

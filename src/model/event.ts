@@ -23,10 +23,7 @@ export type Cause =
   /** The access rules no longer allow the owner to keep the node. */
   | 'denied'
   | 'restore'
-  /**
-   * A timed-out instance was added to the instance list as a suspect (possibly still alive), or
-   * removed from it.
-   */
+  /** A timed-out instance was added to the instance list as a suspect, or removed from it. */
   | 'loss'
   /** A new registration took over the node of an instance whose session had timed out. */
   | 'reclaim';
@@ -60,8 +57,8 @@ export interface TreeEvent {
 }
 
 /**
- * Returns the event type as seen by a client from which timed-out instances (suspects) are hidden,
- * or undefined if that client gets no event.
+ * Returns the event type as seen by a client from which suspects are hidden, or undefined if that
+ * client gets no event.
  */
 export function visibleEventType({ type, cause, isHidden }: TreeEvent): EventType | undefined {
   if (isHidden === true) return type === 'changed' && cause === 'loss' ? 'deleted' : undefined;

@@ -131,10 +131,7 @@ export const SUSPECT_BURST_MIN = 3;
  * time out up to one heartbeat apart.
  */
 export const SUSPECT_BURST_WINDOW_MS = 60_000;
-/**
- * How long a timed-out instance (suspect) is remembered, unless its service sets
- * `suspectTimeoutMs`.
- */
+/** How long a suspect is remembered, unless its service sets `suspectTimeoutMs`. */
 export const SUSPECT_TIMEOUT_MS_DEFAULT = 300_000;
 /** The highest `suspectTimeoutMs` that a service may set. */
 export const SUSPECT_TIMEOUT_MS_MAX = 3_600_000;

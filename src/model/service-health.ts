@@ -6,10 +6,7 @@ export type HealthStatus = 'healthy' | 'degraded' | 'down';
 export const HEALTH_REASONS = {
   /** No instance is UP, although some are expected, are DOWN or were lost recently. */
   none_up: 'down',
-  /**
-   * No instance is UP, so clients are sent to suspects (timed-out instances that may still be
-   * alive).
-   */
+  /** No instance is UP, so clients are sent to suspects. */
   only_suspects: 'down',
   /** Every instance is STARTING or DRAINING. */
   not_ready: 'down',
@@ -27,10 +24,7 @@ export const HEALTH_REASONS = {
   calls_failing: 'degraded',
   /** A healthy instance has the primary tag without being the primary, and may accept writes. */
   primary_conflict: 'degraded',
-  /**
-   * Suspects (timed-out instances that may still be alive) are served to clients alongside healthy
-   * instances.
-   */
+  /** Suspects are served to clients alongside healthy instances. */
   suspects: 'degraded',
   /** Fewer instances are UP than the service's settings expect. */
   below_expected: 'degraded',

@@ -10,7 +10,7 @@ export interface ServiceSettings {
   readonly policy: string;
   /**
    * The protection threshold, in percent. While healthy instances make up less than this share of
-   * healthy plus suspect (timed-out) instances, the suspects are served too. 0 means unset.
+   * healthy plus suspect instances, the suspects are served too. 0 means unset.
    */
   readonly minimumHealthy: number;
   /**

@@ -207,8 +207,7 @@ export class ApplyContext {
   }
 
   /**
-   * Rejects a write to a suspect (a timed-out instance that is still listed), because new data
-   * would erase the flag that marks it as timed out.
+   * Rejects a write to a suspect, because new data would erase the flag that marks it as timed out.
    */
   checkSuspectWrite(node: NodeRecord): RejectedOutcome | undefined {
     if (!this.state.hidden.includes(node)) return undefined;

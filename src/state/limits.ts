@@ -106,14 +106,11 @@ export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
 /** Maximum size of the results that one session stores for deduplicating retries. */
 export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
 /**
- * Maximum number of suspects (timed-out instances that may still be alive) in the cluster. Beyond
- * this, an instance that times out is removed immediately.
+ * Maximum number of suspects in the cluster. Beyond this, an instance that times out is removed
+ * immediately.
  */
 export const SUSPECTS_MAX = 100_000;
-/**
- * Maximum total data size of all suspects (timed-out instances that may still be alive). It allows
- * for 100,000 instances of typical size.
- */
+/** Maximum total data size of all suspects. It allows for 100,000 instances of typical size. */
 export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
 
 // Limits on the local work of one member. They do not affect the replicated state.

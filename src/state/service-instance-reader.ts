@@ -1,7 +1,4 @@
-/**
- * Read-only access to each service's instances and suspects (timed-out instances that may still be
- * alive), for the leader and for queries.
- */
+/** Read-only access to each service's instances and suspects, for the leader and for queries. */
 
 import type { Routable } from '../catalog/routing.js';
 import { toRoutable } from '../catalog/service-counts.js';
@@ -72,10 +69,7 @@ export class ServiceMembers {
     return this.#state.suspects.size > 0;
   }
 
-  /**
-   * Returns the paths of the services that have suspects (timed-out instances that may still be
-   * alive).
-   */
+  /** Returns the paths of the services that have suspects. */
   servicesWithSuspects(): Iterable<string> {
     return this.#state.suspects.services();
   }
@@ -125,10 +119,7 @@ export class ServiceMembers {
       if (isInstance(node)) yield node.path;
   }
 
-  /**
-   * Returns the suspects (timed-out instances that may still be alive) of the service at this path,
-   * in unspecified order.
-   */
+  /** Returns the suspects of the service at this path, in unspecified order. */
   suspects(service: string): SuspectInfo[] {
     return this.#state.suspects.inService(service).map((row) => this.#getSuspect(row));
   }

@@ -50,25 +50,22 @@ export class SuspectTable {
     return this.#byPath.get(path)?.row;
   }
 
-  /**
-   * Returns the paths of the services that have suspects (timed-out instances that may still be
-   * alive).
-   */
+  /** Returns the paths of the services that have suspects. */
   services(): Iterable<string> {
     return this.#byService.keys();
   }
 
   /**
-   * Returns the timed-out instances (suspects) of the service at this path. The order is not
-   * deterministic across members, so sort the result before using it to change state.
+   * Returns the suspects of the service at this path. The order is not deterministic across
+   * members, so sort the result before using it to change state.
    */
   inService(service: string): SuspectRow[] {
     return [...(this.#byService.get(service) ?? [])].map(({ row }) => row);
   }
 
   /**
-   * Returns the timed-out instances (suspects) of all namespaces that have the same address and port as
-   * this node, sorted by path.
+   * Returns the suspects of all namespaces that have the same address and port as this node, sorted
+   * by path.
    */
   findByAddress(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
     const rows = [...(this.#byAddress.get(addressKey(node)) ?? [])].map(({ row }) => row);

@@ -131,8 +131,8 @@ function buildRequestUrl(instance: Instance, path: string): string {
 }
 
 /**
- * Picks a healthy instance, never a suspect (a timed-out instance that may still be alive). Unlike
- * the SDK, a script that gets a single URL cannot retry on another instance.
+ * Picks a healthy instance, never a suspect. Unlike the SDK, a script that gets a single URL cannot
+ * retry on another instance.
  */
 function pickHealthy(view: Discovery): Instance {
   const instance = view.pick();

@@ -1,8 +1,7 @@
 /**
  * The `rollcall deregister`, `drain` and `undrain` commands. `deregister SERVICE/ID` removes an
  * instance from the catalog, and with `--for` also blocks its ID. `--suspects SERVICE` removes all
- * of a service's suspects (timed-out instances that may still be alive). The server processes are
- * not affected.
+ * of a service's suspects. The server processes are not affected.
  */
 
 import { InvalidArgumentError } from 'commander';
@@ -105,9 +104,8 @@ async function deregisterSuspects(
     client.instances(service, LOCAL_ONLY),
     client.admin.suspects(service),
   ]);
-  // Collect suspects (timed-out instances) from both the catalog and the suspect table: those
-  // restored from a backup are only in the catalog, and those that get no traffic are only in the
-  // table.
+  // Collect suspects from both the catalog and the suspect table: those restored from a backup are
+  // only in the catalog, and those that get no traffic are only in the table.
   const allSuspects = [
     ...instances.filter(({ suspect }) => suspect),
     ...suspectRecords.map((record) => record.instance),

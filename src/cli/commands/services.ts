@@ -444,10 +444,7 @@ export function describeDepartures(departures: readonly api.DepartureView[], now
 interface SettingsFlags {
   readonly policy?: string;
   readonly minimumHealthy?: number;
-  /**
-   * How long a timed-out instance is kept as a suspect (possibly alive), in milliseconds. 0 removes
-   * it at once.
-   */
+  /** How long a timed-out instance is kept as a suspect, in milliseconds. 0 removes it at once. */
   readonly suspectTimeout?: number;
   readonly failOpen?: string;
   /** The approved version, `off`, or true if the flag has no value. */

@@ -80,8 +80,8 @@ async function runSplit(
     settings = flags.dryRun
       ? applySplitUpdate(serviceState, settings, splitUpdate)
       : await changeSplit(client, serviceState, { next: splitUpdate, reason: flags.reason });
-  // Recompute the instance list after a change, because the split determines which suspects
-  // (timed-out instances) receive traffic.
+  // Recompute the instance list after a change, because the split determines which suspects receive
+  // traffic.
   const instances = splitUpdate
     ? getInstancesUnderPolicy(serviceState, parseFallbackPolicy(settings))
     : serviceState.instances;

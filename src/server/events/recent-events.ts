@@ -165,8 +165,7 @@ export class RecentEvents {
 
   #recordDeparture({ node, owner, departureCause, data }: PendingDeparture): void {
     if (extractNamespaceRoot(node.path) !== ROOT) return;
-    // When a suspect (a timed-out instance that may still be alive) registers again, it has
-    // recovered, so do not record it as replaced.
+    // When a suspect registers again, it has recovered, so do not record it as replaced.
     if (departureCause.cause === 'takeover' && owner?.placeholderKind === 'loss') return;
     const service = lastPathSegment(node.parent!.path);
     const id = lastPathSegment(node.path);
@@ -233,9 +232,8 @@ function decodeAttributes(service: string, id: string, data: Uint8Array): Instan
 const INSTANCE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]+/[^/]+$`);
 
 /**
- * Returns whether the event adds a suspect (a timed-out instance that may still be alive) to the
- * catalog. The cause 'loss' alone is not enough, because it is also used when a suspect is deleted
- * or marked DOWN.
+ * Returns whether the event adds a suspect to the catalog. The cause 'loss' alone is not enough,
+ * because it is also used when a suspect is deleted or marked DOWN.
  */
 function isSuspectListed(event: TreeEvent): boolean {
   const { type, cause, path } = event;

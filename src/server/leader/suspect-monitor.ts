@@ -1,8 +1,7 @@
 /**
- * The leader's control loop for suspects (timed-out instances that may still be alive). It applies
- * `selectFallback` to each service that has any, and proposes the log entries that list them in the
- * catalog, unlist them or remove them. Its timers are not replicated and, like session timers,
- * exclude process pauses.
+ * The leader's control loop for suspects. It applies `selectFallback` to each service that has any,
+ * and proposes the log entries that list them in the catalog, unlist them or remove them. Its
+ * timers are not replicated and, like session timers, exclude process pauses.
  *
  * Instances behind one network partition time out, and come back, one after another. So that the
  * instance list does not shrink to one in between, a suspect can be *held*: it stays listed for at
@@ -283,8 +282,8 @@ export class SuspectMonitor {
   }
 
   /**
-   * Evaluates the services that are due, within this tick's read budget. Returns the suspects
-   * (timed-out instances that may still be alive) that should now receive traffic.
+   * Evaluates the services that are due, within this tick's read budget. Returns the suspects that
+   * should now receive traffic.
    */
   #evaluateDue(): SuspectInfo[] {
     const { now } = this.#deps.sessions;
@@ -301,8 +300,8 @@ export class SuspectMonitor {
   }
 
   /**
-   * Evaluates one service's suspects (timed-out instances that may still be alive). Queues updates
-   * for those to unlist or remove, and returns those that should start receiving traffic.
+   * Evaluates one service's suspects. Queues updates for those to unlist or remove, and returns
+   * those that should start receiving traffic.
    */
   #evaluate(path: string, monitored: MonitoredService): SuspectInfo[] {
     const { now } = this.#deps.sessions;

@@ -138,8 +138,8 @@ function wasHealthy({ path, data, stat }: NodeRecord, extension?: InstanceExtens
 }
 
 /**
- * Starts tracking a timed-out instance as a suspect (possibly still alive), and returns its JSON
- * with the suspect flag added. Returns undefined if the instance does not qualify.
+ * Starts tracking a timed-out instance as a suspect, and returns its JSON with the suspect flag
+ * added. Returns undefined if the instance does not qualify.
  */
 function beginSuspect(
   node: NodeRecord,
@@ -194,8 +194,8 @@ export function applyUpdateSuspect(
 }
 
 /**
- * Puts a suspect (a timed-out instance that may still be alive) back in the catalog. Returns false
- * if that is not allowed, for example because an operator blocked it.
+ * Puts a suspect back in the catalog. Returns false if that is not allowed, for example because an
+ * operator blocked it.
  */
 function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const { path, source, acl, identities } = row;
@@ -241,9 +241,9 @@ function endSuspect(row: SuspectRow, context: ApplyContext): void {
 }
 
 /**
- * Stops tracking the timed-out instances (suspects) that this log entry has made obsolete: those
- * whose node or service a client replaced or deleted, and those with the same address and port as a
- * newly registered instance of any namespace. It runs after every command, because plain node writes can register
+ * Stops tracking the suspects that this log entry has made obsolete: those whose node or service a
+ * client replaced or deleted, and those with the same address and port as a newly registered
+ * instance of any namespace. It runs after every command, because plain node writes can register
  * instances too.
  */
 export function endObsoleteSuspects(context: ApplyContext): void {

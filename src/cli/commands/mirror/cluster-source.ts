@@ -21,8 +21,8 @@ import { readSourceToken } from './source-token.js';
 const STALE_MS_MAX = 5_000;
 
 /**
- * Returns the spec to mirror for an instance. A suspect (timed out, but possibly alive) is copied
- * as DOWN, because a registration cannot be marked as suspect.
+ * Returns the spec to mirror for an instance. A suspect is copied as DOWN, because a registration
+ * cannot be marked as suspect.
  */
 function toMirroredSpec(instance: Instance, withData: SourceInstance): SourceInstance {
   return getDisplayState(instance) === 'SUSPECT' ? { ...withData, state: 'DOWN' } : withData;

@@ -156,8 +156,8 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): S
     ...(Weights && { weights: Weights }),
     ...(TaggedAddresses && { taggedAddresses: TaggedAddresses }),
   });
-  // Treat suspects (timed-out instances) as DOWN too. Rollcall's Consul-compatible API reports them
-  // as passing, with the note "suspect".
+  // Treat suspects as DOWN too. Rollcall's Consul-compatible API reports them as passing, with the
+  // note "suspect".
   const isDown = (Checks ?? []).some(
     ({ Status, Notes }) => Status === 'critical' || Notes === 'suspect',
   );
