@@ -1,6 +1,5 @@
 /** Lets commands run without flags on a host whose agent was installed with the systemd unit. */
-import { readFileSync } from 'node:fs';
-import { findConfiguredEndpoints } from '../client/find-endpoints.js';
+import { findConfiguredEndpoints, readText } from '../client/find-endpoints.js';
 import { CONTEXT_VARIABLES } from './cluster-contexts.js';
 import { type Command, getExplicitEndpoints } from './command-helpers.js';
 import { getCommandPath } from './help.js';
@@ -39,12 +38,4 @@ function canReadSecrets(settings: ReadonlyMap<string, string>): boolean {
 function parseEnvironmentFile(text: string): Map<string, string> {
   const assignments = text.matchAll(/^[ \t]*(\w+)[ \t]*=[ \t]*(["']?)(.*?)\2[ \t]*$/gm);
   return new Map([...assignments].map(([, name = '', , value = '']) => [name, value]));
-}
-
-function readText(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return undefined;
-  }
 }

@@ -47,7 +47,8 @@ function findEndpointFile(startDir: string, warn: (reason: string) => void): str
   }
 }
 
-function readText(path: string): string | undefined {
+/** Returns the content of a file, or undefined if it cannot be read. */
+export function readText(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch {

@@ -188,3 +188,8 @@ export function isTimeout(reason: unknown): boolean {
 export function isRetryable(code: ErrorCode): boolean {
   return RETRYABLE.has(code);
 }
+
+/** Returns the message of a thrown value, which need not be an `Error`. */
+export function toErrorMessage(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

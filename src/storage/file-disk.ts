@@ -8,7 +8,7 @@ import { constants, write, writev } from 'node:fs';
 import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Disk, DiskFile } from '../lib/environment.js';
-import { syncDirectory } from '../lib/fs/atomic-write.js';
+import { ignoreNotFound, syncDirectory } from '../lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 
 /**
@@ -40,13 +40,7 @@ export function createFileDisk(directory: string): Disk {
 }
 
 export async function pathExists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
-    throw error;
-  }
+  return (await ignoreNotFound(stat(path))) !== undefined;
 }
 
 class RealFile implements DiskFile {

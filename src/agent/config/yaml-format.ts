@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { isSeq, LineCounter, parseAllDocuments } from 'yaml';
 import { applySpecDefaults } from '../../catalog/registration-spec.js';
+import { isJsonObject } from '../../codec/untrusted-json.js';
 import { toProbeSettings } from '../../health/local/check-options.js';
 import {
   type InstanceEndpoint,
@@ -40,11 +41,9 @@ const DURATION_MS_MAX = 48 * 3_600_000;
 const THRESHOLD_MAX = 1_000;
 const WEIGHT_MAX = 2 ** 31 - 1;
 
-const isMapping = (value: unknown): value is Mapping =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-const hasKey = (value: unknown, key: string) => isMapping(value) && Object.hasOwn(value, key);
+const hasKey = (value: unknown, key: string) => isJsonObject(value) && Object.hasOwn(value, key);
 
-const MAPPING = v.custom<Mapping>(isMapping, 'must be a map of keys and values');
+const MAPPING = v.custom<Mapping>(isJsonObject, 'must be a map of keys and values');
 const TEXT = v.string('must be a single value');
 const NONEMPTY_TEXT = v.pipe(TEXT, v.nonEmpty('must not be empty'));
 const NAME = v.pipe(

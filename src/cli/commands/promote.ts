@@ -3,6 +3,7 @@
  * a service's record. It changes where callers are sent, and does not reconfigure any server.
  */
 
+import { isCurrentPrimary } from '../../catalog/roles.js';
 import { isRoutable } from '../../catalog/routing.js';
 import type { Client, Instance } from '../../client/index.js';
 import { isRollcallError } from '../../model/errors.js';
@@ -53,9 +54,9 @@ async function promote(client: Client, name: InstanceName, options: PromoteOptio
   const title = describeInstanceName(name);
   if (options.dryRun) {
     const instance = instances.find((other) => other.id === id)!;
-    const previous = instances.find((other) => isPrimary(other) && other.id !== id);
+    const previous = instances.find((other) => isCurrentPrimary(other) && other.id !== id);
     const suffix = previous ? `, and supersede ${describeInstanceName(previous)}` : '';
-    const result = isPrimary(instance)
+    const result = isCurrentPrimary(instance)
       ? 'is already the primary, and would be recorded as such'
       : 'would become the primary';
     printText(`${title} ${result}${suffix}`);
@@ -108,13 +109,9 @@ async function reset(client: Client, service: string, options: PromoteOptions): 
 async function printClaims(client: Client, service: string): Promise<void> {
   const { instances } = await client.instances(service, LOCAL_ONLY);
   for (const line of explainServicePrimary(instances)) printText(line);
-  const primary = instances.find(isPrimary);
+  const primary = instances.find(isCurrentPrimary);
   if (primary !== undefined && !isRoutable(primary))
     printText(
       `Callers have no primary while ${describeInstanceName(primary)} is ${primary.state}.`,
     );
-}
-
-function isPrimary({ annotations }: Instance): boolean {
-  return annotations?.primary === 'current';
 }

@@ -8,6 +8,7 @@ import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ignoreErrorCodes } from '../../client/core/errors.js';
 import type { AclResult, Client, Transaction } from '../../client/index.js';
 import { type ErrorCode, isRollcallError, type RollcallError } from '../../model/errors.js';
 import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../model/node.js';
@@ -269,9 +270,7 @@ export class TreeWriter {
     this.#lastCreatedParent = path;
     if (path === ROOT) return;
     await this.flush();
-    await this.#client.create(path, '', { parents: true }).catch((error: unknown) => {
-      if (!isRollcallError(error, 'NODE_EXISTS')) throw error;
-    });
+    await this.#client.create(path, '', { parents: true }).catch(ignoreErrorCodes('NODE_EXISTS'));
   }
 
   /**

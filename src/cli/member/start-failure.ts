@@ -7,7 +7,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
 import { makeDirectory, PRIVATE_DIR_MODE } from '../../lib/fs/directories.js';
-import { isRollcallError } from '../../model/errors.js';
+import { isRollcallError, toErrorMessage } from '../../model/errors.js';
 import { EXIT, Exit, Failure, findCause } from '../errors.js';
 import type { MemberOptions } from './config/settings.js';
 
@@ -20,7 +20,7 @@ type StartupOptions = Pick<MemberOptions, 'protocols' | 'dataDir'>;
 const LISTEN_ERROR = /\b(?:listen|bind) E[A-Z]+/;
 
 export function toStartFailure(error: unknown, options: StartupOptions): unknown {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = toErrorMessage(error);
   const text = `${message} ${getCauseMessage(error)}`;
   if (LISTEN_ERROR.test(text)) return toListenFailure(text, options);
   const code = getErrorCode(error) ?? '';

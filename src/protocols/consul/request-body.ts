@@ -4,16 +4,13 @@
  * which Go clients send for every field that they do not use.
  */
 import * as v from 'valibot';
+import { isJsonObject } from '../../codec/untrusted-json.js';
 import { parseDuration } from '../../lib/duration.js';
 import { invalidArgument } from '../../model/errors.js';
 import { HTTP_BODY_DEPTH_MAX } from '../../model/limits.js';
 
 const NANOSECONDS_PER_MS = 1e6;
 const ZERO_VALUES: readonly unknown[] = [null, '', 0, false, '0s'];
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** Returns whether a JSON value is a zero value of Go, or contains only such values. */
 export function isZero(value: unknown, depth = 0): boolean {
@@ -24,7 +21,7 @@ export function isZero(value: unknown, depth = 0): boolean {
 }
 
 export const OBJECT = v.custom<Readonly<Record<string, unknown>>>(
-  isObject,
+  isJsonObject,
   'must be a JSON object',
 );
 /** As in Go, an unpaired surrogate becomes U+FFFD. It could not be stored as UTF-8. */

@@ -4,6 +4,7 @@
  * can compute the total locally.
  */
 import type { CallWindow } from '../../catalog/service-health.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CallCount } from '../../model/peer-messages.js';
 import { CALL_COUNTS_SHARED_MAX } from '../limits.js';
@@ -18,7 +19,9 @@ interface CallCountsDeps {
 
 export class ClusterCallCounts {
   readonly #deps: CallCountsDeps;
-  readonly #indexes = new WeakMap<readonly CallCount[], ReadonlyMap<string, CallCount>>();
+  readonly #getServiceIndex = memoizeWeak(
+    (counts: readonly CallCount[]) => new Map(counts.map((count) => [count.service, count])),
+  );
   #sharedCounts: readonly CallCount[] = [];
 
   constructor(deps: CallCountsDeps) {
@@ -68,14 +71,5 @@ export class ClusterCallCounts {
       failures += count?.failures ?? 0;
     }
     return { requests, failures, windowMs };
-  }
-
-  #getServiceIndex(counts: readonly CallCount[]): ReadonlyMap<string, CallCount> {
-    let index = this.#indexes.get(counts);
-    if (index === undefined) {
-      index = new Map(counts.map((count) => [count.service, count]));
-      this.#indexes.set(counts, index);
-    }
-    return index;
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isJsonObject } from '../../../codec/untrusted-json.js';
 import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
 import { UsageError } from '../../errors.js';
@@ -81,7 +82,7 @@ async function parseYamlMapping(text: string): Promise<Readonly<Record<string, u
   } catch (error) {
     throw new UsageError(`the scenario is not valid YAML: ${firstLine(error)}`, HINT);
   }
-  if (isRecord(input)) return input;
+  if (isJsonObject(input)) return input;
   throw new UsageError(
     'a scenario must be a YAML mapping of settings, such as "services: 10"',
     HINT,
@@ -99,7 +100,7 @@ function parseCount(input: Readonly<Record<string, unknown>>, name: CountName): 
 
 function parseMix(input: unknown): OperationMix {
   if (input === undefined) return DEFAULT_SCENARIO.mix;
-  if (!isRecord(input))
+  if (!isJsonObject(input))
     throw new UsageError('mix: must map operations to weights, such as "get: 30"', HINT);
   for (const [name, weight] of Object.entries(input)) {
     if (!Object.hasOwn(OPERATIONS, name)) throw unknownSettingError(name, OPERATION_NAMES);
@@ -133,10 +134,6 @@ function unknownSettingError(name: string, validNames: readonly string[]): Usage
     `unknown setting ${name}${formatDidYouMean(findSimilarNames(name, validNames))}`,
     HINT,
   );
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 const firstLine = (error: unknown): string => String((error as Error).message).split('\n')[0]!;

@@ -10,7 +10,7 @@ import type { MemberView } from '../../../format/member-health.js';
 import { describeSize } from '../../../format/units.js';
 import { VERSION } from '../../../gen/version.js';
 import { PRIVATE_FILE_MODE } from '../../../lib/fs/directories.js';
-import { isRollcallError } from '../../../model/errors.js';
+import { isRollcallError, toErrorMessage } from '../../../model/errors.js';
 import {
   callMember,
   readClusterStatus,
@@ -145,6 +145,7 @@ async function buildSupportBundle(
             event.type === 'audit' ? { ...event, entry: withoutValues(event.entry) } : event,
           ),
         ),
+      // Record the error as text, so that one unavailable section does not fail the others.
       toErrorMessage,
     ),
     takeFirst(client.admin.audit({ consistency: 'session' }), AUDIT_ENTRIES_MAX).then(
@@ -183,12 +184,4 @@ function fetchMetricLines(address: string): Promise<readonly string[] | string> 
     (text) => text.split('\n').filter((line) => /^[^#]/.test(line)),
     toErrorMessage,
   );
-}
-
-/**
- * Converts an error to text for the bundle, so that one unavailable section does not fail the
- * others.
- */
-function toErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -6,6 +6,7 @@
 import { mayLackPort, validateSpec } from '../../../catalog/registration-spec.js';
 import type { InstanceFields } from '../../../client/index.js';
 import { instancePath } from '../../../codec/instance.js';
+import { memoizeWeak } from '../../../lib/collections/group-by.js';
 import { HOSTS_SERVICE } from '../../../model/host-checks.js';
 import { hasPort, type Instance, pickRegistrationFields } from '../../../model/instance.js';
 import { MIRRORED_FROM } from '../../../model/instance-extension.js';
@@ -135,7 +136,7 @@ interface MirroredInstance {
  */
 export class InstanceCopier {
   readonly #tag: string;
-  readonly #cache = new WeakMap<SourceInstance, MirroredInstance>();
+  readonly #getCopy = memoizeWeak((instance: SourceInstance) => this.#copy(instance));
 
   constructor(tag: string) {
     this.#tag = tag;
@@ -153,7 +154,7 @@ export class InstanceCopier {
       if (instance.tags[MIRRORED_FROM] !== undefined) continue;
       // A node check is already in its instances' state, and would affect a local host of that name.
       if (instance.service === HOSTS_SERVICE) continue;
-      const { path, spec, validationError } = this.#copy(instance);
+      const { path, spec, validationError } = this.#getCopy(instance);
       if (validationError !== undefined)
         errors.push(`${instance.service}/${instance.id}: ${validationError}`);
       // A restarted server may be listed twice for a while. Keep the newer registration.
@@ -163,15 +164,11 @@ export class InstanceCopier {
   }
 
   #copy(instance: SourceInstance): MirroredInstance {
-    const cached = this.#cache.get(instance);
-    if (cached !== undefined) return cached;
     assertStringFields(instance);
     const spec = toTaggedCopy(instance, this.#tag);
     const validationError =
       validateSpec(spec, mayLackPort(spec.protocolData)) ?? validateName(spec.id);
-    const copy = { path: instancePath(spec.service, spec.id), spec, validationError };
-    this.#cache.set(instance, copy);
-    return copy;
+    return { path: instancePath(spec.service, spec.id), spec, validationError };
   }
 }
 

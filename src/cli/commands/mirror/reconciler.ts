@@ -16,7 +16,7 @@ import {
   MIRROR_MASS_LOSS_GRACE_MS,
   MIRROR_SESSION_MS,
 } from '../../../model/client-limits.js';
-import { isRollcallError } from '../../../model/errors.js';
+import { isRollcallError, toErrorMessage } from '../../../model/errors.js';
 import type { Instance } from '../../../model/instance.js';
 import { MIRRORED_FROM } from '../../../model/instance-extension.js';
 import {
@@ -293,7 +293,7 @@ class MirrorReporter {
   reportUnreachable(error: unknown): void {
     if (this.#isUnreachable) return;
     this.#isUnreachable = true;
-    const reason = printable(error instanceof Error ? error.message : String(error));
+    const reason = printable(toErrorMessage(error));
     const truncatedReason = reason.slice(0, LOG_LINE_CHARACTERS_MAX);
     note(`rollcall: cannot watch ${this.#name}: ${truncatedReason}; its instances stay registered`);
   }

@@ -8,12 +8,7 @@
 import { scryptSync } from 'node:crypto';
 import { applySpecDefaults } from '../../../catalog/registration-spec.js';
 import { decodeSpec } from '../../../codec/instance.js';
-import {
-  asString,
-  type JsonObject,
-  parseObject,
-  parseRecord,
-} from '../../../codec/untrusted-json.js';
+import { asObject, asString, parseObject, parseRecord } from '../../../codec/untrusted-json.js';
 import { ZOOKEEPER_CONCURRENT_REQUESTS_MAX } from '../../../model/client-limits.js';
 import type { InstanceSpec } from '../../../model/instance.js';
 import { SESSION_GRACE_MS_DEFAULT } from '../../../model/limits.js';
@@ -242,7 +237,7 @@ export function parseCuratorInstance(
   data: Uint8Array,
 ): InstanceSpec | undefined {
   const spec = decodeSpec(service, id, data);
-  const payload = asJsonObject(parseObject(data)?.payload);
+  const payload = asObject(parseObject(data)?.payload);
   const metadata = parseRecord(payload?.metadata, asString);
   if (spec === undefined || Object.keys(metadata).length === 0) return spec;
   const { zone, weight, instance_status: status, ...otherMetadata } = metadata;
@@ -303,9 +298,5 @@ function parseUnsignedInteger(text: string | undefined): number | undefined {
  */
 function parseDubboProtocol(endpoints: string | undefined): string | undefined {
   const list = parseObject(Buffer.from(`{"list":${endpoints ?? '[]'}}`))?.list;
-  return Array.isArray(list) ? asString(asJsonObject(list[0])?.protocol) : undefined;
-}
-
-function asJsonObject(value: unknown): JsonObject | undefined {
-  return typeof value === 'object' && value !== null ? (value as JsonObject) : undefined;
+  return Array.isArray(list) ? asString(asObject(list[0])?.protocol) : undefined;
 }

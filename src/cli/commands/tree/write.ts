@@ -5,10 +5,11 @@
 
 import { Option } from 'commander';
 import { auditInfo } from '../../../client/admin/audit-actor.js';
+import { ignoreErrorCodes } from '../../../client/core/errors.js';
 import type * as api from '../../../client/index.js';
 import { isCopyPath, isInServicesTree } from '../../../codec/instance.js';
 import { count, describeSize } from '../../../format/units.js';
-import { isRollcallError } from '../../../model/errors.js';
+import { isRollcallError, toErrorMessage } from '../../../model/errors.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import type { AclEntry } from '../../../model/node.js';
 import { parentPath, ROOT, validatePath } from '../../../model/path.js';
@@ -53,9 +54,7 @@ export function toWriteResult({ results: [step], revision }: api.TransactionResu
 export async function createParents(client: api.Client, path: string): Promise<void> {
   const parent = parentPath(path) ?? ROOT;
   if (parent === ROOT) return;
-  await client.create(parent, '', { parents: true }).catch((error) => {
-    if (!isRollcallError(error, 'NODE_EXISTS')) throw error;
-  });
+  await client.create(parent, '', { parents: true }).catch(ignoreErrorCodes('NODE_EXISTS'));
 }
 
 /**
@@ -288,7 +287,7 @@ async function keepSessionOpen(session: api.Session, commandLine: readonly strin
     : runProgram(commandLine, { terminateSignal: sessionSignal }));
   return {
     ...programExit,
-    lostReason: sessionSignal.aborted ? describeAbortReason(sessionSignal) : undefined,
+    lostReason: sessionSignal.aborted ? toErrorMessage(sessionSignal.reason) : undefined,
   };
 }
 
@@ -298,10 +297,6 @@ async function waitForSignalOrSessionLoss(sessionSignal: AbortSignal): Promise<P
   await keepAliveUntilAbort(AbortSignal.any([sessionSignal, interruptController.signal]));
   removeSignalHandlers();
   return { code: 0, signal: undefined };
-}
-
-function describeAbortReason({ reason }: AbortSignal): string {
-  return reason instanceof Error ? reason.message : String(reason);
 }
 
 export function addRemove(group: Command): void {

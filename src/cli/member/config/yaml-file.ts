@@ -7,6 +7,7 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, type Node, type Pair, parseDocument, visit } from 'yaml';
 import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
+import { toErrorMessage } from '../../../model/errors.js';
 import { CONFIG_BYTES_MAX } from '../../limits.js';
 import { type RawSetting, type RawSettings, SETTING_NAMES } from './settings.js';
 
@@ -122,7 +123,7 @@ function readText(path: string): string | { readonly errors: readonly string[] }
   try {
     return decode(readBounded(path));
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = toErrorMessage(error);
     return { errors: [`${path}: ${reason}`] };
   }
 }

@@ -6,6 +6,7 @@
 import type { Context } from 'hono';
 import type { Principal } from '../../../api/member-fanout.js';
 import type { InRegion } from '../../../catalog/catalog-reader.js';
+import { isJsonObject } from '../../../codec/untrusted-json.js';
 import type { Messages } from '../../../gen/index.js';
 import { parseDuration } from '../../../lib/duration.js';
 import { invalidArgument } from '../../../model/errors.js';
@@ -84,8 +85,8 @@ export async function readJsonBody(c: Request): Promise<RequestParams> {
   const text = (await readBodyBytes(c, HTTP_BODY_BYTES_MAX)).toString('utf8');
   try {
     const body: unknown = text === '' ? {} : JSON.parse(text);
-    const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
-    if (isObject && !exceedsDepth(body, HTTP_BODY_DEPTH_MAX)) return body as RequestParams;
+    if (isJsonObject(body) && !exceedsDepth(body, HTTP_BODY_DEPTH_MAX))
+      return body as RequestParams;
   } catch {
     // Ignore the JSON parse error, because its message quotes part of the input, which may be a
     // secret. A generic error is thrown instead.
