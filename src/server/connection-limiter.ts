@@ -8,12 +8,8 @@
 import { quotaKey, SharedBudget, UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import { UnauthorizedConnections } from '../admission/unauthorized-connections.js';
 import { CONNECTIONS_MAX, SEND_BUFFER_BYTES_MAX } from '../model/limits.js';
+import type { Traffic } from '../transport/transport.js';
 import { CALLS_MAX } from './limits.js';
-
-export interface Traffic {
-  readonly received: number;
-  readonly sent: number;
-}
 
 export interface AdmittedConnection {
   /** The client's IP address. */

@@ -8,12 +8,10 @@ import { escapeHidden } from '../output.js';
 import type { MemberOptions } from './config/settings.js';
 import { formatPlainLogLine } from './plain-log-format.js';
 
-export type MemberLogger = BufferingLogger;
-
 export function createLogger(
   { name, logLevel }: Pick<MemberOptions, 'name' | 'logLevel'>,
   role: 'member' | 'agent' = 'member',
-): MemberLogger {
+): BufferingLogger {
   const pinoOptions = {
     level: logLevel,
     base: { [role]: name },

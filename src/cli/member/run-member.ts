@@ -7,6 +7,7 @@
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
 import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
+import type { BufferingLogger } from '../../model/log-buffer.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
 import { connectToRegion } from '../../regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../regions/importer.js';
@@ -18,7 +19,7 @@ import { printFailure, printLine } from '../output.js';
 import { readSettings, type ServeFlags } from './config/merge-sources.js';
 import { loadPeerAuth } from './config/peer-auth.js';
 import { type MemberOptions, validateReachability } from './config/settings.js';
-import { createLogger, type MemberLogger } from './logger.js';
+import { createLogger } from './logger.js';
 import {
   capConnectionsToFileLimit,
   disableBytecodeFlushing,
@@ -71,7 +72,7 @@ async function loadMemberOptions(flags: ServeFlags) {
 
 async function start(
   options: MemberOptions,
-  logger: MemberLogger,
+  logger: BufferingLogger,
   stopSignal: AbortSignal,
 ): Promise<RunningMember> {
   try {
@@ -89,7 +90,7 @@ async function start(
 
 async function buildMemberConfig(
   options: MemberOptions,
-  logger: MemberLogger,
+  logger: BufferingLogger,
   signal: AbortSignal,
 ): Promise<MemberConfig> {
   const { protocols, region, regionsDir } = options;
@@ -132,7 +133,7 @@ const getStartOrder = ({ isLast }: ListenerDefinition): number => (isLast ? 1 : 
 
 function resolveConnectionLimit(
   { maxConnections: configuredMax }: MemberOptions,
-  logger: MemberLogger,
+  logger: BufferingLogger,
 ): number {
   const connections = capConnectionsToFileLimit(configuredMax);
   if (connections >= CONNECTION_CAP_LOG_RATIO * configuredMax) return connections;
@@ -145,7 +146,7 @@ function resolveConnectionLimit(
 async function serveUntilStopped(
   member: RunningMember,
   options: MemberOptions,
-  logger: MemberLogger,
+  logger: BufferingLogger,
   stopSignal: AbortSignal,
 ): Promise<never> {
   printLine(formatReadyLine(options));
@@ -176,7 +177,7 @@ function createBackupSchedule(
   member: RunningMember,
   plan: BackupPlan,
   name: string,
-  logger: MemberLogger,
+  logger: BufferingLogger,
 ): BackupSchedule {
   const takeBackup = () => member.service.backup();
   const { cluster, clusterEpoch } = member.service.status();
@@ -196,7 +197,7 @@ export function formatReadyLine({ name, protocols }: MemberOptions): string {
  * handles every signal that would otherwise terminate the process silently, except SIGUSR1, which
  * starts the Node.js debugger. A second signal exits immediately.
  */
-function createStopSignal(logger: MemberLogger, exitWithParent: boolean): AbortSignal {
+function createStopSignal(logger: BufferingLogger, exitWithParent: boolean): AbortSignal {
   const controller = new AbortController();
   const isRepeatedSignal = createRepeatSignalDetector();
   const names = terminationSignals().filter((name) => name !== 'SIGUSR1');
@@ -221,7 +222,7 @@ function createStopSignal(logger: MemberLogger, exitWithParent: boolean): AbortS
   return controller.signal;
 }
 
-function warnAboutExposure(options: MemberOptions, logger: MemberLogger): void {
+function warnAboutExposure(options: MemberOptions, logger: BufferingLogger): void {
   const { exposed, protocols } = options;
   if (exposed.length === 0) return;
   const exposedAddresses = Object.fromEntries(

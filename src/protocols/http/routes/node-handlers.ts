@@ -6,6 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import type { LocalClient } from '../../../api/local-client.js';
 import { TREE_OPERATIONS } from '../../../api/tree-operations.js';
 import type * as wire from '../../../gen/index.js';
+import type { ChangeAuthor } from '../../../model/audit-records.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../../model/errors.js';
 import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
 import { parentPath, ROOT, validatePath } from '../../../model/path.js';
@@ -131,18 +132,12 @@ interface WriteOptions {
   readonly path: string;
   readonly data: Uint8Array;
   readonly condition: WriteCondition;
-  readonly auditInfo: WriteAuditInfo;
+  readonly auditInfo: ChangeAuthor;
   /** Whether to create missing ancestors. */
   readonly createParents: boolean;
 }
 
-/** The actor and reason recorded in the node's value history. */
-interface WriteAuditInfo {
-  readonly actor: string;
-  readonly reason: string;
-}
-
-function parseAuditInfo({ actor = '', reason = '' }: RequestParams): WriteAuditInfo {
+function parseAuditInfo({ actor = '', reason = '' }: RequestParams): ChangeAuthor {
   return { actor: actor as string, reason: reason as string };
 }
 
@@ -241,7 +236,7 @@ async function findMissingAncestors(
 interface TransactOptions {
   readonly path: string;
   readonly condition: WriteCondition;
-  readonly auditInfo: WriteAuditInfo;
+  readonly auditInfo: ChangeAuthor;
   readonly operations: Outgoing<wire.TransactRequest>['operations'];
 }
 

@@ -4,6 +4,7 @@
  */
 import { attachIsolated, type CallSink } from '../../../api/fault-isolation.js';
 import { getRejection } from '../../../api/operation.js';
+import type { ResumePoint } from '../../../catalog/instance-cursor.js';
 import { formatEpochToken } from '../../../model/cluster-epoch.js';
 import type { RollcallError } from '../../../model/errors.js';
 import type { EventBatch } from '../../../model/event.js';
@@ -18,7 +19,7 @@ import type { Attachment, Delivery, WatchStart } from '../../../server/member-ap
 import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
 import { getPrincipal, type Request } from './request-params.js';
 import type { RouteDeps } from './route-builders.js';
-import { type EventId, formatSseEvent, parseLastEventId } from './sse-format.js';
+import { formatSseEvent, parseLastEventId } from './sse-format.js';
 
 export interface WatchTarget {
   readonly path: string;
@@ -34,7 +35,10 @@ export function streamValue(c: Request, deps: RouteDeps, target: WatchTarget): P
   return new ValueStream(c, deps, { watch, clusterEpoch }).response;
 }
 
-function toWatchStart(lastEventId: EventId | undefined, clusterEpoch: string): WatchStart['start'] {
+function toWatchStart(
+  lastEventId: ResumePoint | undefined,
+  clusterEpoch: string,
+): WatchStart['start'] {
   if (lastEventId === undefined) return 'snapshot';
   return lastEventId.clusterEpoch === clusterEpoch
     ? asRevision(lastEventId.revision)

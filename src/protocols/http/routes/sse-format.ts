@@ -3,17 +3,13 @@
  * reconnecting client can resume from the last one it received.
  */
 
+import type { ResumePoint } from '../../../catalog/instance-cursor.js';
 import { parseEpochToken } from '../../../model/cluster-epoch.js';
 import { invalidArgument } from '../../../model/errors.js';
 import type { Request } from './request-params.js';
 
-export interface EventId {
-  readonly clusterEpoch: string;
-  readonly revision: number;
-}
-
 /** Formats one server-sent event. `data` must be JSON without line breaks. */
-export function formatSseEvent(event: string, data: string, id?: EventId): string {
+export function formatSseEvent(event: string, data: string, id?: ResumePoint): string {
   const idLine = id === undefined ? '' : `id: ${id.clusterEpoch}:${id.revision}\n`;
   return `${idLine}event: ${event}\ndata: ${data}\n\n`;
 }
@@ -21,7 +17,7 @@ export function formatSseEvent(event: string, data: string, id?: EventId): strin
 const EVENT_ID_PATTERN = /^(.+):(\d{1,15})$/;
 
 /** Parses the Last-Event-ID header of a reconnecting client. Returns undefined if it is absent. */
-export function parseLastEventId(c: Request): EventId | undefined {
+export function parseLastEventId(c: Request): ResumePoint | undefined {
   const id = c.req.header('last-event-id') ?? '';
   if (id === '') return undefined;
   const [, clusterEpoch = '', revision] = EVENT_ID_PATTERN.exec(id) ?? [];
