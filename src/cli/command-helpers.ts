@@ -64,10 +64,7 @@ export async function openClient(command: Command): Promise<Client> {
  * create pid 4711 on host1".
  */
 function buildSessionLabel(command: Command): string {
-  const names = [command.name()];
-  for (let ancestor = command.parent; ancestor !== null; ancestor = ancestor.parent)
-    names.unshift(ancestor.name());
-  return `${names.join(' ')} pid ${process.pid} on ${hostname()}`;
+  return `${getCommandPath(command)} pid ${process.pid} on ${hostname()}`;
 }
 
 export async function withClient<T>(

@@ -100,19 +100,18 @@ export function resolveSubcommand(parent: Command, name: string): Command {
   );
 }
 
+/** Returns the options of a command, followed by those of its ancestors. */
+export function getAllOptions(command: Command | null): Option[] {
+  return command === null ? [] : [...getOptions(command), ...getAllOptions(command.parent)];
+}
+
 /**
  * Finds an option of the command or of its ancestors. Throws a usage error with suggestions if
  * there is none.
  */
 function resolveOption(command: Command, word: string): Option {
   const flag = word.startsWith('--') ? word.split('=', 1)[0]! : word.slice(0, 2);
-  const allOptions: Option[] = [];
-  for (
-    let currentCommand: Command | null = command;
-    currentCommand !== null;
-    currentCommand = currentCommand.parent
-  )
-    allOptions.push(...getOptions(currentCommand));
+  const allOptions = getAllOptions(command);
   const matchedOption = allOptions.find(({ long, short }) => long === flag || short === flag);
   if (matchedOption !== undefined) return matchedOption;
   const names = allOptions.filter(({ hidden }) => !hidden).flatMap(({ long }) => long ?? []);

@@ -13,7 +13,7 @@ import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
 import { LOCAL_ONLY } from '../../model/regions.js';
 import type { Command } from '../command-helpers.js';
-import { getOptions } from '../help.js';
+import { getAllOptions } from '../help.js';
 import { toIsoTime } from '../json-output.js';
 import { printable, printLine } from '../output.js';
 import { takeFirst } from '../paginated-listing.js';
@@ -295,17 +295,7 @@ function parseWords(program: Command, words: readonly string[]): ParsedWords {
 }
 
 function findOption(command: Command, flag: string): Option | undefined {
-  for (
-    let currentCommand: Command | null = command;
-    currentCommand !== null;
-    currentCommand = currentCommand.parent
-  ) {
-    const option = getOptions(currentCommand).find(
-      ({ long, short }) => flag === long || flag === short,
-    );
-    if (option !== undefined) return option;
-  }
-  return undefined;
+  return getAllOptions(command).find(({ long, short }) => flag === long || flag === short);
 }
 
 type Suggestions = Partial<
