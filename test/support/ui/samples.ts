@@ -157,7 +157,11 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
       id: `host${host}-8080`,
       state: isDrained ? 'DRAINING' : 'UP',
       isSuspect: false,
-      traffic: ['It receives traffic.'],
+      traffic: [
+        isDrained
+          ? 'It receives no traffic, because an operator has drained it.'
+          : 'It receives traffic.',
+      ],
       address: `10.0.0.${host}`,
       host: `host${host}`,
       port: 8080,
