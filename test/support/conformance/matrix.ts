@@ -4,52 +4,36 @@
  * how to add a protocol to the matrix.
  */
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { StaleListDelay } from '../../../src/client/discovery/stale-list-delay.js';
 import { FAIL_OPEN_FIELD, ON, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
 import { REQUIRE_ROLLOUT_FIELD } from '../../../src/codec/version-fields.js';
 import { type ImportStatus, REGION_STALE_MS } from '../../../src/model/regions.js';
-import { startConsulServer } from '../../../src/protocols/consul/server.js';
-import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
-import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { startXdsServer } from '../../../src/protocols/xds/server.js';
-import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { connectToRegion } from '../../../src/regions/connect.js';
-import { startImporter } from '../../../src/regions/importer.js';
-import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
-import { startMember } from '../../../src/server/main.js';
 import { connect } from '../client/connect.js';
-import { freePorts } from '../network/ports.js';
-import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
 import { startWan } from '../regions/wan.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
-import { FastForwardClock } from '../time/fast-forward-clock.js';
+import type { FastForwardClock } from '../time/fast-forward-clock.js';
+import {
+  type ClusterScope,
+  getListeners,
+  putToConsul,
+  startCluster,
+  startRestored,
+} from './cluster.js';
 import type { Endpoint, Listeners, Reader, View } from './readers.js';
 import { type ManagedStep, SITUATIONS, type Situation } from './situations.js';
 
-const ADAPTERS = {
-  grpc: startGrpcServer,
-  http: startHttpServer,
-  consul: startConsulServer,
-  eureka: startEurekaServer,
-  dns: startDnsServer,
-  xds: startXdsServer,
-  zookeeper: startZooKeeperServer,
-};
 const SHORT_TTL_MS = 4_000;
 const SAMPLES = 50;
 /**
  * Allowed error in a traffic share, in percentage points. Some protocols round weights to 256
  * steps.
  */
-const ROUNDING_TOLERANCE = 0.5;
+export const ROUNDING_TOLERANCE = 0.5;
 const POLL_OPTIONS = { interval: 5, timeout: WAIT_TIMEOUT_MS };
 
 interface MatrixOptions {
@@ -76,7 +60,7 @@ export const idFromAddress = (address: string): string =>
   String.fromCharCode(Number(address.split('.')[3]));
 
 const cleanups: (() => unknown)[] = [];
-let directory: string;
+let scope: ClusterScope;
 let options: MatrixOptions;
 
 async function cleanUp(): Promise<void> {
@@ -85,54 +69,8 @@ async function cleanUp(): Promise<void> {
   firstLists.clear();
 }
 
-/**
- * Starts a cluster whose members share one fake clock. The `at` property of the result holds the
- * listener addresses of the first member.
- */
-async function startCluster(name: string, size = 1, region?: string) {
-  const time = new FastForwardClock();
-  const initialMembers = (await freePorts(size)).map((port, i) => ({
-    name: `${name}${i}`,
-    peerAddress: `127.0.0.1:${port}`,
-  }));
-  const start = ({ name, peerAddress }: (typeof initialMembers)[number]) =>
-    startMember({
-      name,
-      dataDir: join(directory, name),
-      initialMembers,
-      peerListen: peerAddress,
-      clientAddress: '127.0.0.1:2',
-      httpAddress: '127.0.0.1:3',
-      logger: NOOP_LOGGER,
-      time,
-      tasks: region
-        ? [
-            (context) =>
-              startImporter(context, {
-                region,
-                connect: (target) => connectToRegion(target, directory),
-              }),
-          ]
-        : [],
-      protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
-    });
-  const members = await Promise.all(initialMembers.map(start));
-  cleanups.push(() => time.advanceUntil(Promise.all(members.map((member) => member.close()))));
-  const restart = async (i: number): Promise<void> => {
-    members[i] = await start(initialMembers[i]!);
-  };
-  const { service } = members[0]!;
-  while (!service.status().hasQuorum) await time.advance(20);
-  return { time, members, service, restart, at: getListeners(members[0]!) };
-}
-
-function getListeners({ protocolServers }: Awaited<ReturnType<typeof startMember>>): Listeners {
-  const addresses = Object.keys(ADAPTERS).map((name, i) => [name, protocolServers[i]!.address]);
-  return Object.fromEntries(addresses);
-}
-
 async function register(listeners: Listeners, situation: Situation, id: string, fields = {}) {
-  const tags = { version: id >= 'x' ? 'new' : 'old' };
+  const tags = { version: id >= 'w' ? 'new' : 'old' };
   const instance = {
     address: instanceAddress(situation, id),
     port: options.getPort(),
@@ -146,12 +84,6 @@ async function register(listeners: Listeners, situation: Situation, id: string, 
 }
 
 const consulIdFor = (situation: Situation, id: string) => `${serviceNameFor(situation)}-${id}`;
-
-async function putToConsul({ consul }: Listeners, path: string, body?: object): Promise<void> {
-  const request = { method: 'PUT', body: body === undefined ? null : JSON.stringify(body) };
-  const response = await fetch(`http://${consul}/v1/${path}`, request);
-  expect(response.status, await response.text()).toBe(200);
-}
 
 function registerManaged(listeners: Listeners, situation: Situation, id: string): Promise<void> {
   return putToConsul(listeners, 'agent/service/register', {
@@ -304,8 +236,8 @@ type ClusterSetup = (
 
 async function setUpRegions(situations: readonly Situation[]): ReturnType<ClusterSetup> {
   const { cluster } = situations[0]!;
-  const west = await startCluster(`${cluster}-west`, 1, 'west');
-  const { at, time, service } = await startCluster(`${cluster}-east`, 1, 'east');
+  const west = await startCluster(scope, `${cluster}-west`, 1, 'west');
+  const { at, time, service } = await startCluster(scope, `${cluster}-east`, 1, 'east');
   const wan = await startWan(() => west.at.grpc);
   cleanups.push(wan.close);
   await west.time.advance(1_000);
@@ -334,7 +266,7 @@ async function setUpRegions(situations: readonly Situation[]): ReturnType<Cluste
 const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', ClusterSetup>> =
   {
     async normal(situations) {
-      const { at, time } = await startCluster('normal');
+      const { at, time } = await startCluster(scope, 'normal');
       await registerAll(at, situations);
       const readAt = await openStreams(at, situations);
       await applySituations(at, situations);
@@ -346,7 +278,7 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
     linked: setUpRegions,
     cut: setUpRegions,
     async leaderless(situations) {
-      const { at, time, members, service } = await startCluster('leaderless', 2);
+      const { at, time, members, service } = await startCluster(scope, 'leaderless', 2);
       await registerAll(at, situations);
       const readAt = await openStreams(at, situations);
       await applySituations(at, situations);
@@ -358,7 +290,7 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
       return { at: readAt, time };
     },
     async outdated(situations) {
-      const { time, members, restart } = await startCluster('outdated', 3);
+      const { time, members, restart } = await startCluster(scope, 'outdated', 3);
       await time.advanceUntil(members[0]!.close());
       const current = getListeners(members[1]!);
       await time.advanceUntil(registerAll(current, situations));
@@ -378,7 +310,7 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
       return { at, time };
     },
     async enforced(situations) {
-      const { at, time } = await startCluster('enforced');
+      const { at, time } = await startCluster(scope, 'enforced');
       await using client = connect(at.grpc);
       const { access } = client.admin;
       await access.setRoles('ip:127.0.0.1', ['admin']);
@@ -392,15 +324,9 @@ const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'norma
       return { at: readAt, time };
     },
     async restored(situations) {
-      const original = await startCluster('original');
+      const original = await startCluster(scope, 'original');
       await registerAll(original.at, situations);
-      const file = join(directory, 'backup');
-      await original.time.advanceUntil(
-        writeFile(file, encodeBackupFile(original.service.backup())),
-      );
-      const [name, clock] = ['restored0', original.time];
-      await restoreBackup({ file, out: join(directory, name), name, actor: 'test', clock });
-      const { at, time } = await startCluster('restored');
+      const { at, time } = await startRestored(scope, original);
       const readAt = await openStreams(at, situations);
       await applySituations(at, situations);
       await time.advance(1_000);
@@ -456,9 +382,9 @@ async function expectRouting(view: View, situation: Situation, reader: Reader): 
 export function describeMatrix(matrixOptions: MatrixOptions): void {
   options = matrixOptions;
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+    scope = { directory: await mkdtemp(join(tmpdir(), 'rollcall-test-')), cleanups };
   });
-  afterAll(() => rm(directory, { recursive: true }));
+  afterAll(() => rm(scope.directory, { recursive: true }));
   const setups = Object.entries(CLUSTER_SETUPS).filter(([kind]) => getRows(kind).length > 0);
   describe.each(setups)('%s cluster', describeCluster);
 }
