@@ -27,6 +27,7 @@ import { parseObject } from '../../codec/untrusted-json.js';
 import type { Cancel } from '../../lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { asRevision, type Revision, type SessionId } from '../../model/id-types.js';
+import { hasReason } from '../../model/instance-status.js';
 import type { NodeStat, Override, TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath } from '../../model/path.js';
 import { getCopyRegion } from '../../model/regions.js';
@@ -115,15 +116,16 @@ export class CuratorEnabledFlag implements CallSink {
     const { node } = result;
     const health = node.extension?.health;
     const isSelected = isNodeInSelectedRegion(path, node);
-    if (isSelected && service === undefined && node.override === undefined && health === undefined)
-      return result;
+    const instance = isInstanceOrCopyPath(path) ? decodeInstance(node) : undefined;
+    // Without checks, the stored `enabled` already reflects every own reason except the address.
+    const isFailing =
+      instance && (health ? !isRoutable(instance) : hasReason(instance, 'invalid_address'));
+    if (isSelected && !isFailing && !service && !node.override && !health) return result;
     const minRevision = Math.max(minModifyRevision, health?.revision ?? 0);
     const adjustedNode = { ...node, stat: withMinRevision(node.stat, minRevision) };
     if (node.stat.owner === session) return { ...result, node: adjustedNode };
     if (node.override !== undefined)
       return { ...result, node: markDrained(adjustedNode, node.override) };
-    const instance = health && decodeInstance(node);
-    const isFailing = instance !== undefined && !isRoutable(instance);
     const isDisabled = isFailing || !isSelected || service?.routing.isDisabled(path);
     return { ...result, node: isDisabled ? markDisabled(adjustedNode) : adjustedNode };
   }
