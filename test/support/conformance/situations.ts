@@ -15,7 +15,7 @@ interface InstanceUpdate {
 export type ManagedStep = 'beginMaintenance' | 'endMaintenance' | 'failCheck';
 
 /**
- * One scenario. Instances have one-letter names: x, y and z run the new version, the others the old
+ * One scenario. Instances have one-letter names: w to z run the new version, the others the old
  * one.
  */
 export interface Situation {
@@ -92,6 +92,11 @@ const withChecks = (...statuses: string[]): InstanceUpdate => ({
   checks: statuses.map((status, i) => ({ id: `check-${i}`, status })),
 });
 const FAILING = withChecks('critical');
+const failing = (ids: Ids) => Object.fromEntries(ids.map((id) => [id, FAILING]));
+const [SIX, FOUR_OF_EACH] = [[...'abcdef'], [...'abcdwxyz']];
+const QUARTERS = { a: 25, b: 25, c: 25, d: 25 };
+const SIXTHS = { a: 16.7, b: 16.7, c: 16.7, d: 16.7, e: 16.7, f: 16.7 };
+const OPEN_BELOW_HALF = { failOpen: true, minimumHealthy: 50 } as const;
 
 // biome-ignore format: one row for each situation
 export const SITUATIONS: readonly Situation[] = [
@@ -157,6 +162,17 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'at the minimum healthy', instances: ABCD, minimumHealthy: 50, timedOut: ['c', 'd'], shares: HALVES },
   { name: 'below the minimum healthy', instances: ABC, minimumHealthy: 50, timedOut: AB, shares: THIRDS, suspects: AB },
   { name: 'below the minimum healthy by failures and drains', instances: ABC, minimumHealthy: 50, updates: { b: DOWN }, drained: ['c'], shares: { a: 100 } },
+
+  { name: 'failing open beside an idle version, three of four fail', instances: FOUR_OF_EACH, ...OPEN_BELOW_HALF, split: 0, updates: failing(ABC), shares: QUARTERS, suspects: ABC, withoutSuspects: ABCD },
+  { name: 'failing open beside an idle version, three of four time out', instances: FOUR_OF_EACH, ...OPEN_BELOW_HALF, split: 0, timedOut: ABC, shares: QUARTERS, suspects: ABC },
+  { name: 'failing open, of six two fail and two time out', instances: SIX, ...OPEN_BELOW_HALF, updates: failing(AB), timedOut: ['c', 'd'], shares: SIXTHS, suspects: ABCD, withoutSuspects: [...'abef'] },
+  { name: 'failing open, of six four fail', instances: SIX, ...OPEN_BELOW_HALF, updates: failing(ABCD), shares: SIXTHS, suspects: ABCD, withoutSuspects: SIX },
+  { name: 'failing open, of six four time out', instances: SIX, ...OPEN_BELOW_HALF, timedOut: ABCD, shares: SIXTHS, suspects: ABCD },
+  // ZooKeeper clients can call an instance that fails open, so the other version stays idle.
+  { name: 'failing open, split at 0, old side fails', instances: ABX, failOpen: true, split: 0, updates: failing(AB), shares: HALVES, suspects: AB, withoutSuspects: AB },
+  { name: 'failing open, split at 0, both sides fail', instances: ABX, failOpen: true, split: 0, updates: failing(ABX), shares: HALVES, suspects: AB, withoutSuspects: AB },
+  { name: 'failing open, split at 100, new side fails', instances: ABX, failOpen: true, split: 100, updates: failing(['x']), shares: HALVES },
+  { name: 'failing open, rollout required, approved version fails', instances: ABX, failOpen: true, requiresRollout: true, updates: failing(AB), shares: HALVES, suspects: AB, withoutSuspects: AB },
 
   { name: 'no leader', cluster: 'leaderless', instances: ABC, drained: ['c'], shares: HALVES },
   { name: 'no leader, split at 0', cluster: 'leaderless', instances: ABX, split: 0, shares: HALVES },
