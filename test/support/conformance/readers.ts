@@ -65,6 +65,10 @@ export interface Reader {
   readonly excludesWarnings?: true;
   /** Set if the protocol lists only the instances of its own region. */
   readonly excludesCopies?: true;
+  /** Set if the protocol lists the healthy instances of a service in which none has a port. */
+  readonly listsWorkers?: true;
+  /** Set if the protocol returns SERVFAIL instead of an empty list while a region is unreachable. */
+  readonly failsIfUnknown?: true;
   /** Set if the view is updated by notifications, so that it matters when it was opened. */
   readonly isStream?: true;
   /**
@@ -83,7 +87,7 @@ export interface Reader {
 /**
  * Fetches a JSON body. Returns undefined for status 404, or if the service has no instance to pick.
  */
-async function getJson<Body>(address: string, path: string): Promise<Body | undefined> {
+export async function getJson<Body>(address: string, path: string): Promise<Body | undefined> {
   const [status, body] = await new Promise<[number, Promise<string>]>((resolve, reject) => {
     get(`http://${address}${path}`, { headers: { accept: 'application/json' } }, (response) =>
       resolve([response.statusCode!, text(response)]),
@@ -242,6 +246,7 @@ async function resolve<DnsRecord>(
 
 const dnsA: Reader = {
   name: 'DNS A',
+  failsIfUnknown: true,
   weights: 'none',
   suspects: 'unmarked',
   open: ({ dns }, service) => ({
@@ -252,6 +257,7 @@ const dnsA: Reader = {
 
 const dnsSrv: Reader = {
   name: 'DNS SRV',
+  failsIfUnknown: true,
   weights: 'listed',
   suspects: 'unmarked',
   open: ({ dns }, service) => ({
@@ -336,6 +342,7 @@ const consulPassing: Reader = {
   weights: 'listed',
   suspects: 'marked',
   excludesWarnings: true,
+  listsWorkers: true,
   open: ({ consul }, service) => ({
     async read() {
       const entries = await getJson<ConsulEntry[]>(consul, `/v1/health/service/${service}?passing`);
