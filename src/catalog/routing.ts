@@ -139,18 +139,18 @@ export function explainRoute(
   const { endpoints, isIdle } = route(instances, versions);
   const toIds = (list: readonly Routable[]) => new Set(list.map(({ id }) => id));
   const [selected, available] = [toIds(endpoints), toIds(availableInstances(instances))];
-  const routable = toIds(instances.filter(isRoutable));
+  const [listed, routable] = [toIds(instances), toIds(instances.filter(isRoutable))];
   const hasWeightedEndpoint = endpoints.some(hasWeight);
   return (instance) => {
     const { id, region, reasons: own = [] } = instance;
     if (selected.has(id)) return { receivesTraffic: true, reasons: own };
-    const isUnselectedCopy = region !== undefined && isRoutable(instance) && !routable.has(id);
+    const isUnselectedCopy = region !== undefined && !listed.has(id);
     const others: RouteReason[] = [];
     if (isStandby(instance) || isUnselectedCopy) others.push('standby_region');
     else if (routable.has(id) && !available.has(id)) others.push('restored_not_needed');
     if (available.size > 0 && isIdle(instance)) others.push('idle_version');
     if (hasWeightedEndpoint && !hasWeight(instance)) others.push('zero_weight');
-    const isEligible = routable.has(id) || isUnselectedCopy;
+    const isEligible = isUnselectedCopy ? isRoutable(instance) : routable.has(id);
     return {
       receivesTraffic: false,
       reasons: isEligible ? [...others, ...own] : [...own, ...others],

@@ -301,6 +301,8 @@ export interface ServicePageView extends WithViewMetadata {
   /** Up to 200 instances. Unhealthy instances come first, and the rest are sorted by id. */
   readonly instances: readonly InstanceRow[];
   readonly matching: number;
+  /** Whether the unlisted suspects and the copies receive traffic: a text for up to 200 of them. */
+  readonly otherTraffic?: readonly string[];
   /** The instances that departed in the last 15 minutes, newest first, each listed once. */
   readonly departures: readonly DepartedInstanceRow[];
   /** Up to 200 clients that watch the service, most out of date first. */

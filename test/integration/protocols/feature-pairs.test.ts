@@ -183,14 +183,13 @@ async function expectWhyAgrees(at: Listeners, service: string, instance: Explain
   expect.soft(json, name).toMatchObject({ receivesTraffic, reasons });
 }
 
-/** The web UI lists copies and instances whose session has ended in other panels. */
+/** The web UI lists copies and instances whose session has ended below its table. */
 async function expectUiAgrees(at: Listeners, service: string, instances: readonly Explained[]) {
   const view = await getJson<ServicePageView>(at.http, `/ui/views/service?name=${service}`);
-  for (const { id, traits, receivesTraffic, explanation } of instances) {
+  for (const { id, explanation } of instances) {
     const row = view?.instances.find((it) => it.id === id);
-    const hasLeft = traits.includes('session_timeout') && !receivesTraffic;
-    if (row === undefined && (hasLeft || traits.includes('remote'))) continue;
-    expect.soft(row?.traffic[0] ?? '', `web UI, ${id}`).toContain(explanation);
+    const text = row?.traffic[0] ?? view?.otherTraffic?.find((it) => it.startsWith(`${id} `));
+    expect.soft(text ?? '', `web UI, ${id}`).toContain(explanation);
   }
 }
 

@@ -14,6 +14,7 @@ import { formatHostPort } from '../../../lib/net/address.js';
 import { RollcallError } from '../../../model/errors.js';
 import { getHostName } from '../../../model/hosts.js';
 import type { Instance } from '../../../model/instance.js';
+import { ALL_REGIONS } from '../../../model/regions.js';
 import type { InstanceRow, ServicePageView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getRecentCallStats, type RecentCallStats } from './call-stats.js';
@@ -55,6 +56,7 @@ export async function buildServiceView(
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
+  const panel = await buildRegionsPanel(source, name);
   const emptySince = service.exists ? 0 : departures[0]!.time;
   const since = failingSince.get(name) ?? (service.counts.since || emptySince);
   return {
@@ -67,10 +69,23 @@ export async function buildServiceView(
       graphs: await buildServiceGraphs(source, row, serviceState.instances),
     }),
     ...callers,
-    ...(await buildRegionsPanel(source, name)),
+    ...panel,
+    otherTraffic: await explainOthers(source, name, panel.regions !== undefined),
     settings: { policy, minimumHealthy, fields, revision: service.settingsRevision },
     ...(split && { split }),
   };
+}
+
+/** Explains the instances that have no row in the table. */
+async function explainOthers(source: ViewDataSource, service: string, hasCopies: boolean) {
+  const page = { service, after: '', limit: UI_ROWS_MAX };
+  const { suspects } = await source.read({ type: 'suspects', ...page }, 'suspects');
+  const all = hasCopies ? (await source.getServiceState(service, ALL_REGIONS)).instances : [];
+  const unlisted = suspects.filter((it) => !it.served && it.source === 'session');
+  const others = [...unlisted.map((it) => it.instance), ...all.filter(({ region }) => region)];
+  const ids = others.slice(0, UI_ROWS_MAX).map(({ id }) => id);
+  const { instances } = await source.read({ type: 'traffic', ...page, ids }, 'traffic');
+  return instances.map((it) => toTrafficSentences(it.id, it).join(' '));
 }
 
 const STATE_RANKS = ['DOWN', 'SUSPECT', 'DRAINING', 'STARTING', 'UP'];

@@ -329,7 +329,7 @@ function InstanceDetails({
   };
   return (
     <div class="details">
-      <p class="traffic">{renderCommands(row.traffic.join(' '))}</p>
+      <TrafficText text={row.traffic.join(' ')} />
       <dl class="properties">
         <DetailItem name="Address" text={formatHostPort(address, port)} canCopy />
         <DetailItem name="URL" text={url} canCopy />
@@ -379,11 +379,6 @@ function InstanceDetails({
   );
 }
 
-/** Renders the parts of a text that are in backticks as code. */
-function renderCommands(text: string) {
-  return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
-}
-
 interface DetailItemProps {
   readonly name: string;
   readonly text: string;
@@ -403,6 +398,12 @@ function DetailItem({ name, text, canCopy = false }: DetailItemProps) {
       </dd>
     </div>
   );
+}
+
+/** Renders the parts in backticks as code. */
+export function TrafficText({ text }: { readonly text: string }) {
+  const parts = text.split('`').map((part, i) => (i % 2 ? <code key={part}>{part}</code> : part));
+  return <p class="traffic">{parts}</p>;
 }
 
 function StatusNotes({ row: { primary, traffic, health } }: { readonly row: InstanceRow }) {

@@ -16,7 +16,7 @@ import { formatCount, formatInteger } from '../../format/number-format.js';
 import { buildHref, currentRoute } from '../../router.js';
 import { Loading } from '../overview-page.js';
 import { CallersTab } from './callers-tab.js';
-import { InstanceTable, NoInstancesNotice, selectedIds } from './instance-table.js';
+import { InstanceTable, NoInstancesNotice, selectedIds, TrafficText } from './instance-table.js';
 
 const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
 const RegionsCard = lazy(
@@ -135,6 +135,9 @@ function InstancesTab({ view, isPrevious }: Listing<ServicePageView>) {
           or run <code>{formatCommand(['instances', service.name])}</code> to list all.
         </p>
       )}
+      {view.otherTraffic?.map((text) => (
+        <TrafficText key={text} text={text} />
+      ))}
     </>
   );
 }
