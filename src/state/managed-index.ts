@@ -1,5 +1,6 @@
 /** Index of managed instances by namespace, host, id and check id. */
 import type { ExtensionRow } from '../codec/auxiliary-table-rows.js';
+import { MultiMap } from '../lib/collections/multi-map.js';
 import type { ManagedFilter } from '../model/instance-extension.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, lastPathSegment } from '../model/path.js';
@@ -8,7 +9,7 @@ type IndexedRow = Pick<ExtensionRow, 'path' | 'extension'>;
 
 export class ManagedIndex {
   /** The paths of the instances, by each of their `getIndexKeys`. */
-  readonly #paths = new Map<string, Set<string>>();
+  readonly #paths = new MultiMap<string, string>();
 
   /** Returns the sorted paths of the instances of a namespace that match the filter. */
   find(root: string, { host, id, idPrefix = '', checkId }: ManagedFilter): string[] {
@@ -18,7 +19,7 @@ export class ManagedIndex {
       ...(id === undefined ? [] : [toIndexKey(root, 'id', id)]),
       ...(checkId === undefined ? [] : [toIndexKey(root, 'check', checkId)]),
     ];
-    const sets = keys.map((key) => this.#paths.get(key) ?? new Set<string>());
+    const sets = keys.map((key) => this.#paths.get(key));
     const smallest = sets.reduce((a, b) => (b.size < a.size ? b : a));
     return [...smallest]
       .filter((path) => lastPathSegment(path).startsWith(idPrefix))
@@ -28,13 +29,9 @@ export class ManagedIndex {
 
   /** Adds or removes an instance. One that is not managed is ignored. */
   account(row: IndexedRow, delta: 1 | -1): void {
-    for (const key of getIndexKeys(row)) {
-      const paths = this.#paths.get(key) ?? new Set();
-      if (delta === 1) paths.add(row.path);
-      else paths.delete(row.path);
-      if (paths.size === 0) this.#paths.delete(key);
-      else this.#paths.set(key, paths);
-    }
+    for (const key of getIndexKeys(row))
+      if (delta === 1) this.#paths.add(key, row.path);
+      else this.#paths.delete(key, row.path);
   }
 }
 

@@ -12,6 +12,7 @@
 import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
 import type { SuspectRow } from '../codec/auxiliary-table-rows.js';
 import { decodeHostPort, decodeSpec } from '../codec/instance.js';
+import { MultiMap } from '../lib/collections/multi-map.js';
 import { toHostKey } from '../model/hosts.js';
 import { hasPort } from '../model/instance.js';
 import { extractNamespaceRoot } from '../model/namespace.js';
@@ -22,14 +23,14 @@ import { getExtensionBytes } from './instance-extensions.js';
 import { STORED_ADDRESS_LENGTH_MAX, SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
 
 type SuspectRecord = RetainedRow<SuspectRow>;
-type SuspectIndex = Map<string, Set<SuspectRecord>>;
+type SuspectIndex = MultiMap<string, SuspectRecord>;
 
 export class SuspectTable {
   readonly #tracker: DirtyTracker;
   readonly #byPath = new Map<string, SuspectRecord>();
-  readonly #byService: SuspectIndex = new Map();
-  readonly #byAddress: SuspectIndex = new Map();
-  readonly #byHost: SuspectIndex = new Map();
+  readonly #byService: SuspectIndex = new MultiMap();
+  readonly #byAddress: SuspectIndex = new MultiMap();
+  readonly #byHost: SuspectIndex = new MultiMap();
   readonly #perNamespace = new UsageCounter();
   #bytes = 0;
   #changed: string[] = [];
@@ -60,7 +61,7 @@ export class SuspectTable {
    * members, so sort the result before using it to change state.
    */
   inService(service: string): SuspectRow[] {
-    return [...(this.#byService.get(service) ?? [])].map(({ row }) => row);
+    return [...this.#byService.get(service)].map(({ row }) => row);
   }
 
   /**
@@ -68,13 +69,13 @@ export class SuspectTable {
    * by path.
    */
   findByAddress(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
-    const rows = [...(this.#byAddress.get(addressKey(node)) ?? [])].map(({ row }) => row);
+    const rows = [...this.#byAddress.get(addressKey(node))].map(({ row }) => row);
     return rows.sort((a, b) => comparePaths(a.path, b.path));
   }
 
   /** Returns the suspects that name this host, or have it as their address and name none. */
   findByHost(root: string, name: string): SuspectRow[] {
-    return [...(this.#byHost.get(`${root} ${toHostKey(name)}`) ?? [])].map(({ row }) => row);
+    return [...this.#byHost.get(`${root} ${toHostKey(name)}`)].map(({ row }) => row);
   }
 
   /** Records that the status of a suspect may have changed, which emits no event without a node. */
@@ -116,7 +117,7 @@ export class SuspectTable {
     // from being garbage collected.
     const record = new RetainedRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
     this.#byPath.set(row.path, record);
-    for (const [index, key] of this.#listKeys(row)) addTo(index, key, record);
+    for (const [index, key] of this.#listKeys(row)) index.add(key, record);
     this.#adjustUsage(row, 1);
     return record;
   }
@@ -126,7 +127,7 @@ export class SuspectTable {
     if (record === undefined) return;
     this.#tracker.markRemoved(record);
     this.#byPath.delete(path);
-    for (const [index, key] of this.#listKeys(record.row)) removeFrom(index, key, record);
+    for (const [index, key] of this.#listKeys(record.row)) index.delete(key, record);
     this.#adjustUsage(record.row, -1);
     this.markChanged(path);
   }
@@ -181,14 +182,4 @@ export function isListed({ data }: Pick<SuspectRow, 'data'>): boolean {
 
 function getSavedBytes({ data, extension }: Pick<SuspectRow, 'data' | 'extension'>): number {
   return data.length + (extension ? getExtensionBytes(extension) : 0);
-}
-
-function addTo(index: SuspectIndex, key: string, record: SuspectRecord): void {
-  index.set(key, (index.get(key) ?? new Set()).add(record));
-}
-
-function removeFrom(index: SuspectIndex, key: string, record: SuspectRecord): void {
-  const records = index.get(key)!;
-  records.delete(record);
-  if (records.size === 0) index.delete(key);
 }

@@ -4,6 +4,7 @@
  * instance is decoded at the next search, so a write costs no decoding.
  */
 import { decodeLocation, isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
+import { MultiMap } from '../../lib/collections/multi-map.js';
 import type { TreeEvent } from '../../model/event.js';
 import { toHostKey } from '../../model/hosts.js';
 import { extractNamespaceRoot, qualifyPath } from '../../model/namespace.js';
@@ -18,23 +19,18 @@ import {
 type Keys = readonly [location: string, address: string];
 
 class NamespaceIndex {
-  readonly pathsByKey = new Map<string, Set<string>>();
+  readonly pathsByKey = new MultiMap<string, string>();
   readonly keysByPath = new Map<string, Keys>();
   /** The paths of the nodes that have changed since they were indexed. */
   readonly pending = new Set<string>();
 
   add(path: string, keys: Keys): void {
     this.keysByPath.set(path, keys);
-    for (const key of keys)
-      this.pathsByKey.set(key, (this.pathsByKey.get(key) ?? new Set()).add(path));
+    for (const key of keys) this.pathsByKey.add(key, path);
   }
 
   remove(path: string): void {
-    for (const key of this.keysByPath.get(path) ?? []) {
-      const paths = this.pathsByKey.get(key);
-      paths?.delete(path);
-      if (paths?.size === 0) this.pathsByKey.delete(key);
-    }
+    for (const key of this.keysByPath.get(path) ?? []) this.pathsByKey.delete(key, path);
     this.keysByPath.delete(path);
     this.pending.delete(path);
   }
@@ -69,7 +65,7 @@ export class HostIndex {
    * order. During a log entry, it may or may not reflect the changes of that entry.
    */
   find(root: string, name: string): Iterable<string> {
-    return this.#update(root).pathsByKey.get(toHostKey(name)) ?? [];
+    return this.#update(root).pathsByKey.get(toHostKey(name));
   }
 
   /** Returns the keys of all host fields and addresses in a namespace, in unspecified order. */

@@ -5,6 +5,7 @@
 
 import { quotaKey, UsageCounter, withinFairShare } from '../../admission/fair-share.js';
 import type { HostRow, StoredAgent } from '../../codec/host-row.js';
+import { MultiMap } from '../../lib/collections/multi-map.js';
 import type { AgentProblem } from '../../model/agent-problems.js';
 import { toHostKey } from '../../model/hosts.js';
 import { NO_SESSION, type SessionId } from '../../model/id-types.js';
@@ -24,7 +25,7 @@ export class HostTable {
   readonly #tracker: DirtyTracker;
   /** The records by namespace root, and then by the key of their name. */
   readonly #byRoot = new Map<string, Map<string, HostRecord>>();
-  readonly #byAddress = new Map<string, Set<HostRow>>();
+  readonly #byAddress = new MultiMap<string, HostRow>();
   readonly #bySession = new Map<SessionId, HostRow>();
   readonly #expiring = new Set<HostRow>();
   readonly #perOwner = new UsageCounter();
@@ -72,7 +73,7 @@ export class HostTable {
    */
   findByAddress(root: string, address: string): HostRow | undefined {
     const rows = this.#byAddress.get(toAddressKey(root, address));
-    if (rows === undefined || this.get(root, address)?.agents.length) return undefined;
+    if (rows.size === 0 || this.get(root, address)?.agents.length) return undefined;
     const claims = [...rows].flatMap((row) =>
       findAgents(row, address).map((agent) => ({ row, agent })),
     );
@@ -81,7 +82,7 @@ export class HostTable {
 
   /** Returns the hosts that advertise an address or did so at their drain, sorted by name. */
   listByAddress(root: string, address: string): HostRow[] {
-    const rows = [...(this.#byAddress.get(toAddressKey(root, address)) ?? [])];
+    const rows = [...this.#byAddress.get(toAddressKey(root, address))];
     return rows.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
@@ -139,10 +140,8 @@ export class HostTable {
     const record = new RetainedRow(`h${row.root} ${row.name}`, row);
     const records = this.#byRoot.get(row.root) ?? new Map();
     this.#byRoot.set(row.root, records.set(toHostKey(row.name), record));
-    for (const address of listAddresses(row)) {
-      const key = toAddressKey(row.root, address);
-      this.#byAddress.set(key, (this.#byAddress.get(key) ?? new Set()).add(row));
-    }
+    for (const address of listAddresses(row))
+      this.#byAddress.add(toAddressKey(row.root, address), row);
     for (const { session } of row.agents.filter(isAgentUp)) this.#bySession.set(session, row);
     if (Number.isFinite(getExpiry(row))) this.#expiring.add(row);
     this.#perOwner.add(toOwnerKey(row), 1);
@@ -156,12 +155,8 @@ export class HostTable {
     this.#tracker.markRemoved(records.get(toHostKey(row.name))!);
     records.delete(toHostKey(row.name));
     if (records.size === 0) this.#byRoot.delete(row.root);
-    for (const address of listAddresses(row)) {
-      const key = toAddressKey(row.root, address);
-      const rows = this.#byAddress.get(key);
-      rows?.delete(row);
-      if (rows?.size === 0) this.#byAddress.delete(key);
-    }
+    for (const address of listAddresses(row))
+      this.#byAddress.delete(toAddressKey(row.root, address), row);
     for (const { session } of row.agents) this.#bySession.delete(session);
     this.#expiring.delete(row);
     this.#perOwner.add(toOwnerKey(row), -1);
@@ -181,7 +176,7 @@ export class HostTable {
       row.agents.every(
         ({ address }, i) =>
           address === previous.agents[i]!.address &&
-          !this.#byAddress.has(toAddressKey(row.root, address)),
+          this.#byAddress.get(toAddressKey(row.root, address)).size === 0,
       )
     );
   }

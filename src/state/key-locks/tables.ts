@@ -4,6 +4,7 @@
  */
 import { instancePath } from '../../codec/instance.js';
 import type { KeyRow, LockSessionRow } from '../../codec/key-locks.js';
+import { MultiMap } from '../../lib/collections/multi-map.js';
 import { NO_SESSION, type SessionId } from '../../model/id-types.js';
 import type { KeyMetadata, SessionCheck } from '../../model/key-locks.js';
 import { qualifyName } from '../../model/namespace.js';
@@ -11,25 +12,6 @@ import { type DirtyTracker, RetainedRow, type TrackedRow } from '../dirty-tracki
 
 /** The session of an agent, or the path of an instance. */
 type Dependency = SessionId | string;
-
-const EMPTY: ReadonlySet<never> = new Set();
-
-class MultiMap<Key, Value> {
-  readonly #sets = new Map<Key, Set<Value>>();
-
-  get(key: Key): ReadonlySet<Value> {
-    return this.#sets.get(key) ?? EMPTY;
-  }
-
-  add(key: Key, value: Value): void {
-    this.#sets.set(key, (this.#sets.get(key) ?? new Set<Value>()).add(value));
-  }
-
-  delete(key: Key, value: Value): void {
-    const values = this.#sets.get(key);
-    if (values?.delete(value) && values.size === 0) this.#sets.delete(key);
-  }
-}
 
 export function getCheckedPath(root: string, { service, id }: SessionCheck): string {
   return instancePath(qualifyName(root, service), id);
