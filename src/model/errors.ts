@@ -193,3 +193,10 @@ export function isRetryable(code: ErrorCode): boolean {
 export function toErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Returns a `catch` handler that turns errors with these codes into undefined. */
+export function ignoreErrorCodes(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!isRollcallError(error) || !codes.includes(error.code)) throw error;
+  };
+}

@@ -6,7 +6,7 @@
 import type { InternalClient } from '../../client/api/internal.js';
 import { isForeignCredential } from '../../codec/api-token.js';
 import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../model/errors.js';
 import { KV_ROOT } from '../../model/key-locks.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import { FORWARDED_ROUTES } from '../../protocols/consul/forwarded-requests.js';
@@ -125,9 +125,7 @@ export class ConsulForwarder {
   #findMember(): Promise<void> {
     this.#probe ??= this.#client
       .get(KV_ROOT, { consistency: 'linearizable', timeoutMs: REQUEST_TIMEOUT_MS_DEFAULT })
-      .catch((error) => {
-        if (!isRollcallError(error, 'DENIED')) throw error;
-      })
+      .catch(ignoreErrorCodes('DENIED'))
       .then(
         () => {
           [this.#isInOutage, this.#hasConnected] = [false, true];

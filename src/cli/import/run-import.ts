@@ -8,9 +8,13 @@ import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ignoreErrorCodes } from '../../client/core/errors.js';
 import type { AclResult, Client, Transaction } from '../../client/index.js';
-import { type ErrorCode, isRollcallError, type RollcallError } from '../../model/errors.js';
+import {
+  type ErrorCode,
+  ignoreErrorCodes,
+  isRollcallError,
+  type RollcallError,
+} from '../../model/errors.js';
 import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../model/node.js';
 import { childPath, isWithin, parentPath, ROOT } from '../../model/path.js';
 import { NO_AUTH, NO_NODE } from '../../protocols/zookeeper/jute/error-codes.js';

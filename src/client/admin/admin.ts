@@ -5,7 +5,7 @@ import type { InstanceTraffic } from '../../catalog/routing.js';
 import { formatToken, validateTokenCharacters } from '../../codec/api-token.js';
 import type * as wire from '../../gen/index.js';
 import { type AccessMode, type RuleKind, serviceRole } from '../../model/access.js';
-import { invalidArgument } from '../../model/errors.js';
+import { ignoreErrorCodes, invalidArgument } from '../../model/errors.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import { findTokenNamespace, normalizeNamespace } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
@@ -17,7 +17,6 @@ import {
   fromSplitCallsMessage,
 } from '../../rpc/proto-conversions.js';
 import { services } from '../../rpc/service-definitions.js';
-import { ignoreErrorCodes } from '../core/errors.js';
 import { createAbortableIterator } from '../core/observable.js';
 import { readAllPages } from '../core/responses.js';
 import { check, checkObject, checkOptions } from '../core/validate-arguments.js';

@@ -5,21 +5,10 @@ import {
   type ErrorCode,
   type FailureOutcome,
   isRetryable,
-  isRollcallError,
   RollcallError,
 } from '../../model/errors.js';
 import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { Operation } from './operation.js';
-
-/**
- * Returns a `catch` handler that turns errors with the given codes into undefined and rethrows all
- * others.
- */
-export function ignoreErrorCodes(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
-  return (error) => {
-    if (!isRollcallError(error) || !codes.includes(error.code)) throw error;
-  };
-}
 
 /**
  * Creates the error for when no member is reachable. `cause` is the most recent connection error.

@@ -4,7 +4,7 @@
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
-import { isRollcallError } from '../../model/errors.js';
+import { ignoreErrorCodes, isRollcallError } from '../../model/errors.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
 import { type AclEntry, NULL_DATA, type TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
@@ -14,7 +14,6 @@ import { toPlainMessage } from '../../rpc/protobuf-schema.js';
 import type * as api from '../types.js';
 import type { Connection } from './connection.js';
 import { createSharedDeadline } from './deadline.js';
-import { ignoreErrorCodes } from './errors.js';
 import type { OperationPlan } from './operation.js';
 import { NO_ROOT, type PathPrefix } from './path-prefix.js';
 import {

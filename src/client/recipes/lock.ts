@@ -5,6 +5,7 @@
 import type { Time } from '../../lib/environment.js';
 import { sleep } from '../../lib/time/timeout.js';
 import {
+  ignoreErrorCodes,
   invalidArgument,
   isRetryable,
   isRollcallError,
@@ -15,12 +16,7 @@ import type { TreeNode } from '../../model/node.js';
 import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { EndSignal } from '../core/async-context.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
-import {
-  abortedError,
-  clientClosedError,
-  ignoreErrorCodes,
-  sessionEndedError,
-} from '../core/errors.js';
+import { abortedError, clientClosedError, sessionEndedError } from '../core/errors.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { checkFunction, checkOptions, validateTimeout } from '../core/validate-arguments.js';
 import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';

@@ -4,10 +4,11 @@
  * back, so a paginated listing finds all of a node's predecessors even if its pages are read at
  * different revisions.
  */
+
+import { ignoreErrorCodes } from '../../model/errors.js';
 import type { Cause } from '../../model/event.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { compareNodesByCreation, type TreeNode } from '../../model/node.js';
-import { ignoreErrorCodes } from '../core/errors.js';
 import type * as api from '../types.js';
 
 export interface WaitQueue {

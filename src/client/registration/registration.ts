@@ -12,19 +12,14 @@ import { backoffDelayMs, equalJitterDelayMs, registrationBackoff } from '../../l
 import type { Random, Time } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { sleep } from '../../lib/time/timeout.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Instance, InstanceState } from '../../model/instance.js';
 import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
 import { isTransient, toRollcallError } from '../../model/registration-errors.js';
 import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
-import {
-  abortedError,
-  clientClosedError,
-  ignoreErrorCodes,
-  waitTimeoutError,
-} from '../core/errors.js';
+import { abortedError, clientClosedError, waitTimeoutError } from '../core/errors.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import {

@@ -7,10 +7,10 @@
  */
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
+import { ignoreErrorCodes, RollcallError } from '../../model/errors.js';
 import type { InstanceSpec } from '../../model/instance.js';
 import type { Connection } from '../core/connection.js';
-import { clientClosedError, ignoreErrorCodes } from '../core/errors.js';
+import { clientClosedError } from '../core/errors.js';
 import { planGet, planProbe } from '../core/requests.js';
 import { readAllPages } from '../core/responses.js';
 import type { SessionConfig } from '../core/session.js';

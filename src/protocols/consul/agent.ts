@@ -8,7 +8,7 @@ import { resolveClientAddress } from '../../api/registration.js';
 import type { CheckAllowlist } from '../../health/allowlist.js';
 import type { Time } from '../../lib/environment.js';
 import type { IpRange } from '../../lib/net/address.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import { ignoreErrorCodes, invalidArgument, RollcallError } from '../../model/errors.js';
 import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-changes.js';
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import { isHostEntry } from '../../model/host-checks.js';
@@ -105,10 +105,6 @@ function exclude(instances: readonly Instance[], excluded: readonly InstanceRef[
 }
 
 /** Ignores the error of a removal that another request has already carried out. */
-function ignoreMissing(error: unknown): void {
-  if (!isRollcallError(error, 'NO_NODE')) throw error;
-}
-
 /** Returns the checks for an instance that continues `previous` under another catalog path. */
 function inheritChecks(
   { extension, revision }: Instance,
@@ -213,7 +209,7 @@ export class Agent {
     const superseded = findSuperseded(this.#filterOwn(instances), this.machine);
     for (const instance of superseded)
       await this.#instances.deregisterIncarnation(instance, this.#caller).catch((error) => {
-        if (!isRollcallError(error, 'REPLACED')) ignoreMissing(error);
+        ignoreErrorCodes('REPLACED', 'NO_NODE')(error);
       });
     return exclude(instances, superseded);
   }
@@ -311,7 +307,9 @@ export class Agent {
   }
 
   async deregister(instance: Instance): Promise<void> {
-    await this.#instances.deregister(this.#toTarget(instance), this.#caller).catch(ignoreMissing);
+    await this.#instances
+      .deregister(this.#toTarget(instance), this.#caller)
+      .catch(ignoreErrorCodes('NO_NODE'));
   }
 
   async putCheck(instance: Instance, check: CheckSpec): Promise<void> {
@@ -334,7 +332,7 @@ export class Agent {
     if (isHostEntry(instance)) return this.deregister(instance);
     await this.#instances
       .removeCheck(this.#toTarget(instance), checkId, this.#caller)
-      .catch(ignoreMissing);
+      .catch(ignoreErrorCodes('NO_NODE'));
   }
 
   async report(instance: Instance, checkId: string, result: CheckResult): Promise<void> {

@@ -3,7 +3,12 @@
 import { randomUUID } from 'node:crypto';
 import { expectQueryResult } from '../../api/operation.js';
 import { sleep } from '../../lib/time/timeout.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import {
+  ignoreErrorCodes,
+  invalidArgument,
+  isRollcallError,
+  RollcallError,
+} from '../../model/errors.js';
 import { isHostEntry } from '../../model/host-checks.js';
 import { NO_INDEX } from '../../model/id-types.js';
 import type { Instance } from '../../model/instance.js';
@@ -167,9 +172,9 @@ async function create(
 
 async function renew(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const uuid = requireName(request);
-  await write(request, deps, { kind: 'renewLockSession', uuid }).catch((error) => {
-    if (!isRollcallError(error, 'SESSION_EXPIRED')) throw error;
-  });
+  await write(request, deps, { kind: 'renewLockSession', uuid }).catch(
+    ignoreErrorCodes('SESSION_EXPIRED'),
+  );
   const { sessions } = await read(request, deps, { uuid });
   if (sessions.length === 0) throw new RollcallError('NO_NODE', `Session id '${uuid}' not found`);
   return jsonResponse(sessions.map(toEntry));

@@ -5,11 +5,10 @@
 
 import { Option } from 'commander';
 import { auditInfo } from '../../../client/admin/audit-actor.js';
-import { ignoreErrorCodes } from '../../../client/core/errors.js';
 import type * as api from '../../../client/index.js';
 import { isCopyPath, isInServicesTree } from '../../../codec/instance.js';
 import { count, describeSize } from '../../../format/units.js';
-import { isRollcallError, toErrorMessage } from '../../../model/errors.js';
+import { ignoreErrorCodes, isRollcallError, toErrorMessage } from '../../../model/errors.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import type { AclEntry } from '../../../model/node.js';
 import { parentPath, ROOT, validatePath } from '../../../model/path.js';

@@ -7,7 +7,12 @@ import type { LocalClient } from '../../../api/local-client.js';
 import { TREE_OPERATIONS } from '../../../api/tree-operations.js';
 import type * as wire from '../../../gen/index.js';
 import type { ChangeAuthor } from '../../../model/audit-records.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../../model/errors.js';
+import {
+  ignoreErrorCodes,
+  invalidArgument,
+  isRollcallError,
+  RollcallError,
+} from '../../../model/errors.js';
 import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
 import { parentPath, ROOT, validatePath } from '../../../model/path.js';
 import type { Outgoing } from '../../../rpc/message-types.js';
@@ -152,20 +157,14 @@ async function write(
   if (condition === 'none') return create(localClient, writeOptions);
   if (condition !== 'any') return set(localClient, writeOptions);
   for (let attempt = 1; ; attempt++) {
-    const updatedStat = await set(localClient, writeOptions).catch(ignoreErrorCode('NO_NODE'));
+    const updatedStat = await set(localClient, writeOptions).catch(ignoreErrorCodes('NO_NODE'));
     if (updatedStat !== undefined) return updatedStat;
     const isLastAttempt = attempt === ATTEMPTS_MAX;
     const createdStat = await create(localClient, writeOptions).catch((error) =>
-      isLastAttempt ? Promise.reject(error) : ignoreErrorCode('NODE_EXISTS')(error),
+      isLastAttempt ? Promise.reject(error) : ignoreErrorCodes('NODE_EXISTS')(error),
     );
     if (createdStat !== undefined) return createdStat;
   }
-}
-
-function ignoreErrorCode(code: 'NO_NODE' | 'NODE_EXISTS'): (error: unknown) => undefined {
-  return (error) => {
-    if (!isRollcallError(error, code)) throw error;
-  };
 }
 
 async function set(

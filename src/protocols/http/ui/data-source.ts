@@ -16,7 +16,7 @@ import { createMemberNameLookup, expectQueryResult } from '../../../api/operatio
 import type { CatalogState, ServiceState } from '../../../catalog/catalog-reader.js';
 import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
-import { isRollcallError, RollcallError } from '../../../model/errors.js';
+import { ignoreErrorCodes, RollcallError } from '../../../model/errors.js';
 import { NO_INDEX } from '../../../model/id-types.js';
 import { LOCAL_REGION } from '../../../model/regions.js';
 import type { Method, Outgoing } from '../../../rpc/message-types.js';
@@ -80,7 +80,7 @@ export class ViewDataSource {
     query: Query,
     type: Type,
   ): Promise<Known<Type> | undefined> {
-    return this.read(query, type).catch(ignoreDenied);
+    return this.read(query, type).catch(ignoreErrorCodes('DENIED'));
   }
 
   /**
@@ -132,7 +132,7 @@ export class ViewDataSource {
       // An operation that queries the other members waits half of its timeout for them.
       timeoutMs: 2 * MEMBER_TIMEOUT_MS,
     });
-    if (response instanceof RollcallError) return ignoreDenied(response);
+    if (response instanceof RollcallError) return ignoreErrorCodes('DENIED')(response);
     return toPlainMessage(
       method.responseDeserialize(method.responseSerialize(response as never)) as object,
     ) as never;
@@ -170,10 +170,6 @@ export class ViewDataSource {
   cached<Result>(key: string, load: () => Promise<Result>): Promise<Result> {
     return this.#cache.cached(key, CACHE_MAX_AGE_MS, load);
   }
-}
-
-function ignoreDenied(error: unknown): undefined {
-  if (!isRollcallError(error, 'DENIED')) throw error;
 }
 
 /**
