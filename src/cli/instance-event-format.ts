@@ -5,8 +5,9 @@
  */
 
 import type { Instance, InstanceEvent } from '../client/index.js';
-import { formatAddress, getDisplayState } from '../format/addresses-and-ids.js';
+import { formatAddress } from '../format/addresses-and-ids.js';
 import { summarizeHealth } from '../format/instance-health.js';
+import { getDisplayState } from '../model/instance.js';
 import { displayWidth, pad, printable } from './output.js';
 
 /**

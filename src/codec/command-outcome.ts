@@ -9,7 +9,7 @@ import { asRevision, asSessionId } from '../model/id-types.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../model/limits.js';
 import type { NodeStat } from '../model/node.js';
 import { OVERRIDE } from './auxiliary-table-rows.js';
-import { type ByteReader, type ByteWriter, decodeWith } from './byte-buffer.js';
+import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { COUNT, type Field, FLAG, text } from './command-field-codecs.js';
 import { REJECTION_FIELDS } from './command-schemas.js';
 import { NODE_KINDS, readNodeKind } from './node-operations.js';
@@ -53,11 +53,6 @@ const OUTCOME = taggedUnionCodec<'type', Outcome>('type', {
 
 export function encodeOutcome(outcome: Outcome, writer: ByteWriter): void {
   OUTCOME.write(writer, outcome);
-}
-
-/** Decodes an outcome that exactly fills `bytes`. */
-export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
-  return decodeWith(bytes, readOutcome);
 }
 
 /** Reads one outcome. Throws `DecodeError` on malformed input. */

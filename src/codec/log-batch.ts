@@ -17,7 +17,7 @@ import type {
   MembershipChange,
   SnapshotMeta,
 } from '../model/raft-log.js';
-import { type ByteReader, ByteWriter, decodeWith, tryRead } from './byte-buffer.js';
+import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, oneOf, text } from './command-field-codecs.js';
 import { listOf, optional, structCodec } from './struct-codec.js';
 
@@ -60,14 +60,6 @@ export function encodeLogBatchHeader(batch: LogBatch, writer: ByteWriter): void 
 /** Writes the length of each entry in a batch. */
 export function writeLengths({ count, offsets }: EntryBatch, writer: ByteWriter): void {
   for (let i = 0; i < count; i++) writer.varint(offsets[i + 1]! - offsets[i]!);
-}
-
-/**
- * Decodes one log batch, or returns `undefined` if the bytes are malformed. More bytes may follow
- * the batch.
- */
-export function decodeLogBatch(reader: ByteReader): LogBatch | undefined {
-  return tryRead(reader, readLogBatch);
 }
 
 export function readLogBatch(reader: ByteReader): LogBatch {

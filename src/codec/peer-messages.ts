@@ -116,7 +116,7 @@ function writeMessageHeader(writer: ByteWriter, { from, to, term }: RaftMessage)
   writer.varint(term);
 }
 
-function readMessageHeader(reader: ByteReader) {
+export function readMessageHeader(reader: ByteReader) {
   const from = asMemberId(MEMBER_ID.read(reader));
   return { from, to: asMemberId(MEMBER_ID.read(reader)), term: asTerm(reader.varint()) };
 }
@@ -204,11 +204,7 @@ export function encodeMessage(message: RaftMessage, writer: ByteWriter): void {
   RAFT_MESSAGE.write(writer, message);
 }
 
-export function decodeMessage(bytes: Uint8Array): RaftMessage | undefined {
-  return decodeWith(bytes, readMessage);
-}
-
-function readMessage(reader: ByteReader): RaftMessage {
+export function readMessage(reader: ByteReader): RaftMessage {
   const message = RAFT_MESSAGE.read(reader);
   if (message.type === 'append') checkLogBatches(message, reader);
   return message;

@@ -1,7 +1,5 @@
-/** Formats an instance's state and address, and session IDs. */
+/** Formats an instance's address, and session IDs. */
 import { formatHostPort } from '../lib/net/address.js';
-
-export { getDisplayState } from '../model/instance.js';
 
 export function formatAddress(instance: {
   readonly address: string;

@@ -22,7 +22,6 @@ import {
   SUSPECT_TIMEOUT_FIELD,
 } from '../../codec/balancing-fields.js';
 import { REQUIRE_ROLLOUT_FIELD } from '../../codec/version-fields.js';
-import { getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeRollout, describeStates, describeUp } from '../../format/instance-counts.js';
 import { describeHealth } from '../../format/service-health.js';
 import {
@@ -33,7 +32,7 @@ import {
   describeUntil,
 } from '../../format/units.js';
 import { describeVersionNames, getPoolShares } from '../../format/version-policy.js';
-import { INSTANCE_STATES } from '../../model/instance.js';
+import { getDisplayState, INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
 import { LOCAL_ONLY } from '../../model/regions.js';

@@ -5,10 +5,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
-import { getDisplayState } from '../../format/addresses-and-ids.js';
 import { describeDuration } from '../../format/units.js';
 import { RollcallError } from '../../model/errors.js';
-import { isHealthy } from '../../model/instance.js';
+import { getDisplayState, isHealthy } from '../../model/instance.js';
 import { LOCAL_REGION } from '../../model/regions.js';
 import { type Command, withClient } from '../command-helpers.js';
 import { EXIT, Exit, UsageError } from '../errors.js';

@@ -21,7 +21,7 @@ import type {
 import { instancePath } from '../../codec/instance.js';
 import { validateInstanceUrl } from '../../codec/instance-address.js';
 import { describeActor } from '../../format/actors.js';
-import { describeSession, formatAddress, getDisplayState } from '../../format/addresses-and-ids.js';
+import { describeSession, formatAddress } from '../../format/addresses-and-ids.js';
 import { describeCommon, describeSpan, mergeBulkChanges } from '../../format/cluster-events.js';
 import {
   describeReason,
@@ -41,6 +41,7 @@ import {
 import { groupBy } from '../../lib/collections/group-by.js';
 import { isLoss } from '../../model/cluster-events.js';
 import { getHostName } from '../../model/hosts.js';
+import { getDisplayState } from '../../model/instance.js';
 import { hasReason } from '../../model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
 import { getCopyRegion, LOCAL_ONLY } from '../../model/regions.js';

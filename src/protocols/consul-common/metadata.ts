@@ -9,8 +9,6 @@ import { PORT_MAX } from '../../lib/net/address.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
 import type { ProtocolData } from '../../model/instance-extension.js';
 
-export { toCatalogId } from '../../model/instance-extension.js';
-
 /** The service under which Consul lists its servers, and Rollcall its members. */
 export const SERVER_SERVICE = 'consul';
 /** Consul's server RPC port. Clients only display it and never connect to it. */

@@ -13,8 +13,9 @@ import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-chang
 import type { CheckResult, CheckSpec } from '../../model/health-check.js';
 import { isHostEntry } from '../../model/host-checks.js';
 import type { Instance } from '../../model/instance.js';
+import { toCatalogId } from '../../model/instance-extension.js';
 import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
-import { type ConsulServiceData, toCatalogId } from '../consul-common/metadata.js';
+import type { ConsulServiceData } from '../consul-common/metadata.js';
 import type {
   CompatDeps,
   CompatRequest,

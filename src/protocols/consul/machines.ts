@@ -15,7 +15,7 @@ import {
 import { invalidArgument, RollcallError } from '../../model/errors.js';
 import type { CheckSpec } from '../../model/health-check.js';
 import type { Instance } from '../../model/instance.js';
-import { toCatalogId } from '../consul-common/metadata.js';
+import { toCatalogId } from '../../model/instance-extension.js';
 import { toConsulServiceId } from './json-entries.js';
 
 export interface Machine {

@@ -14,16 +14,14 @@ import {
 } from '../../../src/codec/checkpoint.js';
 import { decodeRow, type StateRow } from '../../../src/codec/checkpoint-row.js';
 import { decodeCommand, encodeBody, encodeCommand } from '../../../src/codec/command.js';
-import { decodeOutcome, encodeOutcome } from '../../../src/codec/command-outcome.js';
+import { encodeOutcome } from '../../../src/codec/command-outcome.js';
 import {
   decodeConfiguration,
-  decodeLogBatch,
   encodeConfiguration,
   encodeLogBatch,
 } from '../../../src/codec/log-batch.js';
 import {
   decodeHello,
-  decodeMessage,
   decodePeerMessages,
   encodeHello,
   encodeMessage,
@@ -33,6 +31,7 @@ import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
 import { encodeFrame, FrameReader, PREFACE } from '../../../src/transport/link/frame.js';
 import { anyConfiguration, anyLogBatch, anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { anyCommandBody, anyOutcome } from '../../support/codec/command-arbitraries.js';
+import { decodeLogBatch, decodeMessage, decodeOutcome } from '../../support/codec/decoders.js';
 import { anyPeerMessage, encodePeerMessages } from '../../support/codec/peer-arbitraries.js';
 import { anyRow, encodeRow } from '../../support/codec/row-arbitraries.js';
 import { createMeta } from '../../support/contract/state-database.js';

@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { decodeOutcome, encodeOutcome } from '../../../src/codec/command-outcome.js';
+import { encodeOutcome } from '../../../src/codec/command-outcome.js';
 import type { Outcome } from '../../../src/model/command-outcome.js';
 import { anyOutcome } from '../../support/codec/command-arbitraries.js';
+import { decodeOutcome } from '../../support/codec/decoders.js';
 
 function encodeToBytes(outcome: Outcome): Uint8Array {
   const writer = new ByteWriter();

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
 import {
   decodeConfiguration,
-  decodeLogBatch,
   encodeConfiguration,
   encodeLogBatch,
   encodeLogBatchHeader,
@@ -12,6 +11,7 @@ import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asIndex, asTerm } from '../../../src/model/id-types.js';
 import type { LogBatch } from '../../../src/model/raft-log.js';
 import { anyConfiguration, anyLogBatch } from '../../support/codec/arbitraries.js';
+import { decodeLogBatch } from '../../support/codec/decoders.js';
 
 function encodeToBytes(logBatch: LogBatch): Uint8Array {
   const writer = new ByteWriter();

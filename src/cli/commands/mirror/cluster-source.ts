@@ -3,8 +3,8 @@
 import { findTls } from '../../../client/find-endpoints.js';
 import { type Client, type ClientOptions, connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
-import { getDisplayState } from '../../../format/addresses-and-ids.js';
 import type { Instance } from '../../../model/instance.js';
+import { getDisplayState } from '../../../model/instance.js';
 import {
   CatalogReplica,
   type MirrorSource,

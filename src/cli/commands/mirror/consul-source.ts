@@ -12,12 +12,12 @@ import {
   CONSUL_READ_PAUSE_MS,
 } from '../../../model/client-limits.js';
 import { CHECK_KINDS, CHECK_STATUSES, type CheckReport } from '../../../model/health-check.js';
+import { toCatalogId } from '../../../model/instance-extension.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../../model/limits.js';
 import {
   encodeConsulServiceData,
   fromConsulWeight,
   isSecure,
-  toCatalogId,
   toInstanceTags,
 } from '../../../protocols/consul-common/metadata.js';
 import { note } from '../../output.js';

@@ -3,7 +3,6 @@
  * so that they are not decoded again for each refresh.
  */
 
-import { getDisplayState } from '../../../format/addresses-and-ids.js';
 import { shorten, summarizeHealth, toOneLine } from '../../../format/instance-health.js';
 import { groupBy } from '../../../lib/collections/group-by.js';
 import { RollcallError } from '../../../model/errors.js';
@@ -15,7 +14,7 @@ import {
   listAgentProblems,
   toHostKey,
 } from '../../../model/hosts.js';
-import { type Instance, isHealthy } from '../../../model/instance.js';
+import { getDisplayState, type Instance, isHealthy } from '../../../model/instance.js';
 import type { HostInstanceRow, HostRow, HostsView, HostView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';

@@ -3,7 +3,6 @@
 import { validateServiceName } from '../../../api/catalog-operations.js';
 import { getExpectedCount } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
-import { getDisplayState } from '../../../format/addresses-and-ids.js';
 import {
   describeHealthFailures,
   shorten,
@@ -14,6 +13,7 @@ import { formatHostPort } from '../../../lib/net/address.js';
 import { RollcallError } from '../../../model/errors.js';
 import { getHostName } from '../../../model/hosts.js';
 import type { Instance } from '../../../model/instance.js';
+import { getDisplayState } from '../../../model/instance.js';
 import { ALL_REGIONS } from '../../../model/regions.js';
 import type { InstanceRow, ServicePageView } from '../../../model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
