@@ -92,7 +92,7 @@ export default defineConfig({
     allowOnly: false,
     coverage: {
       include: ['src/**/*.ts'],
-      exclude: ['src/gen/**', 'src/ui/**'],
+      exclude: ['src/common/gen/**', 'src/ui/**'],
       reporter: ['text-summary', 'html', 'lcovonly'],
     },
     projects: [...projects, ...(isBuilt ? rerunProjects() : [])].map((test) => ({

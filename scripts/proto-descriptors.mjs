@@ -1,5 +1,5 @@
 /**
- * Generates src/gen/descriptors.ts for scripts/proto.mjs: the serialized FileDescriptorProto of each
+ * Generates src/common/gen/descriptors.ts for scripts/proto.mjs: the serialized FileDescriptorProto of each
  * file that gRPC server reflection serves. The converter of protobufjs cannot be used, because it
  * merges files by package and writes relative type names.
  */

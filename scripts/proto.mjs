@@ -1,9 +1,9 @@
 /**
- * Code generator for src/gen. Run it after changing a .proto file or the package version. With
+ * Code generator for src/common/gen. Run it after changing a .proto file or the package version. With
  * `--check`, it only reports whether the committed files are up to date. It generates:
  *
  * - TypeScript types for the messages, enums and services in proto/rollcall/v1, in the shape that
- *   the codecs in src/rpc produce.
+ *   the codecs in src/common/rpc produce.
  * - The same for proto/xds, in files of their own, which the SDK does not import.
  * - Protobuf field tags for the hand-written encoders.
  * - The parsed .proto files and the package version as constants, because a program that is bundled
@@ -16,7 +16,7 @@ import { generateDescriptors } from './proto-descriptors.mjs';
 
 const PROTO = fileURLToPath(new URL('../proto/', import.meta.url));
 const SOURCES = fileURLToPath(new URL('../src/', import.meta.url));
-const GEN = fileURLToPath(new URL('../src/gen/', import.meta.url));
+const GEN = fileURLToPath(new URL('../src/common/gen/', import.meta.url));
 const PACKAGE_FILE = new URL('../package.json', import.meta.url);
 const PACKAGE = 'rollcall.v1';
 const XDS_FILE = 'xds/xds.proto';
@@ -32,7 +32,7 @@ const REFLECTED = [
 const NUMBERS = new Set(['double', 'float', 'int32', 'uint32', 'sint32', 'fixed32', 'sfixed32']);
 const LONGS = new Set(['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64']);
 
-/** Returns a map from each file name in src/gen to its generated content. */
+/** Returns a map from each file name in src/common/gen to its generated content. */
 export function generate() {
   const sources = MODULES.map((name) => `rollcall/v1/${name}.proto`);
   const definitions = loadDefinitions(PACKAGE, sources);
@@ -290,7 +290,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const staleFiles = findStaleFiles(generate());
   if (process.argv.includes('--check')) {
     for (const [name] of staleFiles)
-      console.error(`src/gen/${name} is out of date: run node scripts/proto.mjs`);
+      console.error(`src/common/gen/${name} is out of date: run node scripts/proto.mjs`);
     process.exitCode = staleFiles.length > 0 ? 1 : 0;
   } else {
     for (const [name, text] of staleFiles) writeFileSync(GEN + name, text);

@@ -4,8 +4,8 @@ import type { Socket } from 'node:net';
 import type { Registry } from 'prom-client';
 import type { InternalClient } from '../client/api/internal.js';
 import type { ClientOptions } from '../client/index.js';
-import type { Logger, Time } from '../lib/environment.js';
-import type { InheritedSockets } from '../rpc/inherited-sockets.js';
+import type { Logger, Time } from '../common/lib/environment.js';
+import type { InheritedSockets } from '../common/rpc/inherited-sockets.js';
 
 export interface AgentSettings {
   /** The name of this host. It identifies the agent, and is the node of Consul's model. */

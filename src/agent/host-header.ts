@@ -1,7 +1,7 @@
 /** The rule for the Host header that the proxy and the path checks share. Pure. */
 import { isIP } from 'node:net';
-import { OFF, ON } from '../codec/balancing-fields.js';
-import { type Instance, TLS_PROTOCOLS } from '../model/instance.js';
+import { OFF, ON } from '../common/codec/balancing-fields.js';
+import { type Instance, TLS_PROTOCOLS } from '../common/model/instance.js';
 
 /** The placeholder in a path check for the Host that its instance gets from the proxy. */
 export const PROXY_HOST = 'proxy-host.invalid';

@@ -1,5 +1,5 @@
 /** The interface to the instances that are registered through the agent. */
-import type { ManagedInstances } from '../api/managed-instances.js';
+import type { ManagedInstances } from '../protocols/api/managed-instances.js';
 
 /**
  * The agent's implementation of the operations that the Consul adapter uses on a member. Requests

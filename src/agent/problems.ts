@@ -4,13 +4,13 @@
  */
 import { Gauge } from 'prom-client';
 import type { InternalClient } from '../client/api/internal.js';
-import type { Cancel } from '../lib/environment.js';
+import type { Cancel } from '../common/lib/environment.js';
 import {
   AGENT_REPORT_ITEMS_MAX,
   type AgentProblem,
   type AgentReport,
   describeProblem,
-} from '../model/agent-problems.js';
+} from '../common/model/agent-problems.js';
 import type { AgentContext } from './context.js';
 import type { Registry } from './registry/registry.js';
 import { ReportLimiter } from './report-limiter.js';

@@ -1,6 +1,6 @@
 /** Flap damping for the agent's reports to the cluster, each of which is a log entry. */
-import { RateLimiter } from '../lib/rate-limiter.js';
-import { type AgentReport, EMPTY_REPORT, isSameReport } from '../model/agent-problems.js';
+import { RateLimiter } from '../common/lib/rate-limiter.js';
+import { type AgentReport, EMPTY_REPORT, isSameReport } from '../common/model/agent-problems.js';
 
 const REPORT_INTERVAL_MS = 60_000;
 /** The burst lets an operator see the effect of a few repairs without a delay. */

@@ -2,7 +2,7 @@
  * Time without the periods in which the agent was paused or its event loop was blocked. An instance
  * is judged by this time, because the agent could not have seen its response in those periods.
  */
-import type { Cancel, Time } from '../lib/environment.js';
+import type { Cancel, Time } from '../common/lib/environment.js';
 
 /** A pause counts as at most this long. A call takes a few iterations of the event loop. */
 const TICK_MS = 100;

@@ -1,6 +1,6 @@
 /** The files of the tokens that the agent uses instead of its own. */
 import { createCachedFileReader } from '../client/core/token.js';
-import { validateTokenCharacters } from '../codec/api-token.js';
+import { validateTokenCharacters } from '../common/codec/api-token.js';
 
 /** Returns the content of a token file, or throws if it cannot be sent as a token. */
 function checkToken(text: string): string {

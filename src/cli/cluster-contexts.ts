@@ -6,9 +6,13 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
-import { writeFileAtomic } from '../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
+import { findSimilarNames, formatDidYouMean } from '../common/lib/did-you-mean.js';
+import { writeFileAtomic } from '../common/lib/fs/atomic-write.js';
+import {
+  makeDirectory,
+  PRIVATE_DIR_MODE,
+  PRIVATE_FILE_MODE,
+} from '../common/lib/fs/directories.js';
 import { getCommandDeps } from './command-deps.js';
 import { type Command, type Flags, getExplicitEndpoints } from './command-helpers.js';
 import { type Exit, Failure, UsageError } from './errors.js';

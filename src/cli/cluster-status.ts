@@ -5,21 +5,21 @@
  */
 
 import type * as api from '../client/index.js';
-import { annotateSurvivors, mergeEvents } from '../format/cluster-events.js';
+import { annotateSurvivors, mergeEvents } from '../common/format/cluster-events.js';
 import {
   type ClusterStatus,
   isAbsent,
   isWithoutQuorum,
   type MemberView,
   type Reachability,
-} from '../format/member-health.js';
-import { sleep } from '../lib/time/timeout.js';
-import { type FailureOutcome, isRollcallError, RollcallError } from '../model/errors.js';
-import { isHealthy } from '../model/instance.js';
-import { LOCAL_ONLY } from '../model/regions.js';
-import { compareRollouts, type ServiceRollout } from '../model/rollout.js';
-import { compareHealth } from '../model/service-health.js';
-import type { VersionSummary } from '../model/split.js';
+} from '../common/format/member-health.js';
+import { sleep } from '../common/lib/time/timeout.js';
+import { type FailureOutcome, isRollcallError, RollcallError } from '../common/model/errors.js';
+import { isHealthy } from '../common/model/instance.js';
+import { LOCAL_ONLY } from '../common/model/regions.js';
+import { compareRollouts, type ServiceRollout } from '../common/model/rollout.js';
+import { compareHealth } from '../common/model/service-health.js';
+import type { VersionSummary } from '../common/model/split.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import { note } from './output.js';
 

@@ -4,8 +4,8 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Client, ClientOptions } from '../client/index.js';
-import type { Time } from '../lib/environment.js';
-import { systemTime } from '../lib/time/system-clock.js';
+import type { Time } from '../common/lib/environment.js';
+import { systemTime } from '../common/lib/time/system-clock.js';
 import type { Exit } from './errors.js';
 
 export interface CommandDeps {

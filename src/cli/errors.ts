@@ -8,7 +8,7 @@ import {
   type ErrorReason,
   isRollcallError,
   type RollcallError,
-} from '../model/errors.js';
+} from '../common/model/errors.js';
 
 export const EXIT = {
   ok: 0,

@@ -7,9 +7,9 @@ import type {
   LogLineEvent,
   MemberEvents,
 } from '../client/index.js';
-import { describeActor } from '../format/actors.js';
-import { leftOnTokenExpiry } from '../format/deregistration-reasons.js';
-import { extractHost } from '../lib/net/address.js';
+import { describeActor } from '../common/format/actors.js';
+import { leftOnTokenExpiry } from '../common/format/deregistration-reasons.js';
+import { extractHost } from '../common/lib/net/address.js';
 import { callEachMember } from './cluster-status.js';
 import { takeFirst } from './paginated-listing.js';
 

@@ -1,9 +1,9 @@
 /** Explains failing health checks and maintenance mode, for `rollcall why`. */
 import type { HealthCheck, Instance, Prober } from '../client/index.js';
-import { listFailingChecks, summarizeHealth, toOneLine } from '../format/instance-health.js';
-import { count, describeAge } from '../format/units.js';
-import { HOSTS_SERVICE, listHostChecks } from '../model/host-checks.js';
-import { getDisplayState } from '../model/instance.js';
+import { listFailingChecks, summarizeHealth, toOneLine } from '../common/format/instance-health.js';
+import { count, describeAge } from '../common/format/units.js';
+import { HOSTS_SERVICE, listHostChecks } from '../common/model/host-checks.js';
+import { getDisplayState } from '../common/model/instance.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of failing instances to list individually. */

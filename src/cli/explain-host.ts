@@ -1,12 +1,12 @@
 /** Explains what an instance's host means for it, for `rollcall why`. */
 
 import type { Client, Host, Instance } from '../client/index.js';
-import { describeAgentProblems } from '../format/hosts.js';
-import { describeAge, describeUntil } from '../format/units.js';
-import { groupBy } from '../lib/collections/group-by.js';
-import { isProbe } from '../model/health-check.js';
-import { getAgentDownTime, toHostKey } from '../model/hosts.js';
-import { hasPort } from '../model/instance.js';
+import { describeAgentProblems } from '../common/format/hosts.js';
+import { describeAge, describeUntil } from '../common/format/units.js';
+import { groupBy } from '../common/lib/collections/group-by.js';
+import { isProbe } from '../common/model/health-check.js';
+import { getAgentDownTime, toHostKey } from '../common/model/hosts.js';
+import { hasPort } from '../common/model/instance.js';
 import { describeAuthor } from './instance-actions.js';
 import { describeInstanceName } from './option-parsers.js';
 

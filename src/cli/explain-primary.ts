@@ -1,7 +1,7 @@
 /** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
 import type { Client, Instance } from '../client/index.js';
-import { describePrimaryStatus } from '../format/primary-status.js';
-import { count } from '../format/units.js';
+import { describePrimaryStatus } from '../common/format/primary-status.js';
+import { count } from '../common/format/units.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of claims to list individually. */

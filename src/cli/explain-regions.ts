@@ -1,15 +1,15 @@
 /** Explains which region receives the calls to a service, and the state of a copy. */
 
-import { selectRegion } from '../catalog/region-selection.js';
-import { parseVersionPolicy } from '../catalog/version-policy.js';
 import type { Client } from '../client/index.js';
-import { getFailoverPolicy } from '../codec/balancing-fields.js';
-import { describeLinkState, describeSelection, findLinkIssues } from '../format/regions.js';
-import { asSentence } from '../format/sentence-case.js';
-import { toTrafficSentences } from '../format/traffic-reasons.js';
-import { describeAgo } from '../format/units.js';
-import { getDisplayState } from '../model/instance.js';
-import { ALL_REGIONS, getCopyRegion, type Regions, toOriginalId } from '../model/regions.js';
+import { selectRegion } from '../common/catalog/region-selection.js';
+import { parseVersionPolicy } from '../common/catalog/version-policy.js';
+import { getFailoverPolicy } from '../common/codec/balancing-fields.js';
+import { describeLinkState, describeSelection, findLinkIssues } from '../common/format/regions.js';
+import { asSentence } from '../common/format/sentence-case.js';
+import { toTrafficSentences } from '../common/format/traffic-reasons.js';
+import { describeAgo } from '../common/format/units.js';
+import { getDisplayState } from '../common/model/instance.js';
+import { ALL_REGIONS, getCopyRegion, type Regions, toOriginalId } from '../common/model/regions.js';
 import { Failure } from './errors.js';
 import { toInstanceJson } from './json-output.js';
 import { type InstanceName, isDataFormat, type Output } from './option-parsers.js';

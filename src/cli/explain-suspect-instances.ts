@@ -3,18 +3,18 @@
  * receive traffic, using the same rule as the leader. All functions are pure.
  */
 
+import type { Instance, RememberedSuspect } from '../client/index.js';
 import {
   type FallbackPolicy,
   listServedSuspects,
   parseFallbackPolicy,
-} from '../catalog/fallback.js';
-import { isCapacity } from '../catalog/routing.js';
-import { parseVersionPolicy } from '../catalog/version-policy.js';
-import type { Instance, RememberedSuspect } from '../client/index.js';
-import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
-import { describeInactiveCause } from '../format/version-policy.js';
-import { getCondition } from '../model/instance-status.js';
-import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
+} from '../common/catalog/fallback.js';
+import { isCapacity } from '../common/catalog/routing.js';
+import { parseVersionPolicy } from '../common/catalog/version-policy.js';
+import { count, describeAgo, describeDuration, describeUntil } from '../common/format/units.js';
+import { describeInactiveCause } from '../common/format/version-policy.js';
+import { getCondition } from '../common/model/instance-status.js';
+import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../common/model/limits.js';
 import type { ServiceSnapshot } from './service-settings.js';
 
 /**

@@ -1,10 +1,14 @@
 /** Explains why xDS clients do not call an instance that is UP, for `rollcall why`. */
 
-import { type Exclusion, partitionByIpAddress, routeByIpAddress } from '../catalog/ip-endpoints.js';
-import { route } from '../catalog/routing.js';
 import type { Instance } from '../client/index.js';
-import { count } from '../format/units.js';
-import type { VersionPolicy } from '../model/split.js';
+import {
+  type Exclusion,
+  partitionByIpAddress,
+  routeByIpAddress,
+} from '../common/catalog/ip-endpoints.js';
+import { route } from '../common/catalog/routing.js';
+import { count } from '../common/format/units.js';
+import type { VersionPolicy } from '../common/model/split.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of instances, or of named ports, to list individually. */

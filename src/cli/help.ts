@@ -5,8 +5,8 @@
  */
 
 import { type Command, Help, type Option } from 'commander';
-import { count } from '../format/units.js';
-import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
+import { count } from '../common/format/units.js';
+import { findSimilarNames, formatDidYouMean } from '../common/lib/did-you-mean.js';
 import { UsageError } from './errors.js';
 
 const HELP_FLAGS: ReadonlySet<string> = new Set(['--help', '-h']);

@@ -3,19 +3,19 @@
  * effect is read from the cluster afterwards.
  */
 
-import { isCurrentPrimary } from '../catalog/roles.js';
 import type { Client, DrainPreview, Host, Instance } from '../client/index.js';
+import { isCurrentPrimary } from '../common/catalog/roles.js';
 import {
   DRAIN_LIMITS,
   describeDrainScope,
   describeHostFaults,
   describeSharedName,
-} from '../format/hosts.js';
-import { describeDuration, describeUntil } from '../format/units.js';
-import { sleep } from '../lib/time/timeout.js';
-import { isRollcallError } from '../model/errors.js';
-import { namesOtherHost, toHostKey } from '../model/hosts.js';
-import { hasReason } from '../model/instance-status.js';
+} from '../common/format/hosts.js';
+import { describeDuration, describeUntil } from '../common/format/units.js';
+import { sleep } from '../common/lib/time/timeout.js';
+import { isRollcallError } from '../common/model/errors.js';
+import { namesOtherHost, toHostKey } from '../common/model/hosts.js';
+import { hasReason } from '../common/model/instance-status.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import type { Flags } from './command-helpers.js';
 import { Failure } from './errors.js';

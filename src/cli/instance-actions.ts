@@ -5,13 +5,13 @@
  * Invariant: nothing is changed until every name has been resolved.
  */
 
-import { describeRemedy } from '../catalog/capacity-guard.js';
 import type { Client, DrainImpact, OverrideView } from '../client/index.js';
-import { SERVICES_ROOT } from '../codec/instance.js';
-import { describeActor } from '../format/actors.js';
-import { count } from '../format/units.js';
-import { groupBy } from '../lib/collections/group-by.js';
-import { LOCAL_ONLY } from '../model/regions.js';
+import { describeRemedy } from '../common/catalog/capacity-guard.js';
+import { SERVICES_ROOT } from '../common/codec/instance.js';
+import { describeActor } from '../common/format/actors.js';
+import { count } from '../common/format/units.js';
+import { groupBy } from '../common/lib/collections/group-by.js';
+import { LOCAL_ONLY } from '../common/model/regions.js';
 import { Failure, rethrowWithHint, UsageError } from './errors.js';
 import { instanceNotFoundError } from './hints/not-found.js';
 import { describeInstanceName, type InstanceName } from './option-parsers.js';

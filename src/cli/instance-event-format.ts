@@ -5,9 +5,9 @@
  */
 
 import type { Instance, InstanceEvent } from '../client/index.js';
-import { formatAddress } from '../format/addresses-and-ids.js';
-import { summarizeHealth } from '../format/instance-health.js';
-import { getDisplayState } from '../model/instance.js';
+import { formatAddress } from '../common/format/addresses-and-ids.js';
+import { summarizeHealth } from '../common/format/instance-health.js';
+import { getDisplayState } from '../common/model/instance.js';
 import { displayWidth, pad, printable } from './output.js';
 
 /**

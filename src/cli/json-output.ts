@@ -4,11 +4,15 @@
  */
 
 import type * as api from '../client/index.js';
-import { describeEvent, getEventKind, type TimelineEvent } from '../format/cluster-events.js';
-import { getHostName } from '../model/hosts.js';
-import { pickRegistrationFields } from '../model/instance.js';
-import type { NodeStat } from '../model/node.js';
-import { getLinkState, getUnconfirmedMs } from '../model/regions.js';
+import {
+  describeEvent,
+  getEventKind,
+  type TimelineEvent,
+} from '../common/format/cluster-events.js';
+import { getHostName } from '../common/model/hosts.js';
+import { pickRegistrationFields } from '../common/model/instance.js';
+import type { NodeStat } from '../common/model/node.js';
+import { getLinkState, getUnconfirmedMs } from '../common/model/regions.js';
 
 const MEMBER_FIELDS = [
   'id',

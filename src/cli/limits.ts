@@ -1,5 +1,5 @@
 /** Limits of the CLI, each with the reason for its value. */
-import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
+import { NODE_DATA_BYTES_MAX } from '../common/model/limits.js';
 
 /**
  * Maximum length of one line of a tree export: the largest node data at six JSON characters per

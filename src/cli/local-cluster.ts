@@ -23,9 +23,9 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { systemHostNetwork } from '../client/registration/address/host-network.js';
-import { exponentialDelayMs } from '../lib/backoff.js';
-import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
-import { isPort, PORT_MAX, parseEndpoint } from '../lib/net/address.js';
+import { exponentialDelayMs } from '../common/lib/backoff.js';
+import { PRIVATE_FILE_MODE } from '../common/lib/fs/directories.js';
+import { isPort, PORT_MAX, parseEndpoint } from '../common/lib/net/address.js';
 import {
   LISTENERS,
   type ListenerDefinition,

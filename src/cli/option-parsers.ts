@@ -6,16 +6,24 @@
 
 import { InvalidArgumentError } from 'commander';
 import { parseAdvertisedAddress } from '../client/registration/address/advertise.js';
-import { validatePolicyName, validateSettingsField } from '../codec/balancing-fields.js';
-import { validateAddress, validateBasePath, validateProtocol } from '../codec/instance-address.js';
-import { describeDuration, parseSize } from '../format/units.js';
-import { PLACEHOLDER_ENDPOINT, PROBE_URL_FORMS, parseProbeUrl } from '../health/probe-target.js';
-import { parseDuration } from '../lib/duration.js';
-import { isPort, parseEndpoint } from '../lib/net/address.js';
-import { TIMER_MS_MAX } from '../lib/time/system-clock.js';
-import { INSTANCE_STATES, type InstanceState } from '../model/instance.js';
-import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../model/node.js';
-import { validateName, validatePath } from '../model/path.js';
+import { validatePolicyName, validateSettingsField } from '../common/codec/balancing-fields.js';
+import {
+  validateAddress,
+  validateBasePath,
+  validateProtocol,
+} from '../common/codec/instance-address.js';
+import { describeDuration, parseSize } from '../common/format/units.js';
+import {
+  PLACEHOLDER_ENDPOINT,
+  PROBE_URL_FORMS,
+  parseProbeUrl,
+} from '../common/health/probe-target.js';
+import { parseDuration } from '../common/lib/duration.js';
+import { isPort, parseEndpoint } from '../common/lib/net/address.js';
+import { TIMER_MS_MAX } from '../common/lib/time/system-clock.js';
+import { INSTANCE_STATES, type InstanceState } from '../common/model/instance.js';
+import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../common/model/node.js';
+import { validateName, validatePath } from '../common/model/path.js';
 
 /** Machine-readable output formats. */
 export type DataFormat = 'json' | 'yaml';

@@ -4,7 +4,7 @@
  */
 
 import { styleText } from 'node:util';
-import type { InstanceState } from '../model/instance.js';
+import type { InstanceState } from '../common/model/instance.js';
 import { getCommandDeps } from './command-deps.js';
 import { type DataFormat, isDataFormat, type Output } from './option-parsers.js';
 

@@ -6,7 +6,7 @@
 import { resolve } from 'node:path';
 import { type Help, Option } from 'commander';
 import { DEFAULT_CA } from '../client/find-endpoints.js';
-import { VERSION } from '../gen/version.js';
+import { VERSION } from '../common/gen/version.js';
 import { addContext, useContext } from './cluster-contexts.js';
 import { Command, type Flags } from './command-helpers.js';
 import {

@@ -4,19 +4,6 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { getNextOldValues, listOtherValuesInUse } from '../catalog/old-version.js';
-import { isRolloutFinished, parseRollout } from '../catalog/rollout.js';
-import { isCapacity, route } from '../catalog/routing.js';
-import { readSettingsView } from '../catalog/service-view.js';
-import {
-  formatVersionTag,
-  getTagValue,
-  isNewVersion,
-  isSameVersion,
-  parseSplit,
-  parseVersionTag,
-} from '../catalog/traffic-split.js';
-import { parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
 import type {
   Client,
   Instance,
@@ -24,13 +11,26 @@ import type {
   ServiceDetails,
   ServiceSettingsView,
 } from '../client/index.js';
-import { servicePath } from '../codec/instance.js';
-import { countSuspectsIfNoneHealthy } from '../format/traffic-split.js';
-import { count } from '../format/units.js';
-import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
-import { isRollcallError } from '../model/errors.js';
-import { LOCAL_ONLY } from '../model/regions.js';
-import type { Split, Version } from '../model/split.js';
+import { getNextOldValues, listOtherValuesInUse } from '../common/catalog/old-version.js';
+import { isRolloutFinished, parseRollout } from '../common/catalog/rollout.js';
+import { isCapacity, route } from '../common/catalog/routing.js';
+import { readSettingsView } from '../common/catalog/service-view.js';
+import {
+  formatVersionTag,
+  getTagValue,
+  isNewVersion,
+  isSameVersion,
+  parseSplit,
+  parseVersionTag,
+} from '../common/catalog/traffic-split.js';
+import { parseVersionPolicy, withSplit } from '../common/catalog/version-policy.js';
+import { servicePath } from '../common/codec/instance.js';
+import { countSuspectsIfNoneHealthy } from '../common/format/traffic-split.js';
+import { count } from '../common/format/units.js';
+import { findSimilarNames, formatDidYouMean } from '../common/lib/did-you-mean.js';
+import { isRollcallError } from '../common/model/errors.js';
+import { LOCAL_ONLY } from '../common/model/regions.js';
+import type { Split, Version } from '../common/model/split.js';
 import { getCommandDeps } from './command-deps.js';
 import { Failure } from './errors.js';
 import { serviceNotFoundError } from './hints/not-found.js';

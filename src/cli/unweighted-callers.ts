@@ -1,7 +1,7 @@
 /** Warns about the xDS clients that cannot be relied on to follow a traffic split. */
 import type { Client } from '../client/index.js';
-import { isRollcallError } from '../model/errors.js';
-import { classifyXdsClient } from '../model/xds.js';
+import { isRollcallError } from '../common/model/errors.js';
+import { classifyXdsClient } from '../common/model/xds.js';
 import { callEachMember } from './cluster-status.js';
 import { note, printable } from './output.js';
 

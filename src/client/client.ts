@@ -5,16 +5,16 @@
  * sessions and ends every iterator, leaving nothing running.
  */
 
-import { servicePath } from '../codec/instance.js';
-import type { MembersResponse } from '../gen/index.js';
-import type { Random, Time } from '../lib/environment.js';
-import type { ServiceReport } from '../model/call-stats.js';
-import { invalidArgument, RollcallError } from '../model/errors.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
-import { ROOT, validatePath } from '../model/path.js';
-import { LOCAL_REGION } from '../model/regions.js';
-import { toPlainMessage } from '../rpc/protobuf-schema.js';
-import { services } from '../rpc/service-definitions.js';
+import { servicePath } from '../common/codec/instance.js';
+import type { MembersResponse } from '../common/gen/index.js';
+import type { Random, Time } from '../common/lib/environment.js';
+import type { ServiceReport } from '../common/model/call-stats.js';
+import { invalidArgument, RollcallError } from '../common/model/errors.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../common/model/limits.js';
+import { ROOT, validatePath } from '../common/model/path.js';
+import { LOCAL_REGION } from '../common/model/regions.js';
+import { toPlainMessage } from '../common/rpc/protobuf-schema.js';
+import { services } from '../common/rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
 import type {

@@ -3,11 +3,11 @@
  * dependencies.
  */
 import { join } from 'node:path';
-import { systemRandom } from '../lib/system-random.js';
-import { systemTime } from '../lib/time/system-clock.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../model/errors.js';
-import { normalizeNamespace } from '../model/namespace.js';
-import { messageWithoutCode } from '../rpc/error-conversion.js';
+import { systemRandom } from '../common/lib/system-random.js';
+import { systemTime } from '../common/lib/time/system-clock.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../common/model/errors.js';
+import { normalizeNamespace } from '../common/model/namespace.js';
+import { messageWithoutCode } from '../common/rpc/error-conversion.js';
 import type { InternalClient } from './api/internal.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';

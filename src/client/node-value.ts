@@ -5,10 +5,10 @@
  * reported and leaves the value unchanged.
  */
 
-import type { Time } from '../lib/environment.js';
-import { invalidArgument, RollcallError } from '../model/errors.js';
-import type { TreeNode } from '../model/node.js';
-import { validatePath } from '../model/path.js';
+import type { Time } from '../common/lib/environment.js';
+import { invalidArgument, RollcallError } from '../common/model/errors.js';
+import type { TreeNode } from '../common/model/node.js';
+import { validatePath } from '../common/model/path.js';
 import { bindAsyncContext } from './core/async-context.js';
 import { withDeadline } from './core/deadline.js';
 import { abortedError, clientClosedError } from './core/errors.js';

@@ -4,11 +4,11 @@
  */
 import { hostname } from 'node:os';
 import { basename, resolve } from 'node:path';
-import type { Backoff } from '../lib/backoff.js';
-import { TIMER_MS_MAX } from '../lib/time/system-clock.js';
-import { SESSION_LABEL_BYTES_MAX } from '../model/limits.js';
-import { validateNamespaceName } from '../model/namespace.js';
-import { ROOT, validatePath } from '../model/path.js';
+import type { Backoff } from '../common/lib/backoff.js';
+import { TIMER_MS_MAX } from '../common/lib/time/system-clock.js';
+import { SESSION_LABEL_BYTES_MAX } from '../common/model/limits.js';
+import { validateNamespaceName } from '../common/model/namespace.js';
+import { ROOT, validatePath } from '../common/model/path.js';
 import { createSafeLogger, LOG_LEVELS } from './core/log.js';
 import { PathPrefix } from './core/path-prefix.js';
 import { RECONNECT_BACKOFF } from './core/timers.js';

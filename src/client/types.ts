@@ -2,7 +2,7 @@
  * Re-exports all public types of the SDK. These files contain no runtime code. Values are plain and
  * immutable, and every failure is a RollcallError.
  */
-export type { CheckFunction, PeriodicCheck } from '../model/periodic-check.js';
+export type { CheckFunction, PeriodicCheck } from '../common/model/periodic-check.js';
 export type * from './api/access.js';
 export type * from './api/admin.js';
 export type * from './api/balancing.js';

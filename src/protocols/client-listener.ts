@@ -6,13 +6,13 @@
 
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { ProtocolContext, ProtocolMetrics } from '../api/protocol-adapter.js';
-import { formatRemoteAddress, isLoopback } from '../lib/net/address.js';
-import { overloadedError, type RollcallError } from '../model/errors.js';
-import type { InheritedSockets } from '../rpc/inherited-sockets.js';
-import { type BoundListener, listenOnAll } from '../rpc/tcp-listener.js';
-import type { AdmittedConnection } from '../server/connection-limiter.js';
-import type { AccessChecker, MemberApi } from '../server/member-api.js';
+import { formatRemoteAddress, isLoopback } from '../common/lib/net/address.js';
+import { overloadedError, type RollcallError } from '../common/model/errors.js';
+import type { InheritedSockets } from '../common/rpc/inherited-sockets.js';
+import { type BoundListener, listenOnAll } from '../common/rpc/tcp-listener.js';
+import type { AdmittedConnection } from '../server/member/connection-limiter.js';
+import type { AccessChecker, MemberApi } from '../server/member/member-api.js';
+import type { ProtocolContext, ProtocolMetrics } from './api/protocol-adapter.js';
 import { type AcceptedConnection, TlsMux, type TlsMuxOptions } from './tls-mux.js';
 
 export interface Client extends AcceptedConnection {

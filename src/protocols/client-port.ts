@@ -3,7 +3,7 @@ import type {
   ForwardedConsulHandler,
   ProtocolContext,
   ProtocolServer,
-} from '../api/protocol-adapter.js';
+} from './api/protocol-adapter.js';
 
 export async function startClientPort(context: ProtocolContext): Promise<ProtocolServer> {
   const { startGrpcServer } = await import('./grpc/server.js');

@@ -3,7 +3,7 @@
  * tests can run a whole cluster in virtual time. Sockets are not part of this interface.
  */
 import { randomBytes } from 'node:crypto';
-import type { Time } from '../lib/environment.js';
+import type { Time } from '../common/lib/environment.js';
 
 export interface ProtocolEnvironment extends Time {
   /** Returns cryptographically secure random bytes. */

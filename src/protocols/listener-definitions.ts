@@ -5,11 +5,11 @@
  * documentation. Adapters are imported lazily.
  */
 
-import type { ProtocolServerFactory } from '../api/protocol-adapter.js';
-import { parseDuration } from '../lib/duration.js';
-import { parseIpRange } from '../lib/net/address.js';
-import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../model/limits.js';
-import { validateNamespaceName } from '../model/namespace.js';
+import { parseDuration } from '../common/lib/duration.js';
+import { parseIpRange } from '../common/lib/net/address.js';
+import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../common/model/limits.js';
+import { validateNamespaceName } from '../common/model/namespace.js';
+import type { ProtocolServerFactory } from './api/protocol-adapter.js';
 
 /**
  * A setting of an optional listener, other than its port. The adapter parses the raw text itself.

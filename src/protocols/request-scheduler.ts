@@ -6,9 +6,9 @@
  * streams.
  */
 
-import { FairQueue } from '../admission/fair-share.js';
-import type { Time } from '../lib/environment.js';
-import { CLIENT_WORK_SLICE_MS_MAX } from '../model/limits.js';
+import { FairQueue } from '../common/admission/fair-share.js';
+import type { Time } from '../common/lib/environment.js';
+import { CLIENT_WORK_SLICE_MS_MAX } from '../common/model/limits.js';
 
 export class RequestScheduler {
   readonly #time: Time;

@@ -5,9 +5,9 @@
  */
 
 import type { Socket } from 'node:net';
-import type { SharedBudget } from '../admission/fair-share.js';
-import type { Time } from '../lib/environment.js';
-import { READ_BYTES_MIN } from '../model/limits.js';
+import type { SharedBudget } from '../common/admission/fair-share.js';
+import type { Time } from '../common/lib/environment.js';
+import { READ_BYTES_MIN } from '../common/model/limits.js';
 
 /** The interval between checks for slow clients. */
 const CHECK_INTERVAL_MS = 2_500;

@@ -6,19 +6,19 @@
 
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { ProtocolContext } from '../api/protocol-adapter.js';
-import { formatRemoteAddress } from '../lib/net/address.js';
-import { RollcallError } from '../model/errors.js';
-import { CLIENT_HANDSHAKE_MS_MAX, HANDSHAKE_WAIT_MS_MAX } from '../model/limits.js';
-import { RejectionLogThrottle } from '../security/rejection-log-throttle.js';
-import { TlsAcceptor } from '../security/tls/acceptor.js';
-import { identifyTlsClient } from '../security/tls/client-identity.js';
+import { formatRemoteAddress } from '../common/lib/net/address.js';
+import { RollcallError } from '../common/model/errors.js';
+import { CLIENT_HANDSHAKE_MS_MAX, HANDSHAKE_WAIT_MS_MAX } from '../common/model/limits.js';
+import { RejectionLogThrottle } from '../common/security/rejection-log-throttle.js';
+import { TlsAcceptor } from '../common/security/tls/acceptor.js';
+import { identifyTlsClient } from '../common/security/tls/client-identity.js';
 import {
   classifyClientCertificateError,
   describeInboundTlsError,
   isExpectedOfBrowser,
-} from '../security/tls/error-messages.js';
-import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/protocol-sniffer.js';
+} from '../common/security/tls/error-messages.js';
+import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../common/security/tls/protocol-sniffer.js';
+import type { ProtocolContext } from './api/protocol-adapter.js';
 
 export interface AcceptedConnection {
   /**

@@ -5,15 +5,15 @@
  */
 import { connect } from '../client/connect.js';
 import type { Client, ClientOptions } from '../client/types.js';
-import type { Random } from '../lib/environment.js';
-import { realTimers } from '../lib/time/system-clock.js';
-import { validateOptionNames } from '../model/check-options.js';
-import { initialEpoch } from '../model/cluster-epoch.js';
-import { RollcallError } from '../model/errors.js';
-import { generateMemberId } from '../storage/member-identity.js';
-import { createCryptoRandom } from '../storage/open-storage.js';
-import { computeClusterId } from '../transport/bootstrap.js';
-import { MemoryNetwork, RELIABLE_POLICY } from '../transport/memory-network.js';
+import type { Random } from '../common/lib/environment.js';
+import { realTimers } from '../common/lib/time/system-clock.js';
+import { validateOptionNames } from '../common/model/check-options.js';
+import { initialEpoch } from '../common/model/cluster-epoch.js';
+import { RollcallError } from '../common/model/errors.js';
+import { generateMemberId } from '../server/storage/member-identity.js';
+import { createCryptoRandom } from '../server/storage/open-storage.js';
+import { computeClusterId } from '../server/transport/bootstrap.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../server/transport/memory-network.js';
 import { FakeProcess } from './fake-process.js';
 import { type ClusterPlan, MemoryMember, TEST_TUNING } from './memory-member.js';
 

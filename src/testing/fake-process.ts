@@ -4,8 +4,8 @@
  * interval ticks are skipped. After a kill, nothing runs and no timer remains.
  */
 
-import type { Time } from '../lib/environment.js';
-import { realTimers } from '../lib/time/system-clock.js';
+import type { Time } from '../common/lib/environment.js';
+import { realTimers } from '../common/lib/time/system-clock.js';
 
 /**
  * Maximum number of queued tasks for a paused member, which covers a few minutes of peer messages.

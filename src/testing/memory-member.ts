@@ -6,24 +6,24 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { type ApiContext, createApiContext } from '../api/api-context.js';
+import { VERSION } from '../common/gen/version.js';
+import type { Logger, Random } from '../common/lib/environment.js';
+import { realTimers, systemTime } from '../common/lib/time/system-clock.js';
+import type { ClusterEpoch } from '../common/model/cluster-epoch.js';
+import type { ConfiguredMember } from '../common/model/raft-log.js';
+import { type ApiContext, createApiContext } from '../protocols/api/api-context.js';
 import type {
   ProtocolMetrics,
   ProtocolServer,
   ProtocolServerFactory,
-} from '../api/protocol-adapter.js';
-import { VERSION } from '../gen/version.js';
-import type { Logger, Random } from '../lib/environment.js';
-import { realTimers, systemTime } from '../lib/time/system-clock.js';
-import type { ClusterEpoch } from '../model/cluster-epoch.js';
-import type { ConfiguredMember } from '../model/raft-log.js';
-import { assembleMember, type Member } from '../server/member.js';
-import { DEFAULT_TUNING, type Tuning } from '../server/tuning-parameters.js';
-import { MemoryDisk } from '../storage/memory-disk.js';
-import { MemoryStateDatabases } from '../storage/memory-state-database.js';
-import { type MemberStorage, openMemoryStorage } from '../storage/open-storage.js';
-import type { MemoryNetwork } from '../transport/memory-network.js';
-import type { Transport, TransportHandler } from '../transport/transport.js';
+} from '../protocols/api/protocol-adapter.js';
+import { assembleMember, type Member } from '../server/member/member.js';
+import { DEFAULT_TUNING, type Tuning } from '../server/member/tuning-parameters.js';
+import { MemoryDisk } from '../server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../server/storage/memory-state-database.js';
+import { type MemberStorage, openMemoryStorage } from '../server/storage/open-storage.js';
+import type { MemoryNetwork } from '../server/transport/memory-network.js';
+import type { Transport, TransportHandler } from '../server/transport/transport.js';
 import { FakeProcess } from './fake-process.js';
 
 export interface ClusterPlan {

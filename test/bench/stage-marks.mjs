@@ -5,9 +5,9 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Raft } from '../../dist/raft/raft.js';
-import { ClientConnection } from '../../dist/server/clients/connection.js';
-import { Core } from '../../dist/server/member-core.js';
+import { ClientConnection } from '../../dist/server/member/clients/connection.js';
+import { Core } from '../../dist/server/member/member-core.js';
+import { Raft } from '../../dist/server/raft/raft.js';
 
 const marks = [];
 

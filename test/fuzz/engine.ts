@@ -4,7 +4,7 @@
  * same inputs. A failing input is shrunk to a minimal one that still fails.
  */
 import { performance } from 'node:perf_hooks';
-import type { Random } from '../../src/lib/environment.js';
+import type { Random } from '../../src/common/lib/environment.js';
 import type { Coverage } from './coverage.js';
 import { mutate } from './mutate.js';
 import type { Target } from './target.js';

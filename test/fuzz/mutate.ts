@@ -2,7 +2,7 @@
  * Input mutators of the fuzzer: small changes to valid bytes, splicing of two inputs, and boundary
  * values.
  */
-import type { Random } from '../../src/lib/environment.js';
+import type { Random } from '../../src/common/lib/environment.js';
 
 /** Maximum input size. Larger inputs only slow the fuzzer down without finding more bugs. */
 export const INPUT_BYTES_MAX = 4_096;

@@ -4,8 +4,8 @@
  * backwards.
  */
 
-import type { Clock, Time } from '../../src/lib/environment.js';
-import { TIMER_MS_MAX } from '../../src/lib/time/system-clock.js';
+import type { Clock, Time } from '../../src/common/lib/environment.js';
+import { TIMER_MS_MAX } from '../../src/common/lib/time/system-clock.js';
 import type { SimProcess } from './process.js';
 import type { SeededRandom, World } from './world.js';
 

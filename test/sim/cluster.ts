@@ -3,10 +3,10 @@
  * parameters, and the list of invariant violations found.
  */
 
-import { formatEpochToken, initialEpoch } from '../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId, type ClusterId } from '../../src/model/id-types.js';
-import type { Configuration } from '../../src/model/raft-log.js';
-import { MemoryNetwork } from '../../src/transport/memory-network.js';
+import { formatEpochToken, initialEpoch } from '../../src/common/model/cluster-epoch.js';
+import { asClusterId, asMemberId, type ClusterId } from '../../src/common/model/id-types.js';
+import type { Configuration } from '../../src/common/model/raft-log.js';
+import { MemoryNetwork } from '../../src/server/transport/memory-network.js';
 import { Recorder } from './checkers/recorder.js';
 import type { FormerCluster, Roster, SimCluster } from './interfaces.js';
 import { joinOnStart } from './join-cluster.js';

@@ -3,21 +3,21 @@
  * stopped members while writes go to the others. After every step it checks that no term has two
  * leaders and no revision has two digests.
  */
-import { encodeBody } from '../../src/codec/command.js';
-import type { LogEvent } from '../../src/lib/environment.js';
-import { asMemberId, type MemberId } from '../../src/model/id-types.js';
-import type { Delivery } from '../../src/server/member-api.js';
-import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning-parameters.js';
+import { encodeBody } from '../../src/common/codec/command.js';
+import type { LogEvent } from '../../src/common/lib/environment.js';
+import { asMemberId, type MemberId } from '../../src/common/model/id-types.js';
+import type { Delivery } from '../../src/server/member/member-api.js';
+import { DEFAULT_TUNING, type Tuning } from '../../src/server/member/tuning-parameters.js';
 import {
   FRAME_HEADER_BYTES,
   parseSegmentName,
   readHeader,
   readPayload,
-} from '../../src/storage/log/segment.js';
-import { scanSegment } from '../../src/storage/log/segment-scan.js';
-import { decodeOperations } from '../../src/storage/log/wal-operations.js';
-import type { Row } from '../../src/storage/state-database.js';
-import { MemoryNetwork } from '../../src/transport/memory-network.js';
+} from '../../src/server/storage/log/segment.js';
+import { scanSegment } from '../../src/server/storage/log/segment-scan.js';
+import { decodeOperations } from '../../src/server/storage/log/wal-operations.js';
+import type { Row } from '../../src/server/storage/state-database.js';
+import { MemoryNetwork } from '../../src/server/transport/memory-network.js';
 import { divergeState } from '../support/fault-injection/diverge.js';
 import { createRandomPolicy, NO_FAULTS } from '../support/transport/random-policy.js';
 import { CLUSTER_ID, SimMember } from './sim-member.js';

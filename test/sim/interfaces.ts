@@ -3,9 +3,9 @@
  * (nemeses) and the checkers.
  */
 
-import type { MemberId } from '../../src/model/id-types.js';
-import type { Configuration } from '../../src/model/raft-log.js';
-import type { MemoryNetwork } from '../../src/transport/memory-network.js';
+import type { MemberId } from '../../src/common/model/id-types.js';
+import type { Configuration } from '../../src/common/model/raft-log.js';
+import type { MemoryNetwork } from '../../src/server/transport/memory-network.js';
 import type { GroundTruth } from './checkers/history.js';
 import type { Recorder } from './checkers/recorder.js';
 import type { SimMember } from './sim-member.js';

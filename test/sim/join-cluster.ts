@@ -3,8 +3,8 @@
  * it sends join requests until it has joined, and opens no client listeners before then. Each
  * request goes to a random member, as with a list of join addresses.
  */
-import { RollcallError } from '../../src/model/errors.js';
-import type { MembershipResponse } from '../../src/model/membership.js';
+import { RollcallError } from '../../src/common/model/errors.js';
+import type { MembershipResponse } from '../../src/common/model/membership.js';
 import type { SimCluster } from './interfaces.js';
 import type { Boot, SimMember } from './sim-member.js';
 import type { SeededRandom } from './world.js';

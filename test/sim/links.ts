@@ -4,8 +4,8 @@
  * those of different seeds.
  */
 
-import type { MemberId } from '../../src/model/id-types.js';
-import type { Delivery, NetworkPolicy } from '../../src/transport/memory-network.js';
+import type { MemberId } from '../../src/common/model/id-types.js';
+import type { Delivery, NetworkPolicy } from '../../src/server/transport/memory-network.js';
 import { drawLink, type LinkConfig } from './swarm.js';
 import type { SeededRandom, World } from './world.js';
 

@@ -4,8 +4,8 @@
  * is still guaranteed after it (P5, P8, P9).
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isRollcallError } from '../../src/model/errors.js';
-import { DEFAULT_TUNING } from '../../src/server/tuning-parameters.js';
+import { isRollcallError } from '../../src/common/model/errors.js';
+import { DEFAULT_TUNING } from '../../src/server/member/tuning-parameters.js';
 import { copyDisk, DamagedCluster, restoreDisk, truncateLog } from './damage.js';
 import type { SimMember } from './sim-member.js';
 

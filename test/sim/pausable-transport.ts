@@ -2,7 +2,7 @@
  * Wraps a member's transport so that input is queued while its process is paused, as in a socket's
  * receive buffer, and so that the process is charged for every frame.
  */
-import type { Transport, TransportHandler } from '../../src/transport/transport.js';
+import type { Transport, TransportHandler } from '../../src/server/transport/transport.js';
 import { COSTS } from './cpu.js';
 import type { SimProcess } from './process.js';
 

@@ -3,8 +3,8 @@
  * all faults is followed by healing, after which the cluster must converge within bounded virtual
  * time.
  */
-import { encodeBody } from '../../src/codec/command.js';
-import { QUIET_MS_MAX } from '../../src/model/stream-liveness.js';
+import { encodeBody } from '../../src/common/codec/command.js';
+import { QUIET_MS_MAX } from '../../src/common/model/stream-liveness.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
 import { listEras, STEP_CHECKS } from './checkers/steps.js';

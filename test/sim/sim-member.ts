@@ -4,26 +4,26 @@
  * be paused, and restart. Its clock runs at its own rate.
  */
 
-import type { Logger } from '../../src/lib/environment.js';
-import { type ClusterEpoch, initialEpoch } from '../../src/model/cluster-epoch.js';
-import { asClusterId, type ClusterId, type MemberId } from '../../src/model/id-types.js';
-import type { MembershipRequest, MembershipResponse } from '../../src/model/membership.js';
-import type { Configuration, ConfiguredMember } from '../../src/model/raft-log.js';
-import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
-import { Fenced } from '../../src/server/integrity/divergence-detection.js';
-import { assembleMember, type Member } from '../../src/server/member.js';
-import type { Attachment, Sink } from '../../src/server/member-api.js';
-import type { Tuning } from '../../src/server/tuning-parameters.js';
-import { MemoryDisk } from '../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../src/storage/memory-state-database.js';
+import type { Logger } from '../../src/common/lib/environment.js';
+import { type ClusterEpoch, initialEpoch } from '../../src/common/model/cluster-epoch.js';
+import { asClusterId, type ClusterId, type MemberId } from '../../src/common/model/id-types.js';
+import type { MembershipRequest, MembershipResponse } from '../../src/common/model/membership.js';
+import type { Configuration, ConfiguredMember } from '../../src/common/model/raft-log.js';
+import { Fenced } from '../../src/server/member/integrity/divergence-detection.js';
+import { assembleMember, type Member } from '../../src/server/member/member.js';
+import type { Attachment, Sink } from '../../src/server/member/member-api.js';
+import type { Tuning } from '../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/server/raft/raft.js';
+import { MemoryDisk } from '../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../src/server/storage/memory-state-database.js';
 import {
   type MemberStorage,
   type MemoryStorageOptions,
   type OpenedLog,
   openMemoryStorage,
-} from '../../src/storage/open-storage.js';
-import type { MemoryNetwork } from '../../src/transport/memory-network.js';
-import type { Transport } from '../../src/transport/transport.js';
+} from '../../src/server/storage/open-storage.js';
+import type { MemoryNetwork } from '../../src/server/transport/memory-network.js';
+import type { Transport } from '../../src/server/transport/transport.js';
 import { createProcessTime, SimClock } from './clock.js';
 import { Cpu } from './cpu.js';
 import { createPausableTransport } from './pausable-transport.js';

@@ -3,8 +3,9 @@
  * and client load. Each purpose has its own random stream, so adding a draw here does not change
  * the others. Nemeses draw their own parameters.
  */
-import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
-import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning-parameters.js';
+
+import { DEFAULT_TUNING, type Tuning } from '../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/server/raft/raft.js';
 import type { SeededRandom, World } from './world.js';
 
 export interface Swarm {

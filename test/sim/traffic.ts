@@ -1,7 +1,7 @@
 /**
  * Records recent frames between members, so that the replay nemesis can deliver them again later.
  */
-import type { MemberId } from '../../src/model/id-types.js';
+import type { MemberId } from '../../src/common/model/id-types.js';
 import type { World } from './world.js';
 
 export interface Frame {

@@ -1,5 +1,5 @@
 /** Simulates an operator's request to upgrade the cluster version, in virtual time. */
-import type { MembershipResponse } from '../../src/model/membership.js';
+import type { MembershipResponse } from '../../src/common/model/membership.js';
 import type { DamagedCluster } from './damage.js';
 
 export const AUDIT_INFO = { actor: 'ann', reason: 'all is well' };

@@ -3,7 +3,7 @@
  * Nothing in a simulated cluster waits for real time. After each event, all resulting promise
  * callbacks run before the next event. The same seed always produces the same run.
  */
-import type { Clock, Random } from '../../src/lib/environment.js';
+import type { Clock, Random } from '../../src/common/lib/environment.js';
 
 interface Event {
   readonly atMs: number;

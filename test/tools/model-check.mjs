@@ -16,7 +16,7 @@ try {
   const { values } = parseArgs({ options: { world: { type: 'string' } } });
   const compiled = compile('test/support/raft/worlds/tsconfig.json', 'rollcall-worlds');
   const build = copyBuild(compiled, 'rollcall-worlds-opened');
-  exposePrivateFields(build, 'src/raft');
+  exposePrivateFields(build, 'src/server/raft');
   const program = programPath(build, 'worlds.js');
   const args = [`--max-old-space-size=${HEAP_MB}`, program, JSON.stringify(values)];
   process.exitCode = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' }).status ?? 1;

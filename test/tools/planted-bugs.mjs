@@ -79,7 +79,7 @@ function firstViolation(build, seeds, scenario) {
  * shortest trace, if there are any.
  */
 function modelCheck(build, world) {
-  exposePrivateFields(build, 'src/raft');
+  exposePrivateFields(build, 'src/server/raft');
   const searchOptions = JSON.stringify({ world, json: true });
   const child = spawn(process.execPath, [programPath(build, 'worlds.js'), searchOptions], {
     stdio: ['ignore', 'pipe', 'ignore'],

@@ -1,7 +1,7 @@
 /** What the agent's local APIs report about the cluster: its members, agents and access mode. */
 import * as v from 'valibot';
-import { SERVICES_ROOT } from '../../codec/instance.js';
-import { extractHost } from '../../lib/net/address.js';
+import { SERVICES_ROOT } from '../../common/codec/instance.js';
+import { extractHost } from '../../common/lib/net/address.js';
 import { toPoolAgents } from '../../protocols/consul/pool.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import { CALL_OPTIONS, createCachedReader } from '../catalog/cached-reader.js';

@@ -1,7 +1,7 @@
 /** Consul's /v1/agent routes for this host. They respond from local state, without the cluster. */
-import { VERSION } from '../../gen/version.js';
-import { invalidArgument } from '../../model/errors.js';
-import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { VERSION } from '../../common/gen/version.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
 import { Agent } from '../../protocols/consul/agent.js';
 import { AGENT_WRITE_ENDPOINTS } from '../../protocols/consul/agent-endpoints.js';
 import {

@@ -1,6 +1,6 @@
 /** The cluster as Consul's routes see it on the agent: its leader, members and consistency modes. */
 
-import { extractHost } from '../../lib/net/address.js';
+import { extractHost } from '../../common/lib/net/address.js';
 import type { CatalogDeps, ClusterAccess } from '../../protocols/consul/catalog-endpoints.js';
 import { parseConsistency, toLeaderHeaders } from '../../protocols/consul/consistency.js';
 import type { CompatRequest } from '../../protocols/http-common/compat-api.js';

@@ -4,11 +4,12 @@
  */
 
 import type { InternalClient } from '../../client/api/internal.js';
-import { isForeignCredential } from '../../codec/api-token.js';
-import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
-import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../model/errors.js';
-import { KV_ROOT } from '../../model/key-locks.js';
-import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
+import { isForeignCredential } from '../../common/codec/api-token.js';
+import type { ForwardConsulRequest, ForwardConsulResponse } from '../../common/gen/index.js';
+import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { KV_ROOT } from '../../common/model/key-locks.js';
+import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import { FORWARDED_ROUTES } from '../../protocols/consul/forwarded-requests.js';
 import { readLimitedBody } from '../../protocols/consul/kv/routes.js';
 import { CONSUL_PROTOCOL } from '../../protocols/consul/protocol.js';
@@ -19,7 +20,6 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../../protocols/http-common/compat-api.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
 import type { AgentContext } from '../context.js';
 
 /**

@@ -1,6 +1,7 @@
 /** Consul's HTTP API on the agent. The member's routes run over the agent's catalog. */
-import { createFaultHandler } from '../../api/fault-isolation.js';
-import { RollcallError } from '../../model/errors.js';
+
+import { RollcallError } from '../../common/model/errors.js';
+import { createFaultHandler } from '../../protocols/api/fault-isolation.js';
 import { type CatalogDeps, createCatalogRoutes } from '../../protocols/consul/catalog-endpoints.js';
 import { CONSUL_PROTOCOL } from '../../protocols/consul/protocol.js';
 import type { CompatRoute } from '../../protocols/http-common/compat-api.js';

@@ -2,11 +2,12 @@
  * The DNS backend of an agent. DNS carries no token, so every query reads with the agent's own. A
  * name is reported as nonexistent only if the cluster has just confirmed the list of services.
  */
-import type { Principal } from '../../api/member-fanout.js';
-import type { InRegion, ServiceState } from '../../catalog/catalog-reader.js';
-import type { RegionNames } from '../../catalog/region-lookup.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { RollcallError } from '../../model/errors.js';
+
+import type { InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { RegionNames } from '../../common/catalog/region-lookup.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Principal } from '../../protocols/api/member-fanout.js';
 import type { DnsBackend, ResolvedName } from '../../protocols/dns/backend.js';
 import { parseName, type ServiceIndex } from '../../protocols/dns/name-parser.js';
 import { ServiceNameTable } from '../../protocols/dns/service-name-table.js';

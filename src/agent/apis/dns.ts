@@ -2,12 +2,12 @@
 
 import type { Socket } from 'node:net';
 import { Counter } from 'prom-client';
-import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
+import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
+import { drainConnection } from '../../common/rpc/connection-drain.js';
 import { listenForClients } from '../../protocols/client-listener.js';
 import { DnsHandler } from '../../protocols/dns/handler.js';
 import { listenUdp, serveTcpConnection } from '../../protocols/dns/sockets.js';
 import { SlowClientMonitor } from '../../protocols/slow-clients.js';
-import { drainConnection } from '../../rpc/connection-drain.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
 import { getClusterInfo } from './cluster-info.js';

@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AddressDetector } from '../../client/registration/address/address-detector.js';
 import { systemHostNetwork } from '../../client/registration/address/host-network.js';
-import { writeFileAtomic } from '../../lib/fs/atomic-write.js';
-import { PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
+import { writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
+import { PRIVATE_FILE_MODE } from '../../common/lib/fs/directories.js';
 import type { AgentContext } from '../context.js';
 
 /** Maximum time that a request waits for the detection. */

@@ -1,5 +1,6 @@
 /** The routes of the REST API that an agent serves. */
-import { RollcallError } from '../../model/errors.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { objectSchema } from '../../common/rpc/proto-json.js';
 import { sendJson } from '../../protocols/http/response-writer.js';
 import {
   INSTANCE_ROUTES,
@@ -7,7 +8,6 @@ import {
 } from '../../protocols/http/routes/discovery-routes.js';
 import { getPrincipal, type Request } from '../../protocols/http/routes/request-params.js';
 import type { DiscoveryDeps, Route } from '../../protocols/http/routes/route-builders.js';
-import { objectSchema } from '../../rpc/proto-json.js';
 import type { AgentContext } from '../context.js';
 import { parseBearerToken } from './listener.js';
 

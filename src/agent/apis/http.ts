@@ -3,10 +3,10 @@
 import type { Socket } from 'node:net';
 import { Hono, type MiddlewareHandler } from 'hono';
 import { AggregatorRegistry, Counter, type Registry } from 'prom-client';
-import { createFaultHandler } from '../../api/fault-isolation.js';
-import { SharedTicker } from '../../api/shared-ticker.js';
-import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
-import { isRollcallError } from '../../model/errors.js';
+import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { createFaultHandler } from '../../protocols/api/fault-isolation.js';
+import { SharedTicker } from '../../protocols/api/shared-ticker.js';
 import type { Client, ListenerDeps } from '../../protocols/client-listener.js';
 import type { HttpEnv } from '../../protocols/http/auth.js';
 import { problemResponse } from '../../protocols/http/problem-details.js';

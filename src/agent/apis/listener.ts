@@ -1,10 +1,10 @@
 /** The parts that the listeners of the agent's local APIs share. */
 import type { IncomingMessage } from 'node:http';
-import { extractHost, isLoopback } from '../../lib/net/address.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { extractHost, isLoopback } from '../../common/lib/net/address.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import type { ListenerDeps } from '../../protocols/client-listener.js';
 import { HostCheck } from '../../protocols/http-common/host-check.js';
-import { ConnectionLimiter } from '../../server/connection-limiter.js';
+import { ConnectionLimiter } from '../../server/member/connection-limiter.js';
 import type { AgentContext } from '../context.js';
 
 const BEARER_PATTERN = /^bearer +(\S+)$/i;

@@ -3,7 +3,7 @@
  * from the cache, because its clients have no other server.
  */
 import { Counter } from 'prom-client';
-import { overloadedError } from '../../model/errors.js';
+import { overloadedError } from '../../common/model/errors.js';
 import { getIdentities } from '../../protocols/grpc-common/principal.js';
 import type { XdsBackend } from '../../protocols/xds/backend.js';
 import { listenForXds } from '../../protocols/xds/xds-server.js';

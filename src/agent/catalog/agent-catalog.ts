@@ -4,22 +4,26 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Gauge } from 'prom-client';
-import { type FeedOptions, InstanceFeed, RetainedLists } from '../../api/cache/instance-feed.js';
-import type { ViewSubscription } from '../../api/cache/materializer.js';
-import type { Principal } from '../../api/member-fanout.js';
 import type {
   CatalogReader,
   CatalogState,
   CatalogWaitOptions,
   InRegion,
   ServiceState,
-} from '../../catalog/catalog-reader.js';
-import { toLocalCatalog, toLocalService } from '../../catalog/region-lookup.js';
-import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
-import type { Cancel } from '../../lib/environment.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
-import { validateName } from '../../model/path.js';
-import { REGION_LINKS_MAX } from '../../model/regions.js';
+} from '../../common/catalog/catalog-reader.js';
+import { toLocalCatalog, toLocalService } from '../../common/catalog/region-lookup.js';
+import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { validateName } from '../../common/model/path.js';
+import { REGION_LINKS_MAX } from '../../common/model/regions.js';
+import {
+  type FeedOptions,
+  InstanceFeed,
+  RetainedLists,
+} from '../../protocols/api/cache/instance-feed.js';
+import type { ViewSubscription } from '../../protocols/api/cache/materializer.js';
+import type { Principal } from '../../protocols/api/member-fanout.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities } from '../local-instances.js';
 import { toViewKey } from '../shared-discovery.js';

@@ -1,14 +1,18 @@
 /** The name of the agent's region and the state of its imports, as the cluster last reported them. */
 import * as v from 'valibot';
-import { listRegionNames, type RegionNames, resolveRegion } from '../../catalog/region-lookup.js';
-import type { Cancel } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
+import {
+  listRegionNames,
+  type RegionNames,
+  resolveRegion,
+} from '../../common/catalog/region-lookup.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
 import {
   DEFAULT_REGION,
   getUnconfirmedMs,
   IMPORT_STATES,
   LOCAL_REGION,
-} from '../../model/regions.js';
+} from '../../common/model/regions.js';
 import type { AgentContext } from '../context.js';
 import { CALL_OPTIONS, type CachedReader, createCachedReader } from './cached-reader.js';
 

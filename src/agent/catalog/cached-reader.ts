@@ -5,8 +5,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { writeFileAtomic } from '../../lib/fs/atomic-write.js';
-import { PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
+import { writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
+import { PRIVATE_FILE_MODE } from '../../common/lib/fs/directories.js';
 import type { AgentContext } from '../context.js';
 
 /** How long a result is reused by default. */

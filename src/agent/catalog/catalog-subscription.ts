@@ -3,10 +3,6 @@
  * assembled from the files of single services would report the others as gone.
  */
 
-import { CatalogCacheEntry } from '../../api/cache/cache-entries.js';
-import type { CatalogState } from '../../catalog/catalog-reader.js';
-import { decodeInstances } from '../../catalog/instance-filter.js';
-import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import {
   type CachedInstanceList,
   type CacheHandle,
@@ -14,9 +10,13 @@ import {
 } from '../../client/discovery/disk-cache.js';
 import { StaleListDelay } from '../../client/discovery/stale-list-delay.js';
 import type { WatchEvent } from '../../client/index.js';
-import { SERVICES_ROOT } from '../../codec/instance.js';
-import type { RollcallError } from '../../model/errors.js';
-import { parentPath } from '../../model/path.js';
+import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { decodeInstances } from '../../common/catalog/instance-filter.js';
+import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
+import { SERVICES_ROOT } from '../../common/codec/instance.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { parentPath } from '../../common/model/path.js';
+import { CatalogCacheEntry } from '../../protocols/api/cache/cache-entries.js';
 import type { AgentContext } from '../context.js';
 import { createClosedError, SharedView } from './shared-view.js';
 

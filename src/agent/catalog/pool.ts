@@ -1,6 +1,6 @@
 /** A bounded pool of shared resources, each of which is closed after a time without users. */
-import type { Time } from '../../lib/environment.js';
-import { overloadedError } from '../../model/errors.js';
+import type { Time } from '../../common/lib/environment.js';
+import { overloadedError } from '../../common/model/errors.js';
 
 export interface PooledResource {
   /** If true, the resource is kept although it is idle, unless the pool is full. */

@@ -1,11 +1,11 @@
 /** The shared view of one service, over the SDK's discovery view and its disk cache. */
 import { isDeepStrictEqual } from 'node:util';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import type { InstanceChange } from '../../catalog/instance-changes.js';
-import { toPreselectedFilter } from '../../catalog/region-view.js';
-import { ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Discovery, InstanceSet } from '../../client/index.js';
-import type { RollcallError } from '../../model/errors.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { InstanceChange } from '../../common/catalog/instance-changes.js';
+import { toPreselectedFilter } from '../../common/catalog/region-view.js';
+import { ServiceView, UNSET_SETTINGS } from '../../common/catalog/service-view.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import type { AgentContext } from '../context.js';
 import { type DiscoveryLease, leaseDiscovery } from '../shared-discovery.js';
 import { SharedView } from './shared-view.js';

@@ -1,8 +1,9 @@
 /** The base of the views that all local clients share: freshness, failure and listeners. */
-import { POLLERS_PER_SERVICE_MAX } from '../../api/limits.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
+
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { POLLERS_PER_SERVICE_MAX } from '../../protocols/api/limits.js';
 import type { PooledResource } from './pool.js';
 
 /** How long a new view without data waits for the cluster before its reads fail. */

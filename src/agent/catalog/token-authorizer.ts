@@ -4,8 +4,8 @@
  * token loses its permission.
  */
 import type { Client } from '../../client/index.js';
-import type { Time } from '../../lib/environment.js';
-import type { RollcallError } from '../../model/errors.js';
+import type { Time } from '../../common/lib/environment.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import type { AgentContext } from '../context.js';
 import { type Lease, Pool, type PooledResource } from './pool.js';
 

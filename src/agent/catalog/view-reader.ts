@@ -1,9 +1,10 @@
 /** One client's use of a shared view, with the authorization of its token. */
-import type { ViewSubscription } from '../../api/cache/materializer.js';
-import type { CatalogState, CatalogWaitOptions } from '../../catalog/catalog-reader.js';
-import { SERVICES_ROOT, servicePath } from '../../codec/instance.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
+
+import type { CatalogState, CatalogWaitOptions } from '../../common/catalog/catalog-reader.js';
+import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { ViewSubscription } from '../../protocols/api/cache/materializer.js';
 import { CACHE_TTL_MS } from './cached-reader.js';
 import type { Lease } from './pool.js';
 import type { SharedView } from './shared-view.js';

@@ -1,12 +1,12 @@
 /** The entries of service files, and the validation that both file formats share. */
 import * as v from 'valibot';
-import { mayLackPort, validateSpec } from '../../catalog/registration-spec.js';
-import { validateTokenCharacters } from '../../codec/api-token.js';
-import { validateExtensionSpec } from '../../codec/instance-extension.js';
-import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
-import { invalidArgument, isRollcallError } from '../../model/errors.js';
-import { validateName } from '../../model/path.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
+import { mayLackPort, validateSpec } from '../../common/catalog/registration-spec.js';
+import { validateTokenCharacters } from '../../common/codec/api-token.js';
+import { validateExtensionSpec } from '../../common/codec/instance-extension.js';
+import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
+import { invalidArgument, isRollcallError } from '../../common/model/errors.js';
+import { validateName } from '../../common/model/path.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { FixedPort } from '../context.js';
 import type { ServiceDefinition } from '../registry/service-definition.js';
 

@@ -1,7 +1,7 @@
 /** Consul's JSON service definitions. They are the bodies of its agent API, with a few more keys. */
 import * as v from 'valibot';
-import { probeTtlMs } from '../../health/probe-ttl.js';
-import { invalidArgument } from '../../model/errors.js';
+import { probeTtlMs } from '../../common/health/probe-ttl.js';
+import { invalidArgument } from '../../common/model/errors.js';
 import {
   CHECK_FIELDS,
   parseCheck,

@@ -2,9 +2,9 @@
 
 import * as v from 'valibot';
 import { isSeq, LineCounter, parseAllDocuments } from 'yaml';
-import { applySpecDefaults } from '../../catalog/registration-spec.js';
-import { isJsonObject } from '../../codec/untrusted-json.js';
-import { toProbeSettings } from '../../health/local/check-options.js';
+import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
+import { isJsonObject } from '../../common/codec/untrusted-json.js';
+import { toProbeSettings } from '../../common/health/local/check-options.js';
 import {
   type InstanceEndpoint,
   isRelativeProbeUrl,
@@ -12,13 +12,13 @@ import {
   PROBE_URL_FORMS,
   parseProbeUrl,
   validateProbeTarget,
-} from '../../health/probe-target.js';
-import { probeTtlMs } from '../../health/probe-ttl.js';
-import { parseDuration } from '../../lib/duration.js';
-import { PORT_MAX } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
-import type { Probe } from '../../model/health-check.js';
-import { validateName } from '../../model/path.js';
+} from '../../common/health/probe-target.js';
+import { probeTtlMs } from '../../common/health/probe-ttl.js';
+import { parseDuration } from '../../common/lib/duration.js';
+import { PORT_MAX } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import type { Probe } from '../../common/model/health-check.js';
+import { validateName } from '../../common/model/path.js';
 import { toDefaultCheckId } from '../../protocols/consul/registration-parser.js';
 import type { AgentSettings, FixedPort } from '../context.js';
 import { PROXY_HOST } from '../host-header.js';

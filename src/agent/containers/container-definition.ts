@@ -5,9 +5,9 @@
  */
 import { isIPv6 } from 'node:net';
 import { constants } from 'node:os';
-import { OWN_HOST } from '../../health/probe-target.js';
-import { formatHostPort, isLoopback, isWildcard } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
+import { OWN_HOST } from '../../common/health/probe-target.js';
+import { formatHostPort, isLoopback, isWildcard } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
 import { parseServiceEntry } from '../config/yaml-format.js';
 import type { AgentSettings } from '../context.js';
 import type { ContainerDefinition } from '../registry/service-definition.js';

@@ -3,9 +3,9 @@
  * say which containers to inspect. An instance changes only on the engine's statement about that
  * container, so an error, a timeout or an empty list deregisters nothing.
  */
-import { runPeriodically } from '../../health/check-loop.js';
-import { isRollcallError } from '../../model/errors.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
+import { runPeriodically } from '../../common/health/check-loop.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { AgentContext } from '../context.js';
 import type { ContainerServices } from '../registry/container-services.js';
 import { getName, hasEnded, isRunning, toService } from './container-definition.js';

@@ -4,7 +4,7 @@
  */
 import { get, type IncomingMessage } from 'node:http';
 import * as v from 'valibot';
-import type { Time } from '../../lib/environment.js';
+import type { Time } from '../../common/lib/environment.js';
 import { MESSAGE_LENGTH_MAX, REQUEST_TIMEOUT_MS } from './limits.js';
 
 const FILTERS = { label: ['rollcall.service'] };

@@ -6,7 +6,7 @@
  * Accepting therefore has priority over serving new connections, which wait here instead, and are
  * served newest first once the queue is slow (adaptive LIFO).
  */
-import type { Clock } from '../../lib/environment.js';
+import type { Clock } from '../../common/lib/environment.js';
 import * as limits from './limits.js';
 import { ProxyError } from './proxy-error.js';
 

@@ -1,8 +1,13 @@
 /** The source address allowlist of the `--listen` address. */
 
 import type { Socket } from 'node:net';
-import { formatRemoteAddress, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
-import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
+import {
+  formatRemoteAddress,
+  isInRange,
+  parseIp,
+  parseIpRange,
+} from '../../common/lib/net/address.js';
+import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
 import type { AgentContext } from '../context.js';
 import { formatHead } from './headers.js';
 import { ProxyError } from './proxy-error.js';

@@ -3,7 +3,7 @@
  * each attempt, enforces the retry budget, and receives each result.
  */
 import type { AcquireOptions, CallResult, Instance, PickHandle } from '../../client/index.js';
-import { findResourceLimitHint, wasLastAttempt } from '../../model/error-classification.js';
+import { findResourceLimitHint, wasLastAttempt } from '../../common/model/error-classification.js';
 import { LOAD_TIMEOUT_MS } from './limits.js';
 import { ProxyError, toProxyError } from './proxy-error.js';
 import type { ProxyRuntime } from './runtime.js';

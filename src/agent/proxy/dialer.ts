@@ -3,10 +3,15 @@
 import { lookup } from 'node:dns';
 import { connect, isIP, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { isCloudMetadata } from '../../health/allowlist.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { formatHostPort, isLoopback, parseHostPort, parseIp } from '../../lib/net/address.js';
-import { appendResourceLimitHint } from '../../model/error-classification.js';
+import { isCloudMetadata } from '../../common/health/allowlist.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import {
+  formatHostPort,
+  isLoopback,
+  parseHostPort,
+  parseIp,
+} from '../../common/lib/net/address.js';
+import { appendResourceLimitHint } from '../../common/model/error-classification.js';
 import { startRunningTimer } from '../running-time.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';

@@ -13,14 +13,14 @@ import {
 } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
-import { rewriteLocationHeaders } from '../../integrations/http/address.js';
-import { ResponseWait } from '../../integrations/http/response-wait.js';
-import type { Cancel } from '../../lib/environment.js';
+import { rewriteLocationHeaders } from '../../client/integrations/http/address.js';
+import { ResponseWait } from '../../client/integrations/http/response-wait.js';
+import type { Cancel } from '../../common/lib/environment.js';
 import {
   CONNECTION_BROKEN_CODES,
   classifyHttpStatus,
   IDEMPOTENT_METHODS,
-} from '../../model/error-classification.js';
+} from '../../common/model/error-classification.js';
 import { needsOwnHost } from '../host-header.js';
 import { type Affinity, Call, type CallHandler, type CallOptions } from './call.js';
 import { FORWARDED_HEADERS, getForwardedHeaders, toCallerLocation } from './forwarding.js';

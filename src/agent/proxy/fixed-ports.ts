@@ -1,6 +1,6 @@
 /** Local ports that each forward to one service, for programs that cannot use a proxy. */
-import { isPort } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
+import { isPort } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
 import type { AgentContext, FixedPort, PreparedChange } from '../context.js';
 import { ProxyListener } from './proxy-listener.js';
 import { getRuntime, type ProxyRuntime } from './runtime.js';

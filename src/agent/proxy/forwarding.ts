@@ -1,8 +1,12 @@
 /** The X-Forwarded headers of a request, and the Location header of its response. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { getOrigin, type HttpAddress, rewriteLocation } from '../../integrations/http/address.js';
-import { isLoopback } from '../../lib/net/address.js';
+import {
+  getOrigin,
+  type HttpAddress,
+  rewriteLocation,
+} from '../../client/integrations/http/address.js';
+import { isLoopback } from '../../common/lib/net/address.js';
 
 export const FORWARDED_HEADERS = ['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto'];
 

@@ -1,6 +1,6 @@
 /** The errors with which the proxy itself responds. */
 import { STATUS_CODES } from 'node:http';
-import { isRollcallError } from '../../model/errors.js';
+import { isRollcallError } from '../../common/model/errors.js';
 
 const STATUS_BY_REASON = {
   bad_request: 400,

@@ -2,13 +2,13 @@
 
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Cancel } from '../../lib/environment.js';
-import { isLoopback, parseHostPort } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
-import { PRIMARY_ROLE } from '../../model/primary.js';
-import { drainConnection } from '../../rpc/connection-drain.js';
-import { type BoundListener, listenOnAll } from '../../rpc/tcp-listener.js';
-import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { isLoopback, parseHostPort } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { PRIMARY_ROLE } from '../../common/model/primary.js';
+import { drainConnection } from '../../common/rpc/connection-drain.js';
+import { type BoundListener, listenOnAll } from '../../common/rpc/tcp-listener.js';
+import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
 import type { Listener } from '../context.js';
 import { AdmissionQueue } from './admission-queue.js';
 import { Exchange, type FixedRoute } from './exchange.js';

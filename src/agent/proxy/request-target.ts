@@ -1,7 +1,7 @@
 /** Decides from its request line and headers where a request goes, or why it is rejected. Pure. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
-import { isLoopback, parseHostPort } from '../../lib/net/address.js';
+import { isLoopback, parseHostPort } from '../../common/lib/net/address.js';
 import { HOPS_MAX } from './limits.js';
 import { ProxyError } from './proxy-error.js';
 

@@ -1,8 +1,8 @@
 /** The state that the proxy and the fixed ports of one agent share. */
 
-import type { Logger, Time } from '../../lib/environment.js';
-import { parseHostName } from '../../lib/net/address.js';
-import type { InheritedSockets } from '../../rpc/inherited-sockets.js';
+import type { Logger, Time } from '../../common/lib/environment.js';
+import { parseHostName } from '../../common/lib/net/address.js';
+import type { InheritedSockets } from '../../common/rpc/inherited-sockets.js';
 import type { AgentContext, NetworkAccess } from '../context.js';
 import { RunningClock } from '../running-time.js';
 import { Dialer } from './dialer.js';

@@ -1,9 +1,9 @@
 /** Decides to which instances the connections of a fixed port may stay open. Pure. */
 
-import { withoutFailover } from '../../catalog/region-view.js';
-import { selectByRole } from '../../catalog/roles.js';
 import type { Instance } from '../../client/index.js';
-import { PRIMARY_ROLE } from '../../model/primary.js';
+import { withoutFailover } from '../../common/catalog/region-view.js';
+import { selectByRole } from '../../common/catalog/roles.js';
+import { PRIMARY_ROLE } from '../../common/model/primary.js';
 
 export class Selection {
   readonly role: string | undefined;

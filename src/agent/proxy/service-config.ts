@@ -7,7 +7,7 @@ import {
   parseNumberInRange,
   parseOrigins,
   RESPONSE_TIMEOUT_RANGE,
-} from '../../codec/balancing-fields.js';
+} from '../../common/codec/balancing-fields.js';
 
 export interface ServiceConfig {
   /** The maximum number of attempts of one call. */

@@ -1,9 +1,9 @@
 /** The services that are called through the proxy, each with its load balancer and socket pools. */
 
-import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Discovery, Instance } from '../../client/index.js';
-import { getPoolKey, shouldKeepSockets } from '../../integrations/http/address.js';
-import type { Cancel, Time } from '../../lib/environment.js';
+import { getPoolKey, shouldKeepSockets } from '../../client/integrations/http/address.js';
+import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { AgentContext } from '../context.js';
 import { type DiscoveryLease, leaseDiscovery } from '../shared-discovery.js';
 import { SERVICE_IDLE_MS, SERVICES_MAX, SOCKET_IDLE_MS } from './limits.js';

@@ -1,8 +1,8 @@
 /** The idle keep-alive connections to one instance. */
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
-import { getHttpAddress, type HttpAddress } from '../../integrations/http/address.js';
-import type { Clock } from '../../lib/environment.js';
+import { getHttpAddress, type HttpAddress } from '../../client/integrations/http/address.js';
+import type { Clock } from '../../common/lib/environment.js';
 import { IDLE_SOCKETS_MAX, SOCKET_IDLE_MS } from './limits.js';
 import type { Endpoint } from './request-target.js';
 

@@ -1,7 +1,7 @@
 /** Forwards the bytes of a client connection: for TCP ports, CONNECT and protocol upgrades. */
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
-import type { Cancel } from '../../lib/environment.js';
+import type { Cancel } from '../../common/lib/environment.js';
 import { Call, type CallHandler, type CallOptions } from './call.js';
 import { CONNECT_TIMEOUT_MS, EXTERNAL_CONNECT_TIMEOUT_MS } from './limits.js';
 import { createNotAServiceError, ProxyError, toProxyError } from './proxy-error.js';

@@ -1,24 +1,28 @@
 /** The changes that local clients make, and who may make them. */
-import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
-import type { HostCaller, InstanceRef, ManagedRegistration } from '../../api/managed-instances.js';
-import type { RequestContext } from '../../api/member-fanout.js';
-import { validateText } from '../../codec/command-field-codecs.js';
-import { SERVICES_ROOT } from '../../codec/instance.js';
-import { validateCheckReport } from '../../codec/instance-extension.js';
-import { toValidationError } from '../../codec/validation-error.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import { findAuthenticatedIdentity } from '../../common/admission/fair-share.js';
+import { validateText } from '../../common/codec/command-field-codecs.js';
+import { SERVICES_ROOT } from '../../common/codec/instance.js';
+import { validateCheckReport } from '../../common/codec/instance-extension.js';
+import { toValidationError } from '../../common/codec/validation-error.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
   applyExtensionSpec,
   findCheck,
   withCheck,
   withMaintenance,
   withoutCheck,
-} from '../../model/extension-changes.js';
-import type { CheckResult, CheckSpec } from '../../model/health-check.js';
-import type { Instance } from '../../model/instance.js';
-import type { ManagedFilter } from '../../model/instance-extension.js';
-import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
-import { isRejection } from '../../model/registration-errors.js';
+} from '../../common/model/extension-changes.js';
+import type { CheckResult, CheckSpec } from '../../common/model/health-check.js';
+import type { Instance } from '../../common/model/instance.js';
+import type { ManagedFilter } from '../../common/model/instance-extension.js';
+import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
+import { isRejection } from '../../common/model/registration-errors.js';
+import type {
+  HostCaller,
+  InstanceRef,
+  ManagedRegistration,
+} from '../../protocols/api/managed-instances.js';
+import type { RequestContext } from '../../protocols/api/member-fanout.js';
 import { getConsulServiceData } from '../../protocols/consul-common/metadata.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';

@@ -2,15 +2,15 @@
  * Gives path checks the Host that the proxy sends, which depends on `proxy.rewriteHost`. The setting
  * is polled, because a subscription would send every instance of a service to all of its hosts.
  */
-import { OFF, ON, PROXY_FIELDS } from '../../codec/balancing-fields.js';
-import { servicePath } from '../../codec/instance.js';
-import { decodeSettings } from '../../codec/service-settings.js';
-import type { Check } from '../../health/check-loop.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import { formatHostPort } from '../../lib/net/address.js';
-import { isRollcallError } from '../../model/errors.js';
-import type { Probe } from '../../model/health-check.js';
-import type { Instance } from '../../model/instance.js';
+import { OFF, ON, PROXY_FIELDS } from '../../common/codec/balancing-fields.js';
+import { servicePath } from '../../common/codec/instance.js';
+import { decodeSettings } from '../../common/codec/service-settings.js';
+import type { Check } from '../../common/health/check-loop.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import { formatHostPort } from '../../common/lib/net/address.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import type { Probe } from '../../common/model/health-check.js';
+import type { Instance } from '../../common/model/instance.js';
 import { needsOwnHost, PROXY_HOST } from '../host-header.js';
 import { INSTANCES_MAX, SETTING_REFRESH_MS, SETTING_TIMEOUT_MS } from './limits.js';
 import type { RegistryContext } from './registry-deps.js';

@@ -1,7 +1,7 @@
 /** Applies the services of containers to the instance table. */
 
-import { invalidArgument } from '../../model/errors.js';
-import { withCheck } from '../../model/extension-changes.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { withCheck } from '../../common/model/extension-changes.js';
 import type { AgentContext } from '../context.js';
 import {
   fromDefinition,

@@ -1,6 +1,6 @@
 /** Applies the services of the service files to the instance table. */
-import { sleep } from '../../lib/time/timeout.js';
-import { invalidArgument } from '../../model/errors.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import { invalidArgument } from '../../common/model/errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import {
   fromDefinition,

@@ -1,6 +1,6 @@
 /** Maps the tokens of local clients to identities. */
 import { createHash } from 'node:crypto';
-import { LruCache } from '../../lib/collections/lru-cache.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
 import type { LocalIdentities } from '../local-instances.js';
 import { RECENT_TOKENS_MAX } from './limits.js';
 

@@ -1,9 +1,9 @@
 /** Runs the probes of one instance, and times its TTLs and its deregistration. */
 import { isDeepStrictEqual } from 'node:util';
-import { runCheck, runPeriodically } from '../../health/check-loop.js';
-import { ResultStreak } from '../../health/result-streak.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import type { CheckResult, HealthCheck, Probe } from '../../model/health-check.js';
+import { runCheck, runPeriodically } from '../../common/health/check-loop.js';
+import { ResultStreak } from '../../common/health/result-streak.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import type { CheckResult, HealthCheck, Probe } from '../../common/model/health-check.js';
 import type { InstanceRecord } from './instance-record.js';
 import type { RegistryDeps } from './registry-deps.js';
 import type { CommandProbe } from './service-definition.js';

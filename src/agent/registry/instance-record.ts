@@ -1,10 +1,10 @@
 /** The agent's record of one instance, and the pure functions that change it. */
-import type { InstanceRef } from '../../api/managed-instances.js';
-import { mayLackPort, validateSpec } from '../../catalog/registration-spec.js';
+
 import { planRegister } from '../../client/discovery/catalog-operations.js';
-import { buildInstance } from '../../codec/instance.js';
-import { validateExtensionSpec } from '../../codec/instance-extension.js';
-import { validateProbeTarget } from '../../health/probe-target.js';
+import { mayLackPort, validateSpec } from '../../common/catalog/registration-spec.js';
+import { buildInstance } from '../../common/codec/instance.js';
+import { validateExtensionSpec } from '../../common/codec/instance-extension.js';
+import { validateProbeTarget } from '../../common/health/probe-target.js';
 import {
   applyExtensionSpec,
   findCheck,
@@ -12,18 +12,19 @@ import {
   toExtensionSpec,
   withMaintenance,
   withResult,
-} from '../../model/extension-changes.js';
+} from '../../common/model/extension-changes.js';
 import {
   type CheckResult,
   type CheckSpec,
   type HealthCheck,
   hasNoResponse,
   pickResult,
-} from '../../model/health-check.js';
-import { asRevision, NO_INDEX } from '../../model/id-types.js';
-import type { Instance, InstanceSpec } from '../../model/instance.js';
-import type { InstanceExtension, ManagedFilter } from '../../model/instance-extension.js';
-import { validateName } from '../../model/path.js';
+} from '../../common/model/health-check.js';
+import { asRevision, NO_INDEX } from '../../common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../common/model/instance.js';
+import type { InstanceExtension, ManagedFilter } from '../../common/model/instance-extension.js';
+import { validateName } from '../../common/model/path.js';
+import type { InstanceRef } from '../../protocols/api/managed-instances.js';
 import { toIdentity } from './identities.js';
 import type { CommandProbe, LocalCheck, ServiceDefinition } from './service-definition.js';
 

@@ -4,18 +4,18 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { isRoutable } from '../../catalog/routing.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
-import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
-import { servicePath } from '../../codec/instance.js';
-import { decodeSettings } from '../../codec/service-settings.js';
-import type { Check } from '../../health/check-loop.js';
-import { overloadedError, RollcallError } from '../../model/errors.js';
-import { getMaintenanceReason } from '../../model/extension-changes.js';
-import { type CheckResult, type Probe, pickResult } from '../../model/health-check.js';
-import { isHostEntry } from '../../model/host-checks.js';
-import { type Instance, pickRegistrationFields } from '../../model/instance.js';
-import { isRejection, toRollcallError } from '../../model/registration-errors.js';
+import { isRoutable } from '../../common/catalog/routing.js';
+import { getSuspectTimeoutMs } from '../../common/codec/balancing-fields.js';
+import { servicePath } from '../../common/codec/instance.js';
+import { decodeSettings } from '../../common/codec/service-settings.js';
+import type { Check } from '../../common/health/check-loop.js';
+import { overloadedError, RollcallError } from '../../common/model/errors.js';
+import { getMaintenanceReason } from '../../common/model/extension-changes.js';
+import { type CheckResult, type Probe, pickResult } from '../../common/model/health-check.js';
+import { isHostEntry } from '../../common/model/host-checks.js';
+import { type Instance, pickRegistrationFields } from '../../common/model/instance.js';
+import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
 import { CheckHosts } from './check-hosts.js';
 import { InstanceChecks } from './instance-checks.js';
 import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';

@@ -1,6 +1,6 @@
 /** The metrics of the agent's registry. */
 import { Counter, Gauge, type Registry } from 'prom-client';
-import { CHECK_STATUSES } from '../../model/health-check.js';
+import { CHECK_STATUSES } from '../../common/model/health-check.js';
 import type { InstanceRecord } from './instance-record.js';
 
 const REMOVAL_REASONS = ['critical', 'denied', 'deregistered'] as const;

@@ -4,9 +4,9 @@
  * can change, so their targets contain a placeholder.
  */
 import { systemHostNetwork } from '../../client/registration/address/host-network.js';
-import { OWN_HOST } from '../../health/probe-target.js';
-import { formatHostPort } from '../../lib/net/address.js';
-import type { Probe } from '../../model/health-check.js';
+import { OWN_HOST } from '../../common/health/probe-target.js';
+import { formatHostPort } from '../../common/lib/net/address.js';
+import type { Probe } from '../../common/model/health-check.js';
 import type { CommandProbe } from './service-definition.js';
 
 export function isOwnHostProbe(probe: Probe | CommandProbe): probe is Probe {

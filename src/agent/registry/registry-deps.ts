@@ -2,12 +2,16 @@
 
 import { readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { CHECK_TIMERS, type Check, type CheckTimers } from '../../health/check-loop.js';
-import type { Random } from '../../lib/environment.js';
-import { syncDirectory, writeFileAtomic } from '../../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
-import { systemRandom } from '../../lib/system-random.js';
-import type { Probe } from '../../model/health-check.js';
+import { CHECK_TIMERS, type Check, type CheckTimers } from '../../common/health/check-loop.js';
+import type { Random } from '../../common/lib/environment.js';
+import { syncDirectory, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
+import {
+  makeDirectory,
+  PRIVATE_DIR_MODE,
+  PRIVATE_FILE_MODE,
+} from '../../common/lib/fs/directories.js';
+import { systemRandom } from '../../common/lib/system-random.js';
+import type { Probe } from '../../common/model/health-check.js';
 import type { AgentContext } from '../context.js';
 import { startRunningTimer } from '../running-time.js';
 import { isLocalAddress } from './own-host.js';
@@ -55,8 +59,10 @@ export const systemRegistryDeps: RegistryDeps = {
   // An agent that has only TTL checks does not load the probes.
   async loadCheck(probe) {
     if ('args' in probe)
-      return (await import('../../health/probes/command-probe.js')).createCommandProbe(probe.args);
-    return (await import('../../health/probes/probe.js')).createProbe(probe.target);
+      return (await import('../../common/health/probes/command-probe.js')).createCommandProbe(
+        probe.args,
+      );
+    return (await import('../../common/health/probes/probe.js')).createProbe(probe.target);
   },
 };
 

@@ -1,9 +1,9 @@
 /** The agent's registry: the instances of this host, their health checks and their sessions. */
 
 import type { InternalClient } from '../../client/api/internal.js';
-import { runPeriodically } from '../../health/check-loop.js';
-import type { AgentReport, RefusedRegistration } from '../../model/agent-problems.js';
-import { isRejection } from '../../model/registration-errors.js';
+import { runPeriodically } from '../../common/health/check-loop.js';
+import type { AgentReport, RefusedRegistration } from '../../common/model/agent-problems.js';
+import { isRejection } from '../../common/model/registration-errors.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import type { LocalIdentities, LocalInstances } from '../local-instances.js';
 import { ApiInstances } from './api-instances.js';

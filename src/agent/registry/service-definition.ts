@@ -1,7 +1,7 @@
 /** A service instance that the agent registers, and the health checks that it runs for it. */
-import type { CheckDefinition, CheckSpec, Probe } from '../../model/health-check.js';
-import type { InstanceSpec } from '../../model/instance.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
+import type { CheckDefinition, CheckSpec, Probe } from '../../common/model/health-check.js';
+import type { InstanceSpec } from '../../common/model/instance.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
 
 /** A command that runs periodically, without a shell. Only service files can define one. */
 export interface CommandProbe extends Omit<Probe, 'target'> {

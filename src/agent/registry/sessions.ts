@@ -1,14 +1,14 @@
 /** The agent's clients and sessions: one for each identity that has registered an instance. */
 
-import type { InstanceRef } from '../../api/managed-instances.js';
 import type { InternalClient } from '../../client/api/internal.js';
 import { ObservableValue } from '../../client/core/observable.js';
 import type { DesiredInstance, Registration, StoredSession } from '../../client/index.js';
-import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
-import { sleep } from '../../lib/time/timeout.js';
-import { type AgentReport, EMPTY_REPORT } from '../../model/agent-problems.js';
-import { isRejection, toRollcallError } from '../../model/registration-errors.js';
-import { formatAgentLabel } from '../../model/session.js';
+import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import { type AgentReport, EMPTY_REPORT } from '../../common/model/agent-problems.js';
+import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
+import { formatAgentLabel } from '../../common/model/session.js';
+import type { InstanceRef } from '../../protocols/api/managed-instances.js';
 import { PRUNE_WAIT_MS } from './limits.js';
 import type { RegistryContext } from './registry-deps.js';
 import type { StateFiles } from './state-files.js';

@@ -1,7 +1,7 @@
 /** A private directory of JSON files with checksums. A damaged file affects no other. */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { RollcallError } from '../../model/errors.js';
+import { RollcallError } from '../../common/model/errors.js';
 import type { RegistryContext } from './registry-deps.js';
 
 const FORMAT_VERSION = 1;

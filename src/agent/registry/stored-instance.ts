@@ -1,6 +1,6 @@
 /** The form in which an instance is stored in the data directory. */
-import type { CheckDefinition } from '../../model/health-check.js';
-import type { CheckWrite, InstanceExtension } from '../../model/instance-extension.js';
+import type { CheckDefinition } from '../../common/model/health-check.js';
+import type { CheckWrite, InstanceExtension } from '../../common/model/instance-extension.js';
 import { type InstanceRecord, resetChecks } from './instance-record.js';
 
 export interface StoredInstance extends Omit<InstanceRecord, 'extension' | 'commands'> {

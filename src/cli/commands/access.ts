@@ -5,11 +5,11 @@
 
 import { Argument } from 'commander';
 import type { AccessRuleView, Client, RuleChange } from '../../client/index.js';
-import { parseToken } from '../../codec/api-token.js';
-import { isInlineKeySet } from '../../codec/jwt-issuer.js';
-import { parseGrant } from '../../codec/rbac-grant.js';
-import { describeTime } from '../../format/units.js';
-import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
+import { parseToken } from '../../common/codec/api-token.js';
+import { isInlineKeySet } from '../../common/codec/jwt-issuer.js';
+import { parseGrant } from '../../common/codec/rbac-grant.js';
+import { describeTime } from '../../common/format/units.js';
+import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
 import {
   ACCESS_MODES,
   type AccessMode,
@@ -19,9 +19,9 @@ import {
   serviceRole,
   VERBS,
   type Verb,
-} from '../../model/access.js';
-import { isRollcallError } from '../../model/errors.js';
-import { JWKS_FETCH_MS_MAX } from '../../model/limits.js';
+} from '../../common/model/access.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { JWKS_FETCH_MS_MAX } from '../../common/model/limits.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, EXIT, Exit, Failure, rethrowWithHint, UsageError } from '../errors.js';

@@ -7,11 +7,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Option } from 'commander';
 import type { BalancerName, Client } from '../../client/index.js';
-import { describeSession, formatAddress } from '../../format/addresses-and-ids.js';
-import { count } from '../../format/units.js';
-import { COMPLETIONS_MAX } from '../../model/client-limits.js';
-import { childPath, parentPath, ROOT } from '../../model/path.js';
-import { LOCAL_ONLY } from '../../model/regions.js';
+import { describeSession, formatAddress } from '../../common/format/addresses-and-ids.js';
+import { count } from '../../common/format/units.js';
+import { COMPLETIONS_MAX } from '../../common/model/client-limits.js';
+import { childPath, parentPath, ROOT } from '../../common/model/path.js';
+import { LOCAL_ONLY } from '../../common/model/regions.js';
 import type { Command } from '../command-helpers.js';
 import { getAllOptions } from '../help.js';
 import { toIsoTime } from '../json-output.js';

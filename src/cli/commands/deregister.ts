@@ -7,10 +7,10 @@
 import { InvalidArgumentError } from 'commander';
 import { auditInfo } from '../../client/admin/audit-actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
-import { count, describeUntil } from '../../format/units.js';
-import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
-import { validateName } from '../../model/path.js';
-import { LOCAL_ONLY } from '../../model/regions.js';
+import { count, describeUntil } from '../../common/format/units.js';
+import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
+import { validateName } from '../../common/model/path.js';
+import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';

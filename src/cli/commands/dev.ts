@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
-import { count } from '../../format/units.js';
+import { count } from '../../common/format/units.js';
 import { OPTIONAL_LISTENERS } from '../../protocols/listener-definitions.js';
 import type { Command } from '../command-helpers.js';
 import { UsageError } from '../errors.js';

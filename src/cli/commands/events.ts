@@ -15,8 +15,8 @@ import {
   describeEvent,
   getEventKind,
   type TimelineEvent,
-} from '../../format/cluster-events.js';
-import { describeSize, describeTime } from '../../format/units.js';
+} from '../../common/format/cluster-events.js';
+import { describeSize, describeTime } from '../../common/format/units.js';
 import { callEachMember, readRecentEvents, warnIfIncomplete } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';

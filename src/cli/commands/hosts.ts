@@ -7,11 +7,11 @@ import {
   describeHostFaults,
   describeSharedName,
   listHostAddresses,
-} from '../../format/hosts.js';
-import { count, describeUntil } from '../../format/units.js';
-import { worstStatus } from '../../model/health-check.js';
-import { getHostState, listAgentProblems } from '../../model/hosts.js';
-import { getDisplayState, type Instance, isHealthy } from '../../model/instance.js';
+} from '../../common/format/hosts.js';
+import { count, describeUntil } from '../../common/format/units.js';
+import { worstStatus } from '../../common/model/health-check.js';
+import { getHostState, listAgentProblems } from '../../common/model/hosts.js';
+import { getDisplayState, type Instance, isHealthy } from '../../common/model/instance.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';

@@ -3,19 +3,23 @@
  * they joined.
  */
 
-import { withoutFailover } from '../../catalog/region-view.js';
-import { getNamedSide } from '../../catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client, Instance } from '../../client/index.js';
-import { formatAddress } from '../../format/addresses-and-ids.js';
-import { describeHealthFailures, summarizeHealth } from '../../format/instance-health.js';
-import { describeLinkState } from '../../format/regions.js';
-import { count } from '../../format/units.js';
-import { describeVersionName, getPoolShares, getVersion } from '../../format/version-policy.js';
-import { getHostName } from '../../model/hosts.js';
-import { getDisplayState } from '../../model/instance.js';
-import { ALL_REGIONS } from '../../model/regions.js';
-import type { VersionPolicy } from '../../model/split.js';
+import { withoutFailover } from '../../common/catalog/region-view.js';
+import { getNamedSide } from '../../common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { formatAddress } from '../../common/format/addresses-and-ids.js';
+import { describeHealthFailures, summarizeHealth } from '../../common/format/instance-health.js';
+import { describeLinkState } from '../../common/format/regions.js';
+import { count } from '../../common/format/units.js';
+import {
+  describeVersionName,
+  getPoolShares,
+  getVersion,
+} from '../../common/format/version-policy.js';
+import { getHostName } from '../../common/model/hosts.js';
+import { getDisplayState } from '../../common/model/instance.js';
+import { ALL_REGIONS } from '../../common/model/regions.js';
+import type { VersionPolicy } from '../../common/model/split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';

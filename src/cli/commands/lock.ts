@@ -7,12 +7,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { CallOptions, Client, HeldLock, Permit } from '../../client/index.js';
-import { describeDuration } from '../../format/units.js';
-import { systemTime } from '../../lib/time/system-clock.js';
-import { withTimeout } from '../../lib/time/timeout.js';
-import { ANONYMOUS_IDENTITY } from '../../model/access.js';
-import { isRollcallError } from '../../model/errors.js';
-import { childPath, isWithin, ROOT } from '../../model/path.js';
+import { describeDuration } from '../../common/format/units.js';
+import { systemTime } from '../../common/lib/time/system-clock.js';
+import { withTimeout } from '../../common/lib/time/timeout.js';
+import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { childPath, isWithin, ROOT } from '../../common/model/path.js';
 import { findQuorumError } from '../cluster-status.js';
 import { type Command, diagnose, resolveEndpoints, withClient } from '../command-helpers.js';
 import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';

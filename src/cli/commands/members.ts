@@ -8,9 +8,9 @@ import {
   describeRole,
   getApplyLag,
   type MemberView,
-} from '../../format/member-health.js';
-import { type ErrorCode, isRollcallError } from '../../model/errors.js';
-import type { MemberAction } from '../../model/membership.js';
+} from '../../common/format/member-health.js';
+import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
+import type { MemberAction } from '../../common/model/membership.js';
 import { readClusterStatus } from '../cluster-status.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { EXIT, Exit } from '../errors.js';

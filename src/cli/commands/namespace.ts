@@ -4,8 +4,8 @@
  */
 
 import type { NamespaceView } from '../../client/index.js';
-import { describeSize } from '../../format/units.js';
-import { isRollcallError } from '../../model/errors.js';
+import { describeSize } from '../../common/format/units.js';
+import { isRollcallError } from '../../common/model/errors.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, Failure, rethrowWithHint } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';

@@ -3,12 +3,12 @@
  * a service's record. It changes where callers are sent, and does not reconfigure any server.
  */
 
-import { isCurrentPrimary } from '../../catalog/roles.js';
-import { isRoutable } from '../../catalog/routing.js';
 import type { Client, Instance } from '../../client/index.js';
-import { isRollcallError } from '../../model/errors.js';
-import { hasPrimaryTag } from '../../model/primary.js';
-import { LOCAL_ONLY } from '../../model/regions.js';
+import { isCurrentPrimary } from '../../common/catalog/roles.js';
+import { isRoutable } from '../../common/catalog/routing.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { hasPrimaryTag } from '../../common/model/primary.js';
+import { LOCAL_ONLY } from '../../common/model/regions.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { explainServicePrimary } from '../explain-primary.js';

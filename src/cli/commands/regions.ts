@@ -7,9 +7,9 @@ import {
   describeServiceNames,
   findLinkIssues,
   listFailedOver,
-} from '../../format/regions.js';
-import { count } from '../../format/units.js';
-import { sleep } from '../../lib/time/timeout.js';
+} from '../../common/format/regions.js';
+import { count } from '../../common/format/units.js';
+import { sleep } from '../../common/lib/time/timeout.js';
 import { getCommandDeps } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';

@@ -4,11 +4,11 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { listOldVersions, parseRollout } from '../../catalog/rollout.js';
-import { listManagedChanges } from '../../catalog/settings-changes.js';
-import { formatVersionTag, parseVersionTag } from '../../catalog/traffic-split.js';
-import { parseVersionPolicy, releaseVersion } from '../../catalog/version-policy.js';
 import type * as api from '../../client/index.js';
+import { listOldVersions, parseRollout } from '../../common/catalog/rollout.js';
+import { listManagedChanges } from '../../common/catalog/settings-changes.js';
+import { formatVersionTag, parseVersionTag } from '../../common/catalog/traffic-split.js';
+import { parseVersionPolicy, releaseVersion } from '../../common/catalog/version-policy.js';
 import {
   EXPECTED_FIELD,
   FAIL_OPEN_FIELD,
@@ -20,22 +20,26 @@ import {
   REGION_MINIMUM_FIELD,
   REGIONS_FIELD,
   SUSPECT_TIMEOUT_FIELD,
-} from '../../codec/balancing-fields.js';
-import { REQUIRE_ROLLOUT_FIELD } from '../../codec/version-fields.js';
-import { describeRollout, describeStates, describeUp } from '../../format/instance-counts.js';
-import { describeHealth } from '../../format/service-health.js';
+} from '../../common/codec/balancing-fields.js';
+import { REQUIRE_ROLLOUT_FIELD } from '../../common/codec/version-fields.js';
+import {
+  describeRollout,
+  describeStates,
+  describeUp,
+} from '../../common/format/instance-counts.js';
+import { describeHealth } from '../../common/format/service-health.js';
 import {
   count,
   describeAge,
   describeAgo,
   describeDuration,
   describeUntil,
-} from '../../format/units.js';
-import { describeVersionNames, getPoolShares } from '../../format/version-policy.js';
-import { getDisplayState, INSTANCE_STATES } from '../../model/instance.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
-import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
-import { LOCAL_ONLY } from '../../model/regions.js';
+} from '../../common/format/units.js';
+import { describeVersionNames, getPoolShares } from '../../common/format/version-policy.js';
+import { getDisplayState, INSTANCE_STATES } from '../../common/model/instance.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
+import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { callEachMember, countUp, warnIfIncomplete } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';

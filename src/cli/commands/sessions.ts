@@ -4,10 +4,10 @@
  */
 
 import type { Client, SessionDetails, SessionSummary } from '../../client/index.js';
-import { servicePath } from '../../codec/instance.js';
-import { describeSession } from '../../format/addresses-and-ids.js';
-import { count, describeAge, describeAgo, describeDuration } from '../../format/units.js';
-import { isRollcallError } from '../../model/errors.js';
+import { servicePath } from '../../common/codec/instance.js';
+import { describeSession } from '../../common/format/addresses-and-ids.js';
+import { count, describeAge, describeAgo, describeDuration } from '../../common/format/units.js';
+import { isRollcallError } from '../../common/model/errors.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';
 import { warnIfUnknownService } from '../hints/not-found.js';

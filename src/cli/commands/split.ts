@@ -4,21 +4,21 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { parseFallbackPolicy } from '../../catalog/fallback.js';
-import { isCapacity, route } from '../../catalog/routing.js';
-import { getNamedSide, type Side } from '../../catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type { Client } from '../../client/index.js';
+import { parseFallbackPolicy } from '../../common/catalog/fallback.js';
+import { isCapacity, route } from '../../common/catalog/routing.js';
+import { getNamedSide, type Side } from '../../common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import {
   SPLIT_FIELD_NAMES,
   SPLIT_WEIGHT_REQUIREMENT,
   validateSettingsField,
-} from '../../codec/balancing-fields.js';
+} from '../../common/codec/balancing-fields.js';
 import {
   describeSplit,
   describeSuspectRisk,
   type ServiceInstances,
-} from '../../format/traffic-split.js';
+} from '../../common/format/traffic-split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { getInstancesUnderPolicy } from '../explain-suspect-instances.js';

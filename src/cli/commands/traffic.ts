@@ -3,7 +3,6 @@
  * each instance of one service.
  */
 
-import { sumReports } from '../../catalog/rollout-baseline.js';
 import type {
   CallStats,
   Calls,
@@ -11,7 +10,8 @@ import type {
   ServiceCalls,
   SplitCalls,
 } from '../../client/index.js';
-import { count, describeLatency } from '../../format/units.js';
+import { sumReports } from '../../common/catalog/rollout-baseline.js';
+import { count, describeLatency } from '../../common/format/units.js';
 import { warnIfIncomplete } from '../cluster-status.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { warnIfUnknownService } from '../hints/not-found.js';

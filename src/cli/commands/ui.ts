@@ -16,8 +16,8 @@ import type { AddressInfo } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { findTls } from '../../client/find-endpoints.js';
 import type { Client } from '../../client/index.js';
-import { NODE_DATA_BYTES_MAX } from '../../model/limits.js';
-import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../model/ui-headers.js';
+import { NODE_DATA_BYTES_MAX } from '../../common/model/limits.js';
+import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../common/model/ui-headers.js';
 import type { Command } from '../command-helpers.js';
 import { waitForAbort } from '../exec/signals.js';
 import { createStopController } from '../local-cluster.js';
@@ -54,7 +54,7 @@ async function createRelayOptions(client: Client): Promise<RelayOptions> {
   const { TokenGuard, tokenHeaders, createTokenSource } = await import(
     '../../client/core/token.js'
   );
-  const { NAMESPACE_HEADER } = await import('../../rpc/service-definitions.js');
+  const { NAMESPACE_HEADER } = await import('../../common/rpc/service-definitions.js');
   const tls = findTls();
   const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
   const { ROLLCALL_NAMESPACE: namespace } = process.env;

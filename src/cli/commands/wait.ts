@@ -5,10 +5,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
-import { describeDuration } from '../../format/units.js';
-import { RollcallError } from '../../model/errors.js';
-import { getDisplayState, isHealthy } from '../../model/instance.js';
-import { LOCAL_REGION } from '../../model/regions.js';
+import { describeDuration } from '../../common/format/units.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { getDisplayState, isHealthy } from '../../common/model/instance.js';
+import { LOCAL_REGION } from '../../common/model/regions.js';
 import { type Command, withClient } from '../command-helpers.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { checkServiceExists } from '../hints/not-found.js';

@@ -3,8 +3,6 @@
  * traffic, and adds its checks and the cluster's record of recent deregistrations.
  */
 
-import { getFailingSince } from '../../catalog/state-since.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
 import type {
   AuditView,
   BulkChangeEvent,
@@ -18,18 +16,24 @@ import type {
   RememberedSuspect,
   TreeNode,
 } from '../../client/index.js';
-import { instancePath } from '../../codec/instance.js';
-import { validateInstanceUrl } from '../../codec/instance-address.js';
-import { describeActor } from '../../format/actors.js';
-import { describeSession, formatAddress } from '../../format/addresses-and-ids.js';
-import { describeCommon, describeSpan, mergeBulkChanges } from '../../format/cluster-events.js';
+import { getFailingSince } from '../../common/catalog/state-since.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { instancePath } from '../../common/codec/instance.js';
+import { validateInstanceUrl } from '../../common/codec/instance-address.js';
+import { describeActor } from '../../common/format/actors.js';
+import { describeSession, formatAddress } from '../../common/format/addresses-and-ids.js';
+import {
+  describeCommon,
+  describeSpan,
+  mergeBulkChanges,
+} from '../../common/format/cluster-events.js';
 import {
   describeReason,
   getDepartureHint,
   leftOnTokenExpiry,
-} from '../../format/deregistration-reasons.js';
-import { describeAgentProblems } from '../../format/hosts.js';
-import { toTrafficSentences } from '../../format/traffic-reasons.js';
+} from '../../common/format/deregistration-reasons.js';
+import { describeAgentProblems } from '../../common/format/hosts.js';
+import { toTrafficSentences } from '../../common/format/traffic-reasons.js';
 import {
   count,
   describeAge,
@@ -37,15 +41,15 @@ import {
   describeDuration,
   describeTime,
   describeUntil,
-} from '../../format/units.js';
-import { groupBy } from '../../lib/collections/group-by.js';
-import { isLoss } from '../../model/cluster-events.js';
-import { getHostName } from '../../model/hosts.js';
-import { getDisplayState } from '../../model/instance.js';
-import { hasReason } from '../../model/instance-status.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
-import { getCopyRegion, LOCAL_ONLY } from '../../model/regions.js';
-import type { VersionPolicy } from '../../model/split.js';
+} from '../../common/format/units.js';
+import { groupBy } from '../../common/lib/collections/group-by.js';
+import { isLoss } from '../../common/model/cluster-events.js';
+import { getHostName } from '../../common/model/hosts.js';
+import { getDisplayState } from '../../common/model/instance.js';
+import { hasReason } from '../../common/model/instance-status.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../common/model/limits.js';
+import { getCopyRegion, LOCAL_ONLY } from '../../common/model/regions.js';
+import type { VersionPolicy } from '../../common/model/split.js';
 import { callEachMember } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -697,7 +701,7 @@ async function diagnoseStarting(
   owner: number,
 ): Promise<StartingDetails | undefined> {
   if (!reasons?.includes('reported_starting')) return undefined;
-  const { findConnectError } = await import('../../health/probes/probe.js');
+  const { findConnectError } = await import('../../common/health/probes/probe.js');
   const [connectError, session] = await Promise.all([
     findConnectError({ host: address, port }, PROBE_TIMEOUT_MS),
     owner === 0 ? undefined : client.admin.session(owner),

@@ -14,11 +14,11 @@ import {
   type InstanceEvent,
   type MemberSummary,
 } from '../../client/index.js';
-import { formatAddress } from '../../format/addresses-and-ids.js';
-import { describeRollout } from '../../format/instance-counts.js';
-import { systemTime } from '../../lib/time/system-clock.js';
-import { isHealthy } from '../../model/instance.js';
-import type { Rollout } from '../../model/rollout.js';
+import { formatAddress } from '../../common/format/addresses-and-ids.js';
+import { describeRollout } from '../../common/format/instance-counts.js';
+import { systemTime } from '../../common/lib/time/system-clock.js';
+import { isHealthy } from '../../common/model/instance.js';
+import type { Rollout } from '../../common/model/rollout.js';
 import { startRollout } from '../commands/rollout/actions.js';
 import { watchRollout } from '../commands/rollout/progress.js';
 import { waitForAbort } from '../exec/signals.js';

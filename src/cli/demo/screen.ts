@@ -2,7 +2,7 @@
  * The demo's display. On a terminal it redraws a table in place; otherwise it prints one plain line
  * per event. It only formats state and knows nothing about clusters or servers.
  */
-import type { InstanceState } from '../../model/instance.js';
+import type { InstanceState } from '../../common/model/instance.js';
 import { type Column, paint, paintRole, paintState, renderTable } from '../output.js';
 
 export interface MemberRow {

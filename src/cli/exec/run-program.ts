@@ -7,7 +7,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import type { Writable } from 'node:stream';
-import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
+import { createRepeatSignalDetector } from '../../client/lifecycle/signals.js';
 import {
   defaultSignalEffect,
   forwardedSignals,

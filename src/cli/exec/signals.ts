@@ -7,7 +7,7 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
-import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
+import { createRepeatSignalDetector } from '../../client/lifecycle/signals.js';
 import { getCommandDeps } from '../command-deps.js';
 import { Exit } from '../errors.js';
 import { note } from '../output.js';

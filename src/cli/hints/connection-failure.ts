@@ -6,7 +6,7 @@
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { type HostPort, parseHostPort } from '../../lib/net/address.js';
+import { type HostPort, parseHostPort } from '../../common/lib/net/address.js';
 import { EXIT, Exit, FIND_MEMBERS_HINT } from '../errors.js';
 
 /** Maximum number of endpoints to probe. More would not add information. */

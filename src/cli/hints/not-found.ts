@@ -4,11 +4,11 @@
  */
 
 import type { Client } from '../../client/index.js';
-import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
-import { isRollcallError } from '../../model/errors.js';
-import { PAGE_NODES_MAX } from '../../model/limits.js';
-import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
-import { childPath, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { PAGE_NODES_MAX } from '../../common/model/limits.js';
+import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
+import { childPath, lastPathSegment, parentPath, ROOT } from '../../common/model/path.js';
 import { type Exit, Failure } from '../errors.js';
 import type { InstanceName } from '../option-parsers.js';
 import { note, printable } from '../output.js';

@@ -4,9 +4,9 @@
  */
 
 import type { Client, TreeNode } from '../../client/index.js';
-import { isCopyPath, isInstancePath } from '../../codec/instance.js';
-import { isRollcallError } from '../../model/errors.js';
-import { lastPathSegment, parentPath } from '../../model/path.js';
+import { isCopyPath, isInstancePath } from '../../common/codec/instance.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { lastPathSegment, parentPath } from '../../common/model/path.js';
 import { EXIT, Exit } from '../errors.js';
 import { withPathHint } from '../hints/not-found.js';
 import { note, writeBytes } from '../output.js';

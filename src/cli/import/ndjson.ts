@@ -10,11 +10,11 @@ import {
   validateCount,
   validateSize,
   validateVersion,
-} from '../../codec/command-field-codecs.js';
-import { count } from '../../format/units.js';
-import { CREATE_COUNT_MAX, NODE_DATA_BYTES_MAX } from '../../model/limits.js';
-import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../model/node.js';
-import { isWithin, ROOT, validatePath } from '../../model/path.js';
+} from '../../common/codec/command-field-codecs.js';
+import { count } from '../../common/format/units.js';
+import { CREATE_COUNT_MAX, NODE_DATA_BYTES_MAX } from '../../common/model/limits.js';
+import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../common/model/node.js';
+import { isWithin, ROOT, validatePath } from '../../common/model/path.js';
 import { UsageError } from '../errors.js';
 import { EXPORT_LINE_BYTES_MAX } from '../limits.js';
 import { describeAcl, parseAclEntry } from '../option-parsers.js';

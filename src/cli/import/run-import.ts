@@ -14,9 +14,9 @@ import {
   ignoreErrorCodes,
   isRollcallError,
   type RollcallError,
-} from '../../model/errors.js';
-import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../model/node.js';
-import { childPath, isWithin, parentPath, ROOT } from '../../model/path.js';
+} from '../../common/model/errors.js';
+import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../common/model/node.js';
+import { childPath, isWithin, parentPath, ROOT } from '../../common/model/path.js';
 import { NO_AUTH, NO_NODE } from '../../protocols/zookeeper/jute/error-codes.js';
 import { GET_ACL, GET_CHILDREN, GET_DATA, SYNC } from '../../protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../protocols/zookeeper/jute/reader.js';

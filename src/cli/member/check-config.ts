@@ -6,7 +6,7 @@ import {
   describeIgnoredInitialMembers,
   readDataDirIdentity,
   validateDataDirOwner,
-} from '../../server/data-dir.js';
+} from '../../server/member/data-dir.js';
 import { Failure } from '../errors.js';
 import { isDataFormat, type Output } from '../option-parsers.js';
 import { type Column, note, printList, printTable } from '../output.js';

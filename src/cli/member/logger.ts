@@ -3,7 +3,7 @@
  * text if stderr is a terminal.
  */
 import { pino } from 'pino';
-import { BufferingLogger } from '../../model/log-buffer.js';
+import { BufferingLogger } from '../../common/model/log-buffer.js';
 import { escapeHidden } from '../output.js';
 import type { MemberOptions } from './config/settings.js';
 import { formatPlainLogLine } from './plain-log-format.js';

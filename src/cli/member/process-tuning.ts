@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
-import { readSystemLimit } from '../../server/diagnostics/process-limits.js';
+import { readSystemLimit } from '../../server/member/diagnostics/process-limits.js';
 import { DESCRIPTORS_RESERVED } from '../limits.js';
 
 /**

@@ -5,18 +5,21 @@
  */
 
 import { resolve } from 'node:path';
-import { STDIO_PATH } from '../../backup/backup-file.js';
-import { describeTime } from '../../format/units.js';
-import { isRollcallError } from '../../model/errors.js';
-import { quorumSize } from '../../model/membership.js';
-import { extractNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
-import { lastPathSegment } from '../../model/path.js';
+import { describeTime } from '../../common/format/units.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { quorumSize } from '../../common/model/membership.js';
+import { extractNamespaceRoot, toNamespaceName } from '../../common/model/namespace.js';
+import { lastPathSegment } from '../../common/model/path.js';
+import { STDIO_PATH } from '../../server/backup/backup-file.js';
 import {
   type DataDirSummary,
   type Recovery,
   recoverCluster,
-} from '../../server/disaster-recovery/recover.js';
-import { type RestoreResult, restoreBackup } from '../../server/disaster-recovery/restore.js';
+} from '../../server/member/disaster-recovery/recover.js';
+import {
+  type RestoreResult,
+  restoreBackup,
+} from '../../server/member/disaster-recovery/restore.js';
 import { toBackupFailure } from '../commands/backup/show.js';
 import { Failure, UsageError } from '../errors.js';
 import { isDataFormat, type Output } from '../option-parsers.js';

@@ -5,14 +5,14 @@
  */
 
 import { Socket } from 'node:net';
-import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
-import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
-import type { BufferingLogger } from '../../model/log-buffer.js';
+import { createRepeatSignalDetector } from '../../client/lifecycle/signals.js';
+import type { BufferingLogger } from '../../common/model/log-buffer.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
-import { connectToRegion } from '../../regions/connect.js';
-import { type RemoteTarget, startImporter } from '../../regions/importer.js';
-import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
-import { startProbes } from '../../server/probes/start-probes.js';
+import { type BackupPlan, BackupSchedule } from '../../server/backup/schedule.js';
+import { type MemberConfig, type RunningMember, startMember } from '../../server/member/main.js';
+import { startProbes } from '../../server/member/probes/start-probes.js';
+import { connectToRegion } from '../../server/regions/connect.js';
+import { type RemoteTarget, startImporter } from '../../server/regions/importer.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { onSignals, terminationSignals, waitForAbort } from '../exec/signals.js';
 import { printFailure, printLine } from '../output.js';

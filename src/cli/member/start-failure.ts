@@ -6,8 +6,8 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
-import { makeDirectory, PRIVATE_DIR_MODE } from '../../lib/fs/directories.js';
-import { isRollcallError, toErrorMessage } from '../../model/errors.js';
+import { makeDirectory, PRIVATE_DIR_MODE } from '../../common/lib/fs/directories.js';
+import { isRollcallError, toErrorMessage } from '../../common/model/errors.js';
 import { EXIT, Exit, Failure, findCause } from '../errors.js';
 import type { MemberOptions } from './config/settings.js';
 

@@ -4,9 +4,9 @@
  * reach the terminal.
  */
 import { createReadStream } from 'node:fs';
-import { describeSize } from '../../format/units.js';
-import { NODE_DATA_BYTES_MAX } from '../../model/limits.js';
-import type { TreeNode } from '../../model/node.js';
+import { describeSize } from '../../common/format/units.js';
+import { NODE_DATA_BYTES_MAX } from '../../common/model/limits.js';
+import type { TreeNode } from '../../common/model/node.js';
 import { UsageError } from '../errors.js';
 import { printable } from '../output.js';
 

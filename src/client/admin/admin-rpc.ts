@@ -3,8 +3,8 @@
  * actions fail with outcome `unknown` if their result cannot be determined.
  */
 
-import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { toPlainMessage } from '../../rpc/protobuf-schema.js';
+import type { Method, Outgoing } from '../../common/rpc/message-types.js';
+import { toPlainMessage } from '../../common/rpc/protobuf-schema.js';
 import { epochChangedError } from '../core/errors.js';
 import {
   type ObservedRevision,

@@ -1,22 +1,22 @@
 /** Implements the admin API. Each operation is a separate unary RPC to any reachable member. */
 
 import { createHash, randomBytes } from 'node:crypto';
-import type { InstanceTraffic } from '../../catalog/routing.js';
-import { formatToken, validateTokenCharacters } from '../../codec/api-token.js';
-import type * as wire from '../../gen/index.js';
-import { type AccessMode, type RuleKind, serviceRole } from '../../model/access.js';
-import { ignoreErrorCodes, invalidArgument } from '../../model/errors.js';
-import type { RememberedSuspect } from '../../model/instance.js';
-import { findTokenNamespace, normalizeNamespace } from '../../model/namespace.js';
-import { ROOT } from '../../model/path.js';
-import { decodeClusterEvent } from '../../rpc/cluster-events.js';
-import type { Outgoing } from '../../rpc/message-types.js';
+import type { InstanceTraffic } from '../../common/catalog/routing.js';
+import { formatToken, validateTokenCharacters } from '../../common/codec/api-token.js';
+import type * as wire from '../../common/gen/index.js';
+import { type AccessMode, type RuleKind, serviceRole } from '../../common/model/access.js';
+import { ignoreErrorCodes, invalidArgument } from '../../common/model/errors.js';
+import type { RememberedSuspect } from '../../common/model/instance.js';
+import { findTokenNamespace, normalizeNamespace } from '../../common/model/namespace.js';
+import { ROOT } from '../../common/model/path.js';
+import { decodeClusterEvent } from '../../common/rpc/cluster-events.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 import {
   fromInstanceMessage,
   fromOverrideMessage,
   fromSplitCallsMessage,
-} from '../../rpc/proto-conversions.js';
-import { services } from '../../rpc/service-definitions.js';
+} from '../../common/rpc/proto-conversions.js';
+import { services } from '../../common/rpc/service-definitions.js';
 import { createAbortableIterator } from '../core/observable.js';
 import { readAllPages } from '../core/responses.js';
 import { check, checkObject, checkOptions } from '../core/validate-arguments.js';

@@ -1,9 +1,9 @@
 /** Public types for managing role-based access control (RBAC). */
-import type { AccessRule, ServiceLoss as WireServiceLoss } from '../../gen/index.js';
-import type { AccessMode, RuleKind, Verb } from '../../model/access.js';
+import type { AccessRule, ServiceLoss as WireServiceLoss } from '../../common/gen/index.js';
+import type { AccessMode, RuleKind, Verb } from '../../common/model/access.js';
 import type { AuditInfo, CallOptions, RevisionNumber } from './tree.js';
 
-export type { AccessMode, RuleKind, Verb } from '../../model/access.js';
+export type { AccessMode, RuleKind, Verb } from '../../common/model/access.js';
 
 /** An access rule. Fields that do not apply to its kind are empty. */
 export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'previousExpiresAt'> {

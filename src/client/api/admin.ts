@@ -3,19 +3,19 @@
  * audit log.
  */
 
-import type { InstanceTraffic } from '../../catalog/routing.js';
-import type * as wire from '../../gen/index.js';
-import type { DrainPreview, Host } from '../../model/hosts.js';
-import type { RememberedSuspect } from '../../model/instance.js';
-import type { MemberAction } from '../../model/membership.js';
-import type { Override } from '../../model/node.js';
-import type { Regions } from '../../model/regions.js';
-import type { AuditView, DepartureView } from '../../rpc/response-views.js';
+import type { InstanceTraffic } from '../../common/catalog/routing.js';
+import type * as wire from '../../common/gen/index.js';
+import type { DrainPreview, Host } from '../../common/model/hosts.js';
+import type { RememberedSuspect } from '../../common/model/instance.js';
+import type { MemberAction } from '../../common/model/membership.js';
+import type { Override } from '../../common/model/node.js';
+import type { Regions } from '../../common/model/regions.js';
+import type { AuditView, DepartureView } from '../../common/rpc/response-views.js';
 import type { AccessAdmin } from './access.js';
 import type { Diagnosis } from './diagnosis.js';
 import type { AuditInfo, CallOptions, RevisionNumber, TreeDeleteResult } from './tree.js';
 
-export type { AuditView, DepartureView } from '../../rpc/response-views.js';
+export type { AuditView, DepartureView } from '../../common/rpc/response-views.js';
 
 /** Summary of a session in the cluster, owned by any client. */
 export interface SessionSummary extends Omit<wire.SessionInfo, 'session'> {

@@ -3,7 +3,7 @@
  * concurrency limits and retries. Options set in code take precedence over the service settings
  * (`rollcall services set`), which take precedence over the defaults.
  */
-import type { PolicyName } from '../../model/settings.js';
+import type { PolicyName } from '../../common/model/settings.js';
 
 /**
  * Name of a load-balancing policy.

@@ -1,5 +1,5 @@
 /** Public types for call statistics, aggregated from the reports of all clients. */
-import type { SplitReport } from '../../model/call-stats.js';
+import type { SplitReport } from '../../common/model/call-stats.js';
 import type { CallOptions } from './tree.js';
 
 /** Options for `Client.calls`. */

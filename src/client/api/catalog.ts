@@ -1,18 +1,18 @@
 /** Public types for service registration, instance lists and service discovery. */
 
-import type { InstanceChange } from '../../catalog/instance-changes.js';
-import type { CallResult } from '../../model/error-classification.js';
-import type { RollcallError } from '../../model/errors.js';
-import type { CheckKind, CheckStatus } from '../../model/health-check.js';
+import type { InstanceChange } from '../../common/catalog/instance-changes.js';
+import type { CallResult } from '../../common/model/error-classification.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import type { CheckKind, CheckStatus } from '../../common/model/health-check.js';
 import type {
   Instance,
   InstanceFilter,
   InstanceLeaveReason,
   InstanceSpec,
   InstanceState,
-} from '../../model/instance.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
-import type { PeriodicCheck } from '../../model/periodic-check.js';
+} from '../../common/model/instance.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
+import type { PeriodicCheck } from '../../common/model/periodic-check.js';
 import type { ServiceSettingsView } from './admin.js';
 import type { BalancerName, BalancingOptions, HealthEvent } from './balancing.js';
 import type {
@@ -23,7 +23,7 @@ import type {
 } from './state-descriptions.js';
 import type { CallOptions, ClusterEpoch, RevisionNumber } from './tree.js';
 
-export type { ServiceSummary } from '../../rpc/response-views.js';
+export type { ServiceSummary } from '../../common/rpc/response-views.js';
 
 export type { InstanceFilter, InstanceLeaveReason };
 

@@ -1,6 +1,6 @@
 /** Public types for the client, its sessions and cluster member status. */
 
-import type { MemberStatusView, MemberSummary } from '../../rpc/response-views.js';
+import type { MemberStatusView, MemberSummary } from '../../common/rpc/response-views.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './call-statistics.js';
 import type * as catalog from './catalog.js';
@@ -9,7 +9,7 @@ import type { ClientDescription, ClientState, SessionState } from './state-descr
 import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
 import type { Value, ValueOptions } from './value.js';
 
-export type { MemberStatusView, MemberSummary } from '../../rpc/response-views.js';
+export type { MemberStatusView, MemberSummary } from '../../common/rpc/response-views.js';
 
 /** Options for `connect`. The defaults suit most applications. */
 export interface ClientOptions {

@@ -3,10 +3,10 @@
  * self-checks.
  */
 
-import type * as wire from '../../gen/index.js';
-import type { MemberDiagnostics } from '../../model/diagnostics.js';
-import type { Caller, CallerState } from '../../model/subscribers.js';
-import type { MemberEvents } from '../../rpc/response-views.js';
+import type * as wire from '../../common/gen/index.js';
+import type { MemberDiagnostics } from '../../common/model/diagnostics.js';
+import type { Caller, CallerState } from '../../common/model/subscribers.js';
+import type { MemberEvents } from '../../common/rpc/response-views.js';
 import type { MemberCallOptions } from './tree.js';
 
 export type {
@@ -20,21 +20,21 @@ export type {
   LogLineEvent,
   PrimaryChangeEvent,
   RegionChangeEvent,
-} from '../../model/cluster-events.js';
+} from '../../common/model/cluster-events.js';
 export type {
   LargeNode,
   MemberDiagnostics,
   PeerProbe,
   SlowRequest,
-} from '../../model/diagnostics.js';
+} from '../../common/model/diagnostics.js';
 export type {
   Caller,
   CallerProtocol,
   CallerState,
   RejectedUpdate,
-} from '../../model/subscribers.js';
+} from '../../common/model/subscribers.js';
 
-export type { MemberEvents } from '../../rpc/response-views.js';
+export type { MemberEvents } from '../../common/rpc/response-views.js';
 
 /** Options for `Diagnosis.slowRequests`. */
 export interface SlowRequestsOptions extends MemberCallOptions {

@@ -1,10 +1,10 @@
 /** The part of the client that only the agent and the importer use. The package does not export it. */
 
-import type { ForwardConsulRequest, ForwardConsulResponse } from '../../gen/index.js';
-import type { AgentReport } from '../../model/agent-problems.js';
-import type { ServiceReport } from '../../model/call-stats.js';
-import type { RollcallError } from '../../model/errors.js';
-import type { TreeNode } from '../../model/node.js';
+import type { ForwardConsulRequest, ForwardConsulResponse } from '../../common/gen/index.js';
+import type { AgentReport } from '../../common/model/agent-problems.js';
+import type { ServiceReport } from '../../common/model/call-stats.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import type { TreeNode } from '../../common/model/node.js';
 import type { ObservableValue } from '../core/observable.js';
 import type { InstanceListCache } from '../discovery/disk-cache.js';
 import type { RegisterOptions } from './catalog.js';

@@ -2,7 +2,7 @@
  * Public types for distributed locks, semaphores and leader elections (built on sequential
  * ephemeral nodes), and for locally generated unique IDs.
  */
-import type { RollcallError } from '../../model/errors.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import type { Bytes, CallOptions } from './tree.js';
 
 /** Options for waiting on a lock, semaphore or election. */

@@ -1,13 +1,13 @@
 /** Public types for node operations and watches, shared by the client and its sessions. */
 
-import type { NodeChange } from '../../catalog/service-view.js';
+import type { NodeChange } from '../../common/catalog/service-view.js';
 import type {
   NodeVersion as WireNodeVersion,
   Replacement as WireReplacement,
-} from '../../gen/index.js';
-import type { RollcallError } from '../../model/errors.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
-import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../model/node.js';
+} from '../../common/gen/index.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
+import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../common/model/node.js';
 
 /** Node data. Strings are encoded as UTF-8. */
 export type Bytes = Uint8Array | string;

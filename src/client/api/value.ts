@@ -2,7 +2,7 @@
  * Public types for watching the value of a single node, such as configuration, a feature flag or a
  * limit.
  */
-import type { RollcallError } from '../../model/errors.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import type { DiscoveryState } from './state-descriptions.js';
 import type { CallOptions, RevisionNumber } from './tree.js';
 

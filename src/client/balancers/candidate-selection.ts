@@ -4,7 +4,7 @@
  * in panic mode, when none is healthy), then those in the local zone. Instances that are not UP
  * were filtered out earlier, by `route`. Each stage is a pure, single pass over the list.
  */
-import { getRole } from '../../catalog/roles.js';
+import { getRole } from '../../common/catalog/roles.js';
 import type { BalancingConfig } from './config.js';
 import type { WeightedEndpoint } from './policy-interfaces.js';
 

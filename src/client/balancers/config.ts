@@ -3,7 +3,7 @@
  * filled in. `discovery/balancing-config.ts` builds it from the caller's options, the service
  * settings and the defaults.
  */
-import type { VersionPolicy } from '../../model/split.js';
+import type { VersionPolicy } from '../../common/model/split.js';
 import type {
   BalancerName,
   BreakerOptions,

@@ -1,5 +1,5 @@
 /** The policy `ring-hash`: consistent hashing, which sends the same key to the same instance. */
-import { hash32, mix } from '../../lib/murmur3.js';
+import { hash32, mix } from '../../common/lib/murmur3.js';
 import type { Load } from './load-tracker.js';
 import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './policy-interfaces.js';
 import {

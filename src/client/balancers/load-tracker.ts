@@ -4,8 +4,8 @@
  * that a pick among 20,000 instances touches little memory. Invariant: an instance's array slot is
  * freed only when it has no requests in flight.
  */
-import type { CallTimes } from '../../lib/latency-histogram.js';
-import type { Instance } from '../../model/instance.js';
+import type { CallTimes } from '../../common/lib/latency-histogram.js';
+import type { Instance } from '../../common/model/instance.js';
 
 const INITIAL_ROWS = 16;
 

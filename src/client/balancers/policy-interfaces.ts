@@ -5,8 +5,8 @@
  * endpoints and weights. Randomness and time are injected.
  */
 
-import type { Random } from '../../lib/environment.js';
-import type { Instance } from '../../model/instance.js';
+import type { Random } from '../../common/lib/environment.js';
+import type { Instance } from '../../common/model/instance.js';
 import type { Load } from './load-tracker.js';
 
 /**

@@ -4,8 +4,8 @@
  * different subsets, a join or leave changes at most one slot, and an unhealthy instance is
  * replaced by the next in rank.
  */
-import { getRole } from '../../catalog/roles.js';
-import { hash32 } from '../../lib/murmur3.js';
+import { getRole } from '../../common/catalog/roles.js';
+import { hash32 } from '../../common/lib/murmur3.js';
 import { type Candidate, isLocallyHealthy } from './candidate-selection.js';
 import type { BalancingConfig } from './config.js';
 

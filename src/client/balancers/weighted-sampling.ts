@@ -3,7 +3,7 @@
  * candidates, so a sample takes one column lookup and one comparison. Endpoints with a zero,
  * negative or NaN weight are never chosen, unless all endpoints have such weights.
  */
-import type { Random } from '../../lib/environment.js';
+import type { Random } from '../../common/lib/environment.js';
 import type { PickRequest, WeightedEndpoint } from './policy-interfaces.js';
 
 /** Resolution of the random numbers used for alias thresholds and cumulative weight searches. */

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
-import { extractHost } from '../../lib/net/address.js';
+import { extractHost } from '../../common/lib/net/address.js';
 import type { ClientLogger, TlsOptions } from '../types.js';
 import { createReloadingContext } from './secure-context.js';
 

@@ -3,10 +3,10 @@
  * session streams. It never reconnects on its own, so failures are always visible: a failed channel
  * is discarded and replaced.
  */
-import type { StreamRequest, StreamResponse } from '../../gen/index.js';
-import type { ClusterEpoch } from '../../model/cluster-epoch.js';
-import type { RollcallError } from '../../model/errors.js';
-import type { Method, Outgoing } from '../../rpc/message-types.js';
+import type { StreamRequest, StreamResponse } from '../../common/gen/index.js';
+import type { ClusterEpoch } from '../../common/model/cluster-epoch.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 
 export interface Channel {
   /** Address of the member, as HOST:PORT. */

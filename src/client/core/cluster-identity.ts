@@ -6,17 +6,17 @@
  * epoch at once.
  */
 
-import type { MemberInfo } from '../../gen/index.js';
-import type { Cancel, Time } from '../../lib/environment.js';
+import type { MemberInfo } from '../../common/gen/index.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 import {
   type ClusterEpoch,
   formatEpochToken,
   isLaterEpoch,
   isSameEpoch,
-} from '../../model/cluster-epoch.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { isAbsentRole } from '../../model/membership.js';
-import { services } from '../../rpc/service-definitions.js';
+} from '../../common/model/cluster-epoch.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { isAbsentRole } from '../../common/model/membership.js';
+import { services } from '../../common/rpc/service-definitions.js';
 import type { ClientLogger } from '../types.js';
 import type { Channel } from './channel.js';
 import type { Endpoints } from './endpoints.js';

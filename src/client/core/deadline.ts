@@ -3,8 +3,8 @@
  * signal. All timers and listeners are removed when the wait ends.
  */
 
-import type { Time } from '../../lib/environment.js';
-import { startTimer } from '../../lib/time/timeout.js';
+import type { Time } from '../../common/lib/environment.js';
+import { startTimer } from '../../common/lib/time/timeout.js';
 
 export interface DeadlineOptions {
   readonly time: Time;

@@ -4,10 +4,10 @@
  * that failed longest ago. If all endpoints are in backoff, it still returns one, with the time to
  * wait.
  */
-import { type Backoff, backoffDelayMs } from '../../lib/backoff.js';
-import type { Random } from '../../lib/environment.js';
-import { type ClusterEpoch, isSameEpoch } from '../../model/cluster-epoch.js';
-import { SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
+import { type Backoff, backoffDelayMs } from '../../common/lib/backoff.js';
+import type { Random } from '../../common/lib/environment.js';
+import { type ClusterEpoch, isSameEpoch } from '../../common/model/cluster-epoch.js';
+import { SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import { RECONNECT_BACKOFF } from './timers.js';
 
 /** Retry interval for an endpoint that belongs to another cluster. */

@@ -1,13 +1,13 @@
 /** The client's error constructors, and its classification of error responses. */
 
-import * as wire from '../../gen/index.js';
+import * as wire from '../../common/gen/index.js';
 import {
   type ErrorCode,
   type FailureOutcome,
   isRetryable,
   RollcallError,
-} from '../../model/errors.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
+} from '../../common/model/errors.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { Operation } from './operation.js';
 
 /**

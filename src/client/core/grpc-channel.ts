@@ -14,25 +14,25 @@ import {
   type ServiceError,
   status as statusCode,
 } from '@grpc/grpc-js';
-import type * as wire from '../../gen/index.js';
-import { extractHost } from '../../lib/net/address.js';
-import { realTimers } from '../../lib/time/system-clock.js';
-import { type ClusterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
-import { TCP_KEEPALIVE_OPTION } from '../../rpc/dial-policy.js';
-import { fromErrorDetail } from '../../rpc/error-conversion.js';
-import type { Method, Outgoing } from '../../rpc/message-types.js';
+import type * as wire from '../../common/gen/index.js';
+import { extractHost } from '../../common/lib/net/address.js';
+import { realTimers } from '../../common/lib/time/system-clock.js';
+import { type ClusterEpoch, parseEpochToken } from '../../common/model/cluster-epoch.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { closeClient, openClient } from '../../common/rpc/dedicated-channel.js';
+import { TCP_KEEPALIVE_OPTION } from '../../common/rpc/dial-policy.js';
+import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
+import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 import {
   CLUSTER_EPOCH_HEADER,
   codec,
   ERROR_TRAILER,
   services,
-} from '../../rpc/service-definitions.js';
+} from '../../common/rpc/service-definitions.js';
 import {
   classifyMemberCertificateError,
   describeMemberTlsError,
-} from '../../security/tls/error-messages.js';
+} from '../../common/security/tls/error-messages.js';
 import { TCP_KEEPALIVE_MS } from '../limits.js';
 import { runOutsideContext } from './async-context.js';
 import type {

@@ -2,7 +2,7 @@
  * Logging for the SDK's background activity. The logger is optional, and errors that it throws are
  * ignored.
  */
-import { isRollcallError, type RollcallError } from '../../model/errors.js';
+import { isRollcallError, type RollcallError } from '../../common/model/errors.js';
 import type { ClientLogger } from '../types.js';
 import { bindAsyncContext } from './async-context.js';
 

@@ -10,12 +10,12 @@
  * connected, because closing it would lose its position in the member's backlog. Candidate dials
  * back off as the wait grows.
  */
-import type { MemberInfo } from '../../gen/index.js';
-import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../lib/backoff.js';
-import type { Random, Time } from '../../lib/environment.js';
-import type { RollcallError } from '../../model/errors.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
-import { services } from '../../rpc/service-definitions.js';
+import type { MemberInfo } from '../../common/gen/index.js';
+import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../common/lib/backoff.js';
+import type { Random, Time } from '../../common/lib/environment.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
+import { services } from '../../common/rpc/service-definitions.js';
 import type { ClientDescription, ClientLogger, ClientState } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { ClusterIdentity, EndpointClusterCheck } from './cluster-identity.js';

@@ -1,16 +1,16 @@
 /**
  * Node operations over one connection. This is the base class of both the client and its sessions.
  */
-import type * as wire from '../../gen/index.js';
-import type { OperationResponse } from '../../gen/index.js';
-import type { Time } from '../../lib/environment.js';
-import { ignoreErrorCodes, isRollcallError } from '../../model/errors.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
-import { type AclEntry, NULL_DATA, type TreeNode } from '../../model/node.js';
-import { parentPath } from '../../model/path.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import { fromStatMessage, NODE_KINDS } from '../../rpc/proto-conversions.js';
-import { toPlainMessage } from '../../rpc/protobuf-schema.js';
+import type * as wire from '../../common/gen/index.js';
+import type { OperationResponse } from '../../common/gen/index.js';
+import type { Time } from '../../common/lib/environment.js';
+import { ignoreErrorCodes, isRollcallError } from '../../common/model/errors.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
+import { type AclEntry, NULL_DATA, type TreeNode } from '../../common/model/node.js';
+import { parentPath } from '../../common/model/path.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { fromStatMessage, NODE_KINDS } from '../../common/rpc/proto-conversions.js';
+import { toPlainMessage } from '../../common/rpc/protobuf-schema.js';
 import type * as api from '../types.js';
 import type { Connection } from './connection.js';
 import { createSharedDeadline } from './deadline.js';

@@ -3,7 +3,7 @@
  * instead of each missed one, so nothing is buffered. Closing an observable ends all of its
  * iterators.
  */
-import { realTimers } from '../../lib/time/system-clock.js';
+import { realTimers } from '../../common/lib/time/system-clock.js';
 import { bindAsyncContext } from './async-context.js';
 import { onAbort } from './deadline.js';
 

@@ -4,8 +4,8 @@
  * a write that already has a sequence number is still resolved, because sequence numbers must have
  * no gaps.
  */
-import type { OperationResponse, StreamOperation } from '../../gen/index.js';
-import type { Outgoing } from '../../rpc/message-types.js';
+import type { OperationResponse, StreamOperation } from '../../common/gen/index.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 
 export type OperationBody = Outgoing<
   Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'proposalTimeoutMs' | 'operation'>

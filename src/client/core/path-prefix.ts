@@ -4,8 +4,8 @@
  * cluster rejects it.
  */
 
-import type { TreeNode } from '../../model/node.js';
-import { isWithin, ROOT } from '../../model/path.js';
+import type { TreeNode } from '../../common/model/node.js';
+import { isWithin, ROOT } from '../../common/model/path.js';
 
 export class PathPrefix {
   /** The path prefix, or empty if there is none. */

@@ -1,10 +1,10 @@
 /** Validates the requests of a session stream, and builds their operation plans. */
 
-import type { OperationResponse } from '../../gen/index.js';
-import { RollcallError } from '../../model/errors.js';
-import { REQUEST_BYTES_MAX } from '../../model/limits.js';
-import type { TreeNode } from '../../model/node.js';
-import { codec } from '../../rpc/service-definitions.js';
+import type { OperationResponse } from '../../common/gen/index.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { REQUEST_BYTES_MAX } from '../../common/model/limits.js';
+import type { TreeNode } from '../../common/model/node.js';
+import { codec } from '../../common/rpc/service-definitions.js';
 import type * as api from '../types.js';
 import type { OperationBody, OperationPlan } from './operation.js';
 import { expectResult, toTreeNode } from './responses.js';

@@ -1,10 +1,10 @@
 /** Reads results and revisions from the responses on a session stream. */
 
-import type * as wire from '../../gen/index.js';
-import type { OperationResponse } from '../../gen/index.js';
-import { RollcallError } from '../../model/errors.js';
-import { NULL_DATA, type TreeNode } from '../../model/node.js';
-import { fromEventsMessage, fromNodeMessage } from '../../rpc/proto-conversions.js';
+import type * as wire from '../../common/gen/index.js';
+import type { OperationResponse } from '../../common/gen/index.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { NULL_DATA, type TreeNode } from '../../common/model/node.js';
+import { fromEventsMessage, fromNodeMessage } from '../../common/rpc/proto-conversions.js';
 import type * as api from '../types.js';
 
 /** Returns `payload`, the expected field of the response. Throws PROTOCOL if it is missing. */

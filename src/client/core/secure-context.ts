@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { parseCertificates, parseKeyPair } from '../../security/tls/credentials.js';
+import { parseCertificates, parseKeyPair } from '../../common/security/tls/credentials.js';
 import type { ClientLogger, TlsOptions } from '../types.js';
 
 /**

@@ -3,11 +3,11 @@
  * distinguishes a hung member from an idle one, and reports when the stream is lost. It does not
  * interpret the operations on the stream.
  */
-import type * as wire from '../../gen/index.js';
-import type { Random, Time } from '../../lib/environment.js';
-import type { RollcallError } from '../../model/errors.js';
-import { QUIET_MS_MAX } from '../../model/stream-liveness.js';
-import type { Outgoing } from '../../rpc/message-types.js';
+import type * as wire from '../../common/gen/index.js';
+import type { Random, Time } from '../../common/lib/environment.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { QUIET_MS_MAX } from '../../common/model/stream-liveness.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 import type { Channel, ChannelStream } from './channel.js';
 import type { FailoverReason, MemberConnections } from './member-connections.js';
 import { type Expectation, SilenceDetector } from './silence-detector.js';

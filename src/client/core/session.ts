@@ -2,8 +2,8 @@
  * Client-side session management: the open and attach handshake, heartbeats (touches), and the
  * session state as judged by the client's own clock.
  */
-import type { OpenSessionResponse } from '../../gen/index.js';
-import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
+import type { OpenSessionResponse } from '../../common/gen/index.js';
+import { UNCONFIRMED_SESSIONS_MAX } from '../../common/model/client-limits.js';
 import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState, StoredSession } from '../types.js';
 import type { Entropy } from './entropy.js';

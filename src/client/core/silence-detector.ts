@@ -7,7 +7,7 @@ import {
   getProgressDelayMs,
   PROGRESS_DELAY_MS,
   QUIET_MS_MAX,
-} from '../../model/stream-liveness.js';
+} from '../../common/model/stream-liveness.js';
 
 /** A member is silent once its `progress` message has taken this many times its nominal delay. */
 const TOLERANCE = 1.8;

@@ -3,9 +3,9 @@
  * keeping the process alive while work is pending.
  */
 
-import type { Backoff } from '../../lib/backoff.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { realTimers, TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import type { Backoff } from '../../common/lib/backoff.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { realTimers, TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import { runOutsideContext } from './async-context.js';
 
 /**

@@ -5,12 +5,12 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { Metadata } from '@grpc/grpc-js';
-import { parseToken, validateTokenCharacters } from '../../codec/api-token.js';
-import { extractHost, isLoopback } from '../../lib/net/address.js';
-import { Secret } from '../../lib/secret.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
-import { findTokenNamespace } from '../../model/namespace.js';
-import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
+import { parseToken, validateTokenCharacters } from '../../common/codec/api-token.js';
+import { extractHost, isLoopback } from '../../common/lib/net/address.js';
+import { Secret } from '../../common/lib/secret.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { findTokenNamespace } from '../../common/model/namespace.js';
+import { NAMESPACE_HEADER } from '../../common/rpc/service-definitions.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
 import { bindAsyncContext } from './async-context.js';
 import { NOOP_LOGGER } from './log.js';

@@ -4,12 +4,12 @@
  * reports whether the call may have been applied.
  */
 
-import { backoffDelayMs } from '../../lib/backoff.js';
-import { sleep } from '../../lib/time/timeout.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { fromErrorDetail } from '../../rpc/error-conversion.js';
-import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { services } from '../../rpc/service-definitions.js';
+import { backoffDelayMs } from '../../common/lib/backoff.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
+import type { Method, Outgoing } from '../../common/rpc/message-types.js';
+import { services } from '../../common/rpc/service-definitions.js';
 import type { MemberCallOptions } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { onAbort, withDeadline } from './deadline.js';

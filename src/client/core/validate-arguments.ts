@@ -2,19 +2,19 @@
  * Argument validation for the SDK. An invalid argument fails its own call immediately with an error
  * that names it, and is never sent on a connection that other calls share.
  */
-import { SETTING_RANGES } from '../../codec/balancing-fields.js';
-import { parseEndpoint } from '../../lib/net/address.js';
-import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import { SETTING_RANGES } from '../../common/codec/balancing-fields.js';
+import { parseEndpoint } from '../../common/lib/net/address.js';
+import { TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import {
   type OptionSchema,
   type OptionSchemaFor,
   validateOptionNames,
-} from '../../model/check-options.js';
-import { invalidArgument } from '../../model/errors.js';
-import { INSTANCE_STATES, REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
-import { validateName } from '../../model/path.js';
-import { validateString } from '../../rpc/protobuf-schema.js';
-import { codec } from '../../rpc/service-definitions.js';
+} from '../../common/model/check-options.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { INSTANCE_STATES, REGISTRATION_FIELD_SCHEMA } from '../../common/model/instance.js';
+import { validateName } from '../../common/model/path.js';
+import { validateString } from '../../common/rpc/protobuf-schema.js';
+import { codec } from '../../common/rpc/service-definitions.js';
 import type { PruneResumedOptions } from '../api/internal.js';
 import type * as api from '../types.js';
 

@@ -4,14 +4,14 @@
  * Each watch records its own phase. The collections only index the phases (see `#setPhase`).
  */
 
-import { toFilterKey } from '../../catalog/instance-filter.js';
-import type * as wire from '../../gen/index.js';
-import { backoffDelayMs } from '../../lib/backoff.js';
-import type { Cancel, Random, Time } from '../../lib/environment.js';
-import { realTimers } from '../../lib/time/system-clock.js';
-import type { RollcallError } from '../../model/errors.js';
-import { fromErrorDetail } from '../../rpc/error-conversion.js';
-import { toFilterMessage } from '../../rpc/proto-conversions.js';
+import { toFilterKey } from '../../common/catalog/instance-filter.js';
+import type * as wire from '../../common/gen/index.js';
+import { backoffDelayMs } from '../../common/lib/backoff.js';
+import type { Cancel, Random, Time } from '../../common/lib/environment.js';
+import { realTimers } from '../../common/lib/time/system-clock.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
+import { toFilterMessage } from '../../common/rpc/proto-conversions.js';
 import type { WatchDescription } from '../types.js';
 import { classifyErrorResponse, clientClosedError } from './errors.js';
 import type { OperationMessage } from './operation.js';

@@ -4,15 +4,15 @@
  * `onOverflow`. Events are never dropped silently.
  */
 
-import type * as wire from '../../gen/index.js';
-import { WatchScope } from '../../gen/index.js';
-import { realTimers } from '../../lib/time/system-clock.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
-import type { InstanceFilter } from '../../model/instance.js';
-import type { TreeNode } from '../../model/node.js';
-import { comparePaths } from '../../model/path.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import { fromInstanceMetadata } from '../../rpc/proto-conversions.js';
+import type * as wire from '../../common/gen/index.js';
+import { WatchScope } from '../../common/gen/index.js';
+import { realTimers } from '../../common/lib/time/system-clock.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import type { InstanceFilter } from '../../common/model/instance.js';
+import type { TreeNode } from '../../common/model/node.js';
+import { comparePaths } from '../../common/model/path.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { fromInstanceMetadata } from '../../common/rpc/proto-conversions.js';
 import type { SnapshotCheck, WatchListener } from '../api/internal.js';
 import type * as api from '../types.js';
 import { onAbort } from './deadline.js';

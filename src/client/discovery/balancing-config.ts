@@ -4,7 +4,7 @@
  * that names it. An invalid service setting is ignored.
  */
 
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import {
   BOUNDED_LOAD_RANGE,
   OFF,
@@ -14,8 +14,8 @@ import {
   SETTING_RANGES,
   type SettingRange,
   SUBSET_REQUIREMENT,
-} from '../../codec/balancing-fields.js';
-import { POLICY_NAMES } from '../../model/settings.js';
+} from '../../common/codec/balancing-fields.js';
+import { POLICY_NAMES } from '../../common/model/settings.js';
 import type {
   BalancingConfig,
   BreakerConfig,

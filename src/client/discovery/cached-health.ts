@@ -1,11 +1,11 @@
 /** Parses an instance's health and status from a line of the disk cache. */
-import { parseCheck } from '../../catalog/reported-checks.js';
-import type { JsonObject } from '../../codec/untrusted-json.js';
-import { toAnnotations } from '../../model/annotations.js';
-import { RollcallError } from '../../model/errors.js';
-import type { HealthCheck, Maintenance } from '../../model/health-check.js';
-import type { Instance } from '../../model/instance.js';
-import { parseReasons } from '../../model/instance-status.js';
+import { parseCheck } from '../../common/catalog/reported-checks.js';
+import type { JsonObject } from '../../common/codec/untrusted-json.js';
+import { toAnnotations } from '../../common/model/annotations.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { HealthCheck, Maintenance } from '../../common/model/health-check.js';
+import type { Instance } from '../../common/model/instance.js';
+import { parseReasons } from '../../common/model/instance-status.js';
 
 /**
  * A malformed entry is skipped. That cannot send traffic to a failing instance, because the line

@@ -5,19 +5,19 @@
  * wait for the next report.
  */
 
-import type { CallReport } from '../../gen/index.js';
-import type { Time } from '../../lib/environment.js';
-import { CallTimes, NO_CALLS } from '../../lib/latency-histogram.js';
-import { RateLimiter } from '../../lib/rate-limiter.js';
-import type { ServiceReport } from '../../model/call-stats.js';
-import { UNREPORTED_INSTANCES_MAX } from '../../model/client-limits.js';
+import type { CallReport } from '../../common/gen/index.js';
+import type { Time } from '../../common/lib/environment.js';
+import { CallTimes, NO_CALLS } from '../../common/lib/latency-histogram.js';
+import { RateLimiter } from '../../common/lib/rate-limiter.js';
+import type { ServiceReport } from '../../common/model/call-stats.js';
+import { UNREPORTED_INSTANCES_MAX } from '../../common/model/client-limits.js';
 import {
   CALL_REPORT_BYTES_MAX,
   CALL_REPORT_MS,
   CALL_REPORT_ROWS_MAX,
   EARLY_CALL_REPORT_BURST,
-} from '../../model/limits.js';
-import type { Outgoing } from '../../rpc/message-types.js';
+} from '../../common/model/limits.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 import { DeadlineTimer } from '../core/timers.js';
 import { EARLY_CALL_REPORT_MS } from '../limits.js';
 

@@ -3,25 +3,25 @@
  * instances, and the instance event stream.
  */
 
-import type { InstanceChange } from '../../catalog/instance-changes.js';
-import { toPreselectedFilter } from '../../catalog/region-view.js';
-import { ServiceView } from '../../catalog/service-view.js';
-import { servicePath } from '../../codec/instance.js';
-import type * as wire from '../../gen/index.js';
-import type { OperationResponse } from '../../gen/index.js';
-import type { Time } from '../../lib/environment.js';
-import type { AgentReport } from '../../model/agent-problems.js';
-import type { CheckReport } from '../../model/health-check.js';
-import type { Instance, InstanceSpec } from '../../model/instance.js';
-import type { TreeNode } from '../../model/node.js';
-import type { Outgoing } from '../../rpc/message-types.js';
+import type { InstanceChange } from '../../common/catalog/instance-changes.js';
+import { toPreselectedFilter } from '../../common/catalog/region-view.js';
+import { ServiceView } from '../../common/catalog/service-view.js';
+import { servicePath } from '../../common/codec/instance.js';
+import type * as wire from '../../common/gen/index.js';
+import type { OperationResponse } from '../../common/gen/index.js';
+import type { Time } from '../../common/lib/environment.js';
+import type { AgentReport } from '../../common/model/agent-problems.js';
+import type { CheckReport } from '../../common/model/health-check.js';
+import type { Instance, InstanceSpec } from '../../common/model/instance.js';
+import type { TreeNode } from '../../common/model/node.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 import {
   fromInstanceMessage,
   fromInstanceMetadata,
   toFilterMessage,
   toStateEnum,
-} from '../../rpc/proto-conversions.js';
-import { toPlainMessage } from '../../rpc/protobuf-schema.js';
+} from '../../common/rpc/proto-conversions.js';
+import { toPlainMessage } from '../../common/rpc/protobuf-schema.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import { createAbortableIterator } from '../core/observable.js';

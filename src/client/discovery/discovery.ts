@@ -3,11 +3,11 @@
  * network round trip. `service-cache.ts` maintains the instance list and its freshness; this file
  * adds load balancing and listeners.
  */
-import { isCapacity, isRoutable, isStandby } from '../../catalog/routing.js';
-import { UNSET_SETTINGS } from '../../catalog/service-view.js';
-import type { Random } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
-import type { Instance } from '../../model/instance.js';
+import { isCapacity, isRoutable, isStandby } from '../../common/catalog/routing.js';
+import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
+import type { Random } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
 import { withDeadline } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import { getCallSite, type WarningEmitter } from '../core/log.js';

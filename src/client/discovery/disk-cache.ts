@@ -9,21 +9,28 @@ import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { getClusterId, isSameCluster } from '../../catalog/epoch-compare.js';
-import { toFilterKey } from '../../catalog/instance-filter.js';
-import { decodeInstance, encodeInstance, instancePath } from '../../codec/instance.js';
-import { decodeSettings } from '../../codec/service-settings.js';
-import { asString, type JsonObject, parseObject } from '../../codec/untrusted-json.js';
-import type { Time } from '../../lib/environment.js';
-import { ignoreNotFound, writeFileAtomic } from '../../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../lib/fs/directories.js';
-import { DISK_CACHE_FILE_BYTES_MAX, DISK_CACHE_FILES_MAX } from '../../model/client-limits.js';
-import { asRevision } from '../../model/id-types.js';
-import type { Instance } from '../../model/instance.js';
-import { toAdapterExtension } from '../../model/instance-extension.js';
-import type { Override } from '../../model/node.js';
-import { validateName } from '../../model/path.js';
-import { fromStatMessage } from '../../rpc/proto-conversions.js';
+import { getClusterId, isSameCluster } from '../../common/catalog/epoch-compare.js';
+import { toFilterKey } from '../../common/catalog/instance-filter.js';
+import { decodeInstance, encodeInstance, instancePath } from '../../common/codec/instance.js';
+import { decodeSettings } from '../../common/codec/service-settings.js';
+import { asString, type JsonObject, parseObject } from '../../common/codec/untrusted-json.js';
+import type { Time } from '../../common/lib/environment.js';
+import { ignoreNotFound, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
+import {
+  makeDirectory,
+  PRIVATE_DIR_MODE,
+  PRIVATE_FILE_MODE,
+} from '../../common/lib/fs/directories.js';
+import {
+  DISK_CACHE_FILE_BYTES_MAX,
+  DISK_CACHE_FILES_MAX,
+} from '../../common/model/client-limits.js';
+import { asRevision } from '../../common/model/id-types.js';
+import type { Instance } from '../../common/model/instance.js';
+import { toAdapterExtension } from '../../common/model/instance-extension.js';
+import type { Override } from '../../common/model/node.js';
+import { validateName } from '../../common/model/path.js';
+import { fromStatMessage } from '../../common/rpc/proto-conversions.js';
 import { DeadlineTimer } from '../core/timers.js';
 import type * as api from '../types.js';
 import { parseCachedHealth } from './cached-health.js';

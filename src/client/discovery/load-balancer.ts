@@ -5,29 +5,29 @@
  * so most picks run only the policy.
  */
 
-import { matchesFilter } from '../../catalog/instance-filter.js';
-import { withoutFailover } from '../../catalog/region-view.js';
-import { selectByRole, withoutExcludedClaimants } from '../../catalog/roles.js';
-import { isRoutable, route } from '../../catalog/routing.js';
+import { matchesFilter } from '../../common/catalog/instance-filter.js';
+import { withoutFailover } from '../../common/catalog/region-view.js';
+import { selectByRole, withoutExcludedClaimants } from '../../common/catalog/roles.js';
+import { isRoutable, route } from '../../common/catalog/routing.js';
 import {
   getNamedSide,
   getStageKey,
   isAssignedToNewVersion,
   isNewVersion,
-} from '../../catalog/traffic-split.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import type { Random, Time } from '../../lib/environment.js';
-import { CallTimes } from '../../lib/latency-histogram.js';
-import { PICK_KINDS_MAX } from '../../model/client-limits.js';
+} from '../../common/catalog/traffic-split.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import type { Random, Time } from '../../common/lib/environment.js';
+import { CallTimes } from '../../common/lib/latency-histogram.js';
+import { PICK_KINDS_MAX } from '../../common/model/client-limits.js';
 import {
   appendResourceLimitHint,
   classifyError,
   wasAborted,
-} from '../../model/error-classification.js';
-import { RollcallError } from '../../model/errors.js';
-import type { Instance, InstanceFilter } from '../../model/instance.js';
-import { PRIMARY_ROLE } from '../../model/primary.js';
-import type { Split } from '../../model/split.js';
+} from '../../common/model/error-classification.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Instance, InstanceFilter } from '../../common/model/instance.js';
+import { PRIMARY_ROLE } from '../../common/model/primary.js';
+import type { Split } from '../../common/model/split.js';
 import {
   type Candidate,
   type Selection,

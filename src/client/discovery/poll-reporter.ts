@@ -2,15 +2,15 @@
  * Reports the poll intervals of an agent's clients to its member, at most once a second. A member
  * keeps them only in memory, so the slowest recent ones are repeated on every new stream.
  */
-import type { PollInterval } from '../../gen/index.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import type { Time } from '../../lib/environment.js';
+import type { PollInterval } from '../../common/gen/index.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import type { Time } from '../../common/lib/environment.js';
 import {
   DRAIN_WAIT_MS_MIN,
   POLL_REPORT_MS,
   POLL_REPORT_ROWS_MAX,
   POLLER_IDLE_TIMEOUT_MS,
-} from '../../model/limits.js';
+} from '../../common/model/limits.js';
 import { DeadlineTimer } from '../core/timers.js';
 
 /** Exceeds the number of an agent's subscriptions. */

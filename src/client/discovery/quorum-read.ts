@@ -2,7 +2,7 @@
  * Runs a linearizable (quorum) read, one at a time. It retries every second until a result is
  * accepted or the read is no longer needed.
  */
-import type { Cancel, Time } from '../../lib/environment.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 
 export interface QuorumReadDeps<T> {
   readonly time: Time;

@@ -4,8 +4,8 @@
  * declared the call idempotent.
  */
 
-import type { Cancel, Time } from '../../lib/environment.js';
-import { sleep, startTimer } from '../../lib/time/timeout.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { sleep, startTimer } from '../../common/lib/time/timeout.js';
 import {
   appendResourceLimitHint,
   classifyError,
@@ -15,9 +15,9 @@ import {
   wasAborted,
   wasConnectFailure,
   wasLastAttempt,
-} from '../../model/error-classification.js';
-import { isRollcallError, isTimeout, RollcallError } from '../../model/errors.js';
-import type { Instance } from '../../model/instance.js';
+} from '../../common/model/error-classification.js';
+import { isRollcallError, isTimeout, RollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
 import { onAbort } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import {

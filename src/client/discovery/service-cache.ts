@@ -7,18 +7,22 @@
  * `StaleListDelay` allows a stale one.
  */
 
-import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
-import type { InstanceChange } from '../../catalog/instance-changes.js';
-import { toPreselectedFilter, withFailover } from '../../catalog/region-view.js';
-import { isRoutable, isStandby } from '../../catalog/routing.js';
-import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
-import { unreachable } from '../../lib/assert.js';
-import type { Cancel } from '../../lib/environment.js';
-import { isRollcallError, type RollcallError } from '../../model/errors.js';
-import type { Instance } from '../../model/instance.js';
-import { hasReason } from '../../model/instance-status.js';
-import { RESTORED_SESSION_MS } from '../../model/limits.js';
-import { compareByCreation } from '../../model/node.js';
+import { isCompatibleEpoch, isSameCluster } from '../../common/catalog/epoch-compare.js';
+import type { InstanceChange } from '../../common/catalog/instance-changes.js';
+import { toPreselectedFilter, withFailover } from '../../common/catalog/region-view.js';
+import { isRoutable, isStandby } from '../../common/catalog/routing.js';
+import {
+  ServiceNodes,
+  type ServiceView,
+  UNSET_SETTINGS,
+} from '../../common/catalog/service-view.js';
+import { unreachable } from '../../common/lib/assert.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { isRollcallError, type RollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
+import { hasReason } from '../../common/model/instance-status.js';
+import { RESTORED_SESSION_MS } from '../../common/model/limits.js';
+import { compareByCreation } from '../../common/model/node.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import type { TreeWatch } from '../core/watch.js';

@@ -4,8 +4,8 @@
  * The addresses in such a list may belong to other services by now. The SDK and the agent's proxy,
  * fixed ports and lookups have no other rule.
  */
-import type { Cancel, Time } from '../../lib/environment.js';
-import { STALE_LIST_DELAY_MS } from '../../model/client-limits.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { STALE_LIST_DELAY_MS } from '../../common/model/client-limits.js';
 
 export interface StaleListDelayDeps {
   readonly time: Time;

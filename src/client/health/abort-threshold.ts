@@ -2,7 +2,7 @@
  * Decides from the latency of a service whether a caller's abort is a timeout. It learns only from
  * responses that did not fail, of all instances, so requests that hang cannot raise the threshold.
  */
-import { CallTimes } from '../../lib/latency-histogram.js';
+import { CallTimes } from '../../common/lib/latency-histogram.js';
 
 /** Below one second, because a caller's timer starts before its request reaches the balancer. */
 const THRESHOLD_MS_MIN = 900;

@@ -9,8 +9,8 @@
  * Calls that started before the breaker became half-open are ignored, because they reflect the
  * earlier state. Time and randomness are injected.
  */
-import { equalJitterDelayMs } from '../../lib/backoff.js';
-import type { Random } from '../../lib/environment.js';
+import { equalJitterDelayMs } from '../../common/lib/backoff.js';
+import type { Random } from '../../common/lib/environment.js';
 import type { BreakerState } from '../api/balancing.js';
 import type { BalancingConfig, BreakerConfig } from '../balancers/config.js';
 import { SlidingCounts } from './sliding-window.js';

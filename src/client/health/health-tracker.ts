@@ -7,9 +7,9 @@
  * Invariant: `#unusable` holds exactly the current instances that are ejected or have an open
  * breaker, and `#halfOpen` those with a half-open breaker.
  */
-import { assert } from '../../lib/assert.js';
-import type { Random } from '../../lib/environment.js';
-import type { Instance } from '../../model/instance.js';
+import { assert } from '../../common/lib/assert.js';
+import type { Random } from '../../common/lib/environment.js';
+import type { Instance } from '../../common/model/instance.js';
 import type { BreakerState, HealthEvent, InstanceHealth } from '../api/balancing.js';
 import type { BalancingConfig } from '../balancers/config.js';
 import {

@@ -3,7 +3,7 @@
  * prefix and suffix, so that one change among 20,000 instances costs only reference comparisons and
  * no lookups.
  */
-import type { Instance } from '../../model/instance.js';
+import type { Instance } from '../../common/model/instance.js';
 
 export interface InstanceListDiff {
   /** Index at which the differing range starts, the same in both lists. */

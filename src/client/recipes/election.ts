@@ -1,9 +1,9 @@
 /**
  * Leader election recipe: a distributed lock whose node holds the value that the leader publishes.
  */
-import { sleep } from '../../lib/time/timeout.js';
-import type { RollcallError } from '../../model/errors.js';
-import { compareNodesByCreation, type TreeNode } from '../../model/node.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import { AuthErrorTracker } from '../core/log.js';

@@ -6,11 +6,11 @@
  * never read.
  */
 import { hostname } from 'node:os';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { systemTime } from '../../lib/time/system-clock.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { NodeStat, TreeNode } from '../../model/node.js';
-import { childPath, lastPathSegment } from '../../model/path.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { systemTime } from '../../common/lib/time/system-clock.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { NodeStat, TreeNode } from '../../common/model/node.js';
+import { childPath, lastPathSegment } from '../../common/model/path.js';
 import { addCloseHook } from '../core/close-hooks.js';
 import { NOOP_LOGGER } from '../core/log.js';
 import { check, checkName, checkObject, checkOptions } from '../core/validate-arguments.js';

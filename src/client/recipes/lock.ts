@@ -2,18 +2,18 @@
  * Distributed lock and semaphore recipes, built on sequential ephemeral nodes. Both are fair (FIFO)
  * and not reentrant.
  */
-import type { Time } from '../../lib/environment.js';
-import { sleep } from '../../lib/time/timeout.js';
+import type { Time } from '../../common/lib/environment.js';
+import { sleep } from '../../common/lib/time/timeout.js';
 import {
   ignoreErrorCodes,
   invalidArgument,
   isRetryable,
   isRollcallError,
   RollcallError,
-} from '../../model/errors.js';
-import type { Cause } from '../../model/event.js';
-import type { TreeNode } from '../../model/node.js';
-import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+} from '../../common/model/errors.js';
+import type { Cause } from '../../common/model/event.js';
+import type { TreeNode } from '../../common/model/node.js';
+import { lastPathSegment, parentPath, ROOT } from '../../common/model/path.js';
 import { EndSignal } from '../core/async-context.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError, sessionEndedError } from '../core/errors.js';

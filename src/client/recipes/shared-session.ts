@@ -3,8 +3,8 @@
  * dependencies of those recipes.
  */
 
-import type { Time } from '../../lib/environment.js';
-import type { RollcallError } from '../../model/errors.js';
+import type { Time } from '../../common/lib/environment.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import type { Entropy } from '../core/entropy.js';
 import type { TreeWatch } from '../core/watch.js';
 import type { ClientLogger, Session, Tree } from '../types.js';

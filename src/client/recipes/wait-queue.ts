@@ -5,10 +5,10 @@
  * different revisions.
  */
 
-import { ignoreErrorCodes } from '../../model/errors.js';
-import type { Cause } from '../../model/event.js';
-import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
-import { compareNodesByCreation, type TreeNode } from '../../model/node.js';
+import { ignoreErrorCodes } from '../../common/model/errors.js';
+import type { Cause } from '../../common/model/event.js';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
 import type * as api from '../types.js';
 
 export interface WaitQueue {

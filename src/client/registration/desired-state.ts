@@ -5,15 +5,19 @@
  * Invariant: a desired state can be sent. One that cannot would make the next re-registration fail.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { applySpecDefaults, mayLackPort, validateSpec } from '../../catalog/registration-spec.js';
-import { type CheckInput, parseCheck, parseChecks } from '../../catalog/reported-checks.js';
-import { validateInstanceUrl } from '../../codec/instance-address.js';
-import { isWildcard } from '../../lib/net/address.js';
-import { RollcallError } from '../../model/errors.js';
-import { type CheckReport, isSameResult } from '../../model/health-check.js';
-import { type InstanceSpec, pickRegistrationFields } from '../../model/instance.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
-import { TEXT_BYTES_MAX } from '../../model/limits.js';
+import {
+  applySpecDefaults,
+  mayLackPort,
+  validateSpec,
+} from '../../common/catalog/registration-spec.js';
+import { type CheckInput, parseCheck, parseChecks } from '../../common/catalog/reported-checks.js';
+import { validateInstanceUrl } from '../../common/codec/instance-address.js';
+import { isWildcard } from '../../common/lib/net/address.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { type CheckReport, isSameResult } from '../../common/model/health-check.js';
+import { type InstanceSpec, pickRegistrationFields } from '../../common/model/instance.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
+import { TEXT_BYTES_MAX } from '../../common/model/limits.js';
 import {
   check,
   checkObject,

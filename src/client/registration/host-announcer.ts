@@ -3,11 +3,11 @@
  * announces the host again in every new session, and when the address or the report changes.
  */
 
-import { type Backoff, equalJitterDelayMs } from '../../lib/backoff.js';
-import type { Random, Time } from '../../lib/environment.js';
-import { sleep } from '../../lib/time/timeout.js';
-import type { AgentReport } from '../../model/agent-problems.js';
-import { isRejection, toRollcallError } from '../../model/registration-errors.js';
+import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
+import type { Random, Time } from '../../common/lib/environment.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import type { AgentReport } from '../../common/model/agent-problems.js';
+import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
 import type { AnnounceHostOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
 import { planAnnounceHost } from '../discovery/catalog-operations.js';

@@ -4,11 +4,11 @@
  * may stay alive for other registrations.
  */
 
-import { nextCandidateId } from '../../catalog/registration-spec.js';
-import { decodeInstance, instancePath } from '../../codec/instance.js';
-import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { InstanceSpec } from '../../model/instance.js';
+import { nextCandidateId } from '../../common/catalog/registration-spec.js';
+import { decodeInstance, instancePath } from '../../common/codec/instance.js';
+import { TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { InstanceSpec } from '../../common/model/instance.js';
 import type { Connection } from '../core/connection.js';
 import { TransactionBuilder } from '../core/node-operations.js';
 import { planGet } from '../core/requests.js';

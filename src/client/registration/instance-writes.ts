@@ -6,13 +6,13 @@ import {
   decodeSpec,
   encodeInstance,
   instancePath,
-} from '../../codec/instance.js';
-import { applyUnmanagedSpec, hasSameMaintenance } from '../../model/extension-changes.js';
-import { type CheckReport, pickResult } from '../../model/health-check.js';
-import { asRevision } from '../../model/id-types.js';
-import type { Instance, InstanceSpec } from '../../model/instance.js';
-import { toClientExtension, toHealthSpec } from '../../model/instance-extension.js';
-import type { TreeNode } from '../../model/node.js';
+} from '../../common/codec/instance.js';
+import { applyUnmanagedSpec, hasSameMaintenance } from '../../common/model/extension-changes.js';
+import { type CheckReport, pickResult } from '../../common/model/health-check.js';
+import { asRevision } from '../../common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../common/model/instance.js';
+import { toClientExtension, toHealthSpec } from '../../common/model/instance-extension.js';
+import type { TreeNode } from '../../common/model/node.js';
 import type { Connection } from '../core/connection.js';
 import {
   planGetInstanceNode,

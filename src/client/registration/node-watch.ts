@@ -1,9 +1,9 @@
 /** Watches a registration's own node in the catalog, to detect changes made by other clients. */
 
-import { decodeInstance, instancePath } from '../../codec/instance.js';
-import { DELIBERATE_REMOVAL_MESSAGES } from '../../codec/leave-reason.js';
-import { RollcallError } from '../../model/errors.js';
-import type { Instance } from '../../model/instance.js';
+import { decodeInstance, instancePath } from '../../common/codec/instance.js';
+import { DELIBERATE_REMOVAL_MESSAGES } from '../../common/codec/leave-reason.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
 import type { WatchListener } from '../api/internal.js';
 import type { OperationPlan } from '../core/operation.js';
 import { TreeWatch, type WatchConnection } from '../core/watch.js';

@@ -4,10 +4,10 @@
  * and the caller gets outcome `unknown`.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Time } from '../../lib/environment.js';
-import { startTimer } from '../../lib/time/timeout.js';
-import { RollcallError } from '../../model/errors.js';
-import { isTransient } from '../../model/registration-errors.js';
+import type { Time } from '../../common/lib/environment.js';
+import { startTimer } from '../../common/lib/time/timeout.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { isTransient } from '../../common/model/registration-errors.js';
 import { onAbort } from '../core/deadline.js';
 import { abortedError, waitTimeoutError, withOutcome } from '../core/errors.js';
 import { checkSignal, checkTimeout } from '../core/validate-arguments.js';

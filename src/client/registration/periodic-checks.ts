@@ -1,7 +1,7 @@
 /** Runs the periodic health checks of a registration until the registration ends. */
-import { CheckMonitor, type CheckMonitorOptions } from '../../health/local/check-monitor.js';
-import { validatePeriodicChecks } from '../../health/local/check-options.js';
-import { isWildcard } from '../../lib/net/address.js';
+import { CheckMonitor, type CheckMonitorOptions } from '../../common/health/local/check-monitor.js';
+import { validatePeriodicChecks } from '../../common/health/local/check-options.js';
+import { isWildcard } from '../../common/lib/net/address.js';
 import type * as api from '../types.js';
 import type { ServiceRegistration } from './registration.js';
 import type { ResolvedTarget } from './resolve-target.js';

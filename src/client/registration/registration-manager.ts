@@ -3,24 +3,24 @@
  * them, and closes them with the client.
  */
 
-import type { Random, Time } from '../../lib/environment.js';
-import { isLoopback } from '../../lib/net/address.js';
-import { getGracefulShutdown } from '../../lifecycle/server-drainer.js';
-import { onSignals, SHUTDOWN_SIGNALS } from '../../lifecycle/signals.js';
-import { RollcallError } from '../../model/errors.js';
+import type { Random, Time } from '../../common/lib/environment.js';
+import { isLoopback } from '../../common/lib/net/address.js';
+import { RollcallError } from '../../common/model/errors.js';
 import {
   DRAIN_WAIT_MS_MIN,
   SESSION_GRACE_MS_DEFAULT,
   SESSION_TIMEOUT_MS_DEFAULT,
-} from '../../model/limits.js';
-import { splitChecks } from '../../model/periodic-check.js';
-import { isRejection } from '../../model/registration-errors.js';
+} from '../../common/model/limits.js';
+import { splitChecks } from '../../common/model/periodic-check.js';
+import { isRejection } from '../../common/model/registration-errors.js';
 import type { AnnounceHostOptions, PruneResumedOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
 import { check, checkInteger, checkName, checkTimeout } from '../core/validate-arguments.js';
+import { getGracefulShutdown } from '../lifecycle/server-drainer.js';
+import { onSignals, SHUTDOWN_SIGNALS } from '../lifecycle/signals.js';
 import type * as api from '../types.js';
 import {
   AddressDetector,

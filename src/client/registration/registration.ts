@@ -7,15 +7,19 @@
  * when the attempt starts. A failed attempt is never resent (guarantee C8).
  */
 import { isDeepStrictEqual } from 'node:util';
-import { instanceUrl } from '../../codec/instance.js';
-import { backoffDelayMs, equalJitterDelayMs, registrationBackoff } from '../../lib/backoff.js';
-import type { Random, Time } from '../../lib/environment.js';
-import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
-import { sleep } from '../../lib/time/timeout.js';
-import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../model/errors.js';
-import type { Instance, InstanceState } from '../../model/instance.js';
-import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../model/limits.js';
-import { isTransient, toRollcallError } from '../../model/registration-errors.js';
+import { instanceUrl } from '../../common/codec/instance.js';
+import {
+  backoffDelayMs,
+  equalJitterDelayMs,
+  registrationBackoff,
+} from '../../common/lib/backoff.js';
+import type { Random, Time } from '../../common/lib/environment.js';
+import { TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { Instance, InstanceState } from '../../common/model/instance.js';
+import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
+import { isTransient, toRollcallError } from '../../common/model/registration-errors.js';
 import { EndSignal } from '../core/async-context.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';

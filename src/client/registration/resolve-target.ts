@@ -7,15 +7,15 @@ import { Server as HttpsServer } from 'node:https';
 import { Server as TcpServer } from 'node:net';
 import { hostname } from 'node:os';
 import { Server as TlsServer } from 'node:tls';
-import { generateCandidateIds } from '../../catalog/registration-spec.js';
-import { systemTime } from '../../lib/time/system-clock.js';
-import { isHttpServer } from '../../lifecycle/http-drain.js';
-import { isHttp2 } from '../../lifecycle/server-drainer.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
-import { FIELD_DEFAULTS } from '../../model/instance.js';
+import { generateCandidateIds } from '../../common/catalog/registration-spec.js';
+import { systemTime } from '../../common/lib/time/system-clock.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { FIELD_DEFAULTS } from '../../common/model/instance.js';
 import { withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/errors.js';
 import { check, checkOptions, getListenAddress } from '../core/validate-arguments.js';
+import { isHttpServer } from '../lifecycle/http-drain.js';
+import { isHttp2 } from '../lifecycle/server-drainer.js';
 import type {
   InstanceFields,
   InstanceTarget,

@@ -5,10 +5,10 @@
  *
  * Invariant: the secret is stored before the session owns an instance.
  */
-import { decodeInstance, instancePath } from '../../codec/instance.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { ignoreErrorCodes, RollcallError } from '../../model/errors.js';
-import type { InstanceSpec } from '../../model/instance.js';
+import { decodeInstance, instancePath } from '../../common/codec/instance.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { ignoreErrorCodes, RollcallError } from '../../common/model/errors.js';
+import type { InstanceSpec } from '../../common/model/instance.js';
 import type { Connection } from '../core/connection.js';
 import { clientClosedError } from '../core/errors.js';
 import { planGet, planProbe } from '../core/requests.js';

@@ -4,10 +4,10 @@
  * such data too, so it is validated when read, and it says nothing about who owns an instance.
  */
 import * as v from 'valibot';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { PORT_MAX } from '../../lib/net/address.js';
-import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { PORT_MAX } from '../../common/lib/net/address.js';
+import { FIELD_DEFAULTS, type Instance } from '../../common/model/instance.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
 
 /** The service under which Consul lists its servers, and Rollcall its members. */
 export const SERVER_SERVICE = 'consul';

@@ -3,9 +3,9 @@
  * maintenance mode. Any member acts as the agent of any machine.
  */
 import * as v from 'valibot';
-import { truncateOutput } from '../../health/check-output.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
-import { CHECK_STATUSES, type CheckStatus } from '../../model/health-check.js';
+import { truncateOutput } from '../../common/health/check-output.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { CHECK_STATUSES, type CheckStatus } from '../../common/model/health-check.js';
 import type { CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 import { type Agent, type AgentEndpoint, type AgentSettings, toMemberRoute } from './agent.js';
 import { CHECK_FIELDS, type ProbeContext, parseCheck } from './check-parser.js';

@@ -3,13 +3,13 @@
  * were registered, regardless of routing, and the members of the cluster.
  */
 import { createHash } from 'node:crypto';
-import type { RegionNames } from '../../catalog/region-lookup.js';
-import type { Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
-import { type CheckStatus, worstStatus } from '../../model/health-check.js';
-import { hasCriticalHostCheck, isHostEntry } from '../../model/host-checks.js';
-import { getHostName } from '../../model/hosts.js';
-import type { Instance } from '../../model/instance.js';
+import type { RegionNames } from '../../common/catalog/region-lookup.js';
+import type { Time } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { type CheckStatus, worstStatus } from '../../common/model/health-check.js';
+import { hasCriticalHostCheck, isHostEntry } from '../../common/model/host-checks.js';
+import { getHostName } from '../../common/model/hosts.js';
+import type { Instance } from '../../common/model/instance.js';
 import type {
   CompatDeps,
   CompatRequest,

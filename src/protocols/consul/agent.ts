@@ -2,19 +2,23 @@
  * Consul's agent for the duration of one request: the managed instances of one machine, addressed
  * by Consul's service IDs and check IDs.
  */
-import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
-import type { HostCaller, InstanceRef, ManagedInstances } from '../../api/managed-instances.js';
-import { resolveClientAddress } from '../../api/registration.js';
-import type { CheckAllowlist } from '../../health/allowlist.js';
-import type { Time } from '../../lib/environment.js';
-import type { IpRange } from '../../lib/net/address.js';
-import { ignoreErrorCodes, invalidArgument, RollcallError } from '../../model/errors.js';
-import { applyExtensionSpec, toExtensionSpec } from '../../model/extension-changes.js';
-import type { CheckResult, CheckSpec } from '../../model/health-check.js';
-import { isHostEntry } from '../../model/host-checks.js';
-import type { Instance } from '../../model/instance.js';
-import { toCatalogId } from '../../model/instance-extension.js';
-import { DEFAULT_NAMESPACE, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import { findAuthenticatedIdentity } from '../../common/admission/fair-share.js';
+import type { CheckAllowlist } from '../../common/health/allowlist.js';
+import type { Time } from '../../common/lib/environment.js';
+import type { IpRange } from '../../common/lib/net/address.js';
+import { ignoreErrorCodes, invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { applyExtensionSpec, toExtensionSpec } from '../../common/model/extension-changes.js';
+import type { CheckResult, CheckSpec } from '../../common/model/health-check.js';
+import { isHostEntry } from '../../common/model/host-checks.js';
+import type { Instance } from '../../common/model/instance.js';
+import { toCatalogId } from '../../common/model/instance-extension.js';
+import {
+  DEFAULT_NAMESPACE,
+  resolveNamespaceRoot,
+  toNamespaceName,
+} from '../../common/model/namespace.js';
+import type { HostCaller, InstanceRef, ManagedInstances } from '../api/managed-instances.js';
+import { resolveClientAddress } from '../api/registration.js';
 import type { ConsulServiceData } from '../consul-common/metadata.js';
 import type {
   CompatDeps,

@@ -3,20 +3,21 @@
  * until the requested data has changed since that index. Each response reflects all changes up to
  * the revision in its own index header.
  */
-import type { Principal } from '../../api/member-fanout.js';
+
 import type {
   CatalogReader,
   CatalogState,
   InRegion,
   ServiceState,
-} from '../../catalog/catalog-reader.js';
-import type { RegionNames } from '../../catalog/region-lookup.js';
-import { toLocalCatalog } from '../../catalog/region-lookup.js';
-import { UNSET_SETTINGS } from '../../catalog/service-view.js';
-import type { Time } from '../../lib/environment.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { validateName } from '../../model/path.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
+} from '../../common/catalog/catalog-reader.js';
+import type { RegionNames } from '../../common/catalog/region-lookup.js';
+import { toLocalCatalog } from '../../common/catalog/region-lookup.js';
+import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
+import type { Time } from '../../common/lib/environment.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { validateName } from '../../common/model/path.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
+import type { Principal } from '../api/member-fanout.js';
 import { SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import { parseConsistency, toLeaderHeaders } from './consistency.js';

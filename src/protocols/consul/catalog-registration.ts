@@ -3,13 +3,13 @@
  * without an agent. Nobody runs their checks: a check has the status that was last written.
  */
 import * as v from 'valibot';
-import { servicePath } from '../../codec/instance.js';
-import { truncateOutput } from '../../health/check-output.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
-import type { CheckSpec } from '../../model/health-check.js';
-import { HOSTS_SERVICE, isHostEntry } from '../../model/host-checks.js';
-import { qualifyPath, resolveNamespaceRoot } from '../../model/namespace.js';
-import { isRejection } from '../../model/registration-errors.js';
+import { servicePath } from '../../common/codec/instance.js';
+import { truncateOutput } from '../../common/health/check-output.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { CheckSpec } from '../../common/model/health-check.js';
+import { HOSTS_SERVICE, isHostEntry } from '../../common/model/host-checks.js';
+import { qualifyPath, resolveNamespaceRoot } from '../../common/model/namespace.js';
+import { isRejection } from '../../common/model/registration-errors.js';
 import { type ConsulServiceData, getConsulServiceData } from '../consul-common/metadata.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 import { Agent } from './agent.js';

@@ -3,16 +3,16 @@
  * Consul client whether an instance may be called, so they also carry the result of routing.
  */
 
-import { explainEffective, receivesTraffic } from '../../catalog/routing.js';
-import { describeTraffic } from '../../format/traffic-reasons.js';
+import { explainEffective, receivesTraffic } from '../../common/catalog/routing.js';
+import { describeTraffic } from '../../common/format/traffic-reasons.js';
 import {
   type CheckStatus,
   type HealthCheck,
   type Maintenance,
   worstStatus,
-} from '../../model/health-check.js';
-import { type HostCheck, isHostEntry, listHostChecks } from '../../model/host-checks.js';
-import { type Instance, isHealthy } from '../../model/instance.js';
+} from '../../common/model/health-check.js';
+import { type HostCheck, isHostEntry, listHostChecks } from '../../common/model/host-checks.js';
+import { type Instance, isHealthy } from '../../common/model/instance.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
 import {
   type ListedInstance,

@@ -1,18 +1,18 @@
 /** Converts the check definitions of Consul's agent API to health checks. */
 import * as v from 'valibot';
-import { type CheckAllowlist, describeForbiddenAddress } from '../../health/allowlist.js';
-import { getHostname, validateProbeTarget } from '../../health/probe-target.js';
-import { probeTtlMs } from '../../health/probe-ttl.js';
-import { isLoopback, isWildcard, parseHostPort, parseIp } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
+import { type CheckAllowlist, describeForbiddenAddress } from '../../common/health/allowlist.js';
+import { getHostname, validateProbeTarget } from '../../common/health/probe-target.js';
+import { probeTtlMs } from '../../common/health/probe-ttl.js';
+import { isLoopback, isWildcard, parseHostPort, parseIp } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
 import {
   CHECK_STATUSES,
   type CheckDefinition,
   type CheckSpec,
   type Probe,
   type ProbeTarget,
-} from '../../model/health-check.js';
-import { CHECK_OUTPUT_BYTES_MAX, CHECKS_PER_INSTANCE_MAX } from '../../model/limits.js';
+} from '../../common/model/health-check.js';
+import { CHECK_OUTPUT_BYTES_MAX, CHECKS_PER_INSTANCE_MAX } from '../../common/model/limits.js';
 import { encodeConsulCheckData } from '../consul-common/metadata.js';
 import {
   CONSUL_CHECK_DURATION_MS_MAX,

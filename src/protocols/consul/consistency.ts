@@ -1,9 +1,9 @@
 /** Consul's consistency modes, and the response headers that say how current a result is. */
-import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import { invalidArgument } from '../../model/errors.js';
-import { NO_INDEX } from '../../model/id-types.js';
-import { ROOT } from '../../model/path.js';
-import type { MemberApi } from '../../server/member-api.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { NO_INDEX } from '../../common/model/id-types.js';
+import { ROOT } from '../../common/model/path.js';
+import type { MemberApi } from '../../server/member/member-api.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 
 export function parseConsistency(query: URLSearchParams): 'stale' | 'default' | 'consistent' {

@@ -1,6 +1,6 @@
 /** Consul's `dc` parameter. A datacenter is a region, and no request is forwarded to another. */
-import { RollcallError } from '../../model/errors.js';
-import { validateRegionName } from '../../model/regions.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { validateRegionName } from '../../common/model/regions.js';
 import type { CompatRoute } from '../http-common/compat-api.js';
 
 /** Returns Consul's error for a datacenter that it cannot reach. Its status is 500. */

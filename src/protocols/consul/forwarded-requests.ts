@@ -1,14 +1,15 @@
 /** Serves the requests that agents forward, with the routes of the member's own Consul port. */
+
+import type { ForwardConsulRequest } from '../../common/gen/index.js';
+import { CheckAllowlist } from '../../common/health/allowlist.js';
+import { type ErrorCode, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { HTTP_BODY_BYTES_MAX } from '../../common/model/limits.js';
+import { findTokenNamespace } from '../../common/model/namespace.js';
 import type {
   ForwardedConsulHandler,
   ForwardingAgent,
   ProtocolContext,
-} from '../../api/protocol-adapter.js';
-import type { ForwardConsulRequest } from '../../gen/index.js';
-import { CheckAllowlist } from '../../health/allowlist.js';
-import { type ErrorCode, isRollcallError, RollcallError } from '../../model/errors.js';
-import { HTTP_BODY_BYTES_MAX } from '../../model/limits.js';
-import { findTokenNamespace } from '../../model/namespace.js';
+} from '../api/protocol-adapter.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import { needsAuthentication } from '../http-common/compat-listener.js';
 import { createMemberBackend } from '../http-common/compat-server.js';

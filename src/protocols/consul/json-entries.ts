@@ -3,10 +3,10 @@
  * field that Consul clients read is included, even where Consul may omit it.
  */
 import { createHash } from 'node:crypto';
-import { parseIp } from '../../lib/net/address.js';
-import { getHostName, toHostKey } from '../../model/hosts.js';
-import type { Instance } from '../../model/instance.js';
-import { toOriginalId } from '../../model/regions.js';
+import { parseIp } from '../../common/lib/net/address.js';
+import { getHostName, toHostKey } from '../../common/model/hosts.js';
+import type { Instance } from '../../common/model/instance.js';
+import { toOriginalId } from '../../common/model/regions.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 
 /**

@@ -4,15 +4,15 @@
  * that they examine, so that the encoder lets the event loop run during a long list.
  */
 
-import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
-import { effectiveInstances, receivesTraffic, route } from '../../catalog/routing.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
-import { memoizeWeak, memoizeWeakOnReuse } from '../../lib/collections/group-by.js';
-import type { Time } from '../../lib/environment.js';
-import { isHostEntry } from '../../model/host-checks.js';
-import { getHostName, toHostKey } from '../../model/hosts.js';
-import type { Instance } from '../../model/instance.js';
-import type { VersionPolicy } from '../../model/split.js';
+import type { CatalogState, ServiceState } from '../../common/catalog/catalog-reader.js';
+import { effectiveInstances, receivesTraffic, route } from '../../common/catalog/routing.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
+import type { Time } from '../../common/lib/environment.js';
+import { isHostEntry } from '../../common/model/host-checks.js';
+import { getHostName, toHostKey } from '../../common/model/hosts.js';
+import type { Instance } from '../../common/model/instance.js';
+import type { VersionPolicy } from '../../common/model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import {

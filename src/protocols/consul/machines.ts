@@ -11,11 +11,11 @@ import {
   parseHostPort,
   parseIp,
   unmapIpv4,
-} from '../../lib/net/address.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
-import type { CheckSpec } from '../../model/health-check.js';
-import type { Instance } from '../../model/instance.js';
-import { toCatalogId } from '../../model/instance-extension.js';
+} from '../../common/lib/net/address.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import type { CheckSpec } from '../../common/model/health-check.js';
+import type { Instance } from '../../common/model/instance.js';
+import { toCatalogId } from '../../common/model/instance-extension.js';
 import { toConsulServiceId } from './json-entries.js';
 
 export interface Machine {

@@ -1,11 +1,12 @@
 /** The cluster as Consul's routes see it on a member. It comes from local state, without a leader. */
-import type { LocalClient } from '../../api/local-client.js';
-import { expectQueryResult } from '../../api/operation.js';
-import { listRegionNames } from '../../catalog/region-lookup.js';
-import { extractHost, parseHostPort } from '../../lib/net/address.js';
-import { type Host, toHostKey } from '../../model/hosts.js';
-import { resolveNamespaceRoot } from '../../model/namespace.js';
-import type { MemberStatus } from '../../model/peer-messages.js';
+
+import { listRegionNames } from '../../common/catalog/region-lookup.js';
+import { extractHost, parseHostPort } from '../../common/lib/net/address.js';
+import { type Host, toHostKey } from '../../common/model/hosts.js';
+import { resolveNamespaceRoot } from '../../common/model/namespace.js';
+import type { MemberStatus } from '../../common/model/peer-messages.js';
+import type { LocalClient } from '../api/local-client.js';
+import { expectQueryResult } from '../api/operation.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type AgentSettings, getLocalAgent } from './agent.js';
 import type { ClusterAccess } from './catalog-endpoints.js';

@@ -2,16 +2,16 @@
  * The members and agents of the cluster, which are Consul's gossip pool. They are not in the catalog,
  * so a response adds them: members as the service `consul`, and agents as nodes.
  */
-import type { CatalogState } from '../../catalog/catalog-reader.js';
-import { applySpecDefaults } from '../../catalog/registration-spec.js';
-import { buildInstance } from '../../codec/instance.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import { formatHostPort } from '../../lib/net/address.js';
-import { EMPTY_EXTENSION } from '../../model/extension-changes.js';
-import { HOSTS_SERVICE } from '../../model/host-checks.js';
-import type { Host } from '../../model/hosts.js';
-import { asRevision } from '../../model/id-types.js';
+import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
+import { buildInstance } from '../../common/codec/instance.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import { formatHostPort } from '../../common/lib/net/address.js';
+import { EMPTY_EXTENSION } from '../../common/model/extension-changes.js';
+import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
+import type { Host } from '../../common/model/hosts.js';
+import { asRevision } from '../../common/model/id-types.js';
 import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { ListedInstance } from './json-entries.js';
 import { CONSUL_CACHED_POOLS_MAX } from './limits.js';

@@ -1,6 +1,6 @@
 /** How Consul's API carries tokens, namespaces and errors, on a member and on an agent. */
-import { isForeignCredential } from '../../codec/api-token.js';
-import type { ErrorCode } from '../../model/errors.js';
+import { isForeignCredential } from '../../common/codec/api-token.js';
+import type { ErrorCode } from '../../common/model/errors.js';
 import { type CompatApi, createErrorMapper } from '../http-common/compat-api.js';
 import { toPrincipal } from './query-options.js';
 

@@ -2,11 +2,12 @@
  * Parses the query parameters of a Consul API request: namespace, filters, and
  * blocking query options.
  */
-import type { Principal } from '../../api/member-fanout.js';
-import { parseDuration } from '../../lib/duration.js';
-import { invalidArgument } from '../../model/errors.js';
-import { HTTP_WAIT_MS_MAX } from '../../model/limits.js';
-import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
+
+import { parseDuration } from '../../common/lib/duration.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { HTTP_WAIT_MS_MAX } from '../../common/model/limits.js';
+import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../common/model/namespace.js';
+import type { Principal } from '../api/member-fanout.js';
 import type { CompatRequest } from '../http-common/compat-api.js';
 import { type Filter, parseBoolean, parseFilter } from './filter/filter.js';
 import type { FieldType } from './filter/selectors.js';

@@ -1,12 +1,12 @@
 /** Converts the service registrations of Consul's agent and catalog APIs to managed instances. */
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
-import type { ManagedRegistration } from '../../api/managed-instances.js';
-import { applySpecDefaults, validateSpec } from '../../catalog/registration-spec.js';
-import { isWildcard, PORT_MAX } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
-import type { CheckSpec } from '../../model/health-check.js';
-import { HOSTS_SERVICE } from '../../model/host-checks.js';
+import { applySpecDefaults, validateSpec } from '../../common/catalog/registration-spec.js';
+import { isWildcard, PORT_MAX } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import type { CheckSpec } from '../../common/model/health-check.js';
+import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
+import type { ManagedRegistration } from '../api/managed-instances.js';
 import {
   type ConsulServiceData,
   encodeConsulServiceData,

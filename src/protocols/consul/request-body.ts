@@ -4,10 +4,10 @@
  * which Go clients send for every field that they do not use.
  */
 import * as v from 'valibot';
-import { isJsonObject } from '../../codec/untrusted-json.js';
-import { parseDuration } from '../../lib/duration.js';
-import { invalidArgument } from '../../model/errors.js';
-import { HTTP_BODY_DEPTH_MAX } from '../../model/limits.js';
+import { isJsonObject } from '../../common/codec/untrusted-json.js';
+import { parseDuration } from '../../common/lib/duration.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { HTTP_BODY_DEPTH_MAX } from '../../common/model/limits.js';
 
 const NANOSECONDS_PER_MS = 1e6;
 const ZERO_VALUES: readonly unknown[] = [null, '', 0, false, '0s'];

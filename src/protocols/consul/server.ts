@@ -3,9 +3,9 @@
  * use the Rollcall catalog without changes.
  */
 
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import { CheckAllowlist } from '../../health/allowlist.js';
-import { parseIpRange } from '../../lib/net/address.js';
+import { CheckAllowlist } from '../../common/health/allowlist.js';
+import { parseIpRange } from '../../common/lib/net/address.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import type { CompatApi } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
 import type { AgentSettings } from './agent.js';

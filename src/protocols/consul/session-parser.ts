@@ -1,11 +1,11 @@
 /** Parses the body of `PUT /v1/session/create`. */
 import * as v from 'valibot';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import {
   AGENT_CHECK_ID,
   LOCK_DELAY_MS_MAX,
   LOCK_SESSION_CHECKS_MAX,
-} from '../../model/key-locks.js';
+} from '../../common/model/key-locks.js';
 import { DURATION, fields, list, parseBody, STRING, TEXT } from './request-body.js';
 
 /** These bounds are Consul's. */

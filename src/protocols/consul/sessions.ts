@@ -1,26 +1,26 @@
 /** Consul's `/v1/session` endpoints, on lock sessions (`model/key-locks.ts`). */
 
 import { randomUUID } from 'node:crypto';
-import { expectQueryResult } from '../../api/operation.js';
-import { sleep } from '../../lib/time/timeout.js';
+import { sleep } from '../../common/lib/time/timeout.js';
 import {
   ignoreErrorCodes,
   invalidArgument,
   isRollcallError,
   RollcallError,
-} from '../../model/errors.js';
-import { isHostEntry } from '../../model/host-checks.js';
-import { NO_INDEX } from '../../model/id-types.js';
-import type { Instance } from '../../model/instance.js';
+} from '../../common/model/errors.js';
+import { isHostEntry } from '../../common/model/host-checks.js';
+import { NO_INDEX } from '../../common/model/id-types.js';
+import type { Instance } from '../../common/model/instance.js';
 import type {
   LockSession,
   LockSessionCommand,
   LockSessionFilter,
   SessionCheck,
-} from '../../model/key-locks.js';
-import { PAGE_NODES_MAX } from '../../model/limits.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
-import type { Query } from '../../server/read-query-types.js';
+} from '../../common/model/key-locks.js';
+import { PAGE_NODES_MAX } from '../../common/model/limits.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
+import type { Query } from '../../server/member/read-query-types.js';
+import { expectQueryResult } from '../api/operation.js';
 import type {
   CompatDeps,
   CompatRequest,

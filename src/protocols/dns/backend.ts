@@ -1,8 +1,9 @@
 /** The interface between the DNS adapter and the catalog of a member or an agent. */
-import type { Principal } from '../../api/member-fanout.js';
-import type { InRegion, ServiceState } from '../../catalog/catalog-reader.js';
-import type { RegionNames } from '../../catalog/region-lookup.js';
-import type { Instance } from '../../model/instance.js';
+
+import type { InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { RegionNames } from '../../common/catalog/region-lookup.js';
+import type { Instance } from '../../common/model/instance.js';
+import type { Principal } from '../api/member-fanout.js';
 import type { ParsedName } from './name-parser.js';
 
 export type ResolvedName = ParsedName | 'absent' | 'denied';

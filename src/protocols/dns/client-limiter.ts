@@ -2,9 +2,10 @@
  * Source address allowlist and per-client rate limiter for DNS queries, with fixed one-second
  * windows.
  */
-import type { Principal } from '../../api/member-fanout.js';
-import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
-import type { Instance } from '../../model/instance.js';
+
+import { type IpRange, isInRange, parseIp, parseIpRange } from '../../common/lib/net/address.js';
+import type { Instance } from '../../common/model/instance.js';
+import type { Principal } from '../api/member-fanout.js';
 import type { CachedService } from './backend.js';
 import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from './limits.js';
 import type { Reply } from './wire/record-encoder.js';

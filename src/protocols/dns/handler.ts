@@ -3,11 +3,11 @@
  * bytes of the response.
  */
 
-import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation.js';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { parseDuration } from '../../lib/duration.js';
-import type { Time } from '../../lib/environment.js';
-import { isRollcallError } from '../../model/errors.js';
+import { parseDuration } from '../../common/lib/duration.js';
+import type { Time } from '../../common/lib/environment.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { createFaultHandler, type FaultHandler } from '../api/fault-isolation.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import type { DnsBackend } from './backend.js';
 import {
   type DnsClient,

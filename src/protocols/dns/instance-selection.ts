@@ -1,11 +1,11 @@
 /** Selects the instances for a DNS response and computes their weights. Has no side effects. */
-import { withoutFailover } from '../../catalog/region-view.js';
-import { isSuperseded, selectByRole } from '../../catalog/roles.js';
-import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js';
-import { type IpAddress, parseIp } from '../../lib/net/address.js';
-import { type Instance, isHealthy } from '../../model/instance.js';
-import { PRIMARY_ROLE } from '../../model/primary.js';
-import type { VersionPolicy } from '../../model/split.js';
+import { withoutFailover } from '../../common/catalog/region-view.js';
+import { isSuperseded, selectByRole } from '../../common/catalog/roles.js';
+import { effectiveEndpoints, type WeightFormat } from '../../common/catalog/routing.js';
+import { type IpAddress, parseIp } from '../../common/lib/net/address.js';
+import { type Instance, isHealthy } from '../../common/model/instance.js';
+import { PRIMARY_ROLE } from '../../common/model/primary.js';
+import type { VersionPolicy } from '../../common/model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 
 export type Endpoint = Pick<Instance, 'address' | 'port' | 'weight'>;

@@ -1,16 +1,16 @@
 /** The DNS backend of a member, which reads its own tree and applies its access rules. */
 
-import type { CatalogCache, ServiceNamesSubscription } from '../../api/cache/catalog-cache.js';
-import type { Principal } from '../../api/member-fanout.js';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import type { InRegion, ServiceState } from '../../catalog/catalog-reader.js';
-import { listRegionNames, type RegionNames } from '../../catalog/region-lookup.js';
-import { servicePath } from '../../codec/instance.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { extractHost } from '../../lib/net/address.js';
-import { RollcallError } from '../../model/errors.js';
-import type { Instance } from '../../model/instance.js';
-import { resolveNamespaceRoot } from '../../model/namespace.js';
+import type { InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
+import { listRegionNames, type RegionNames } from '../../common/catalog/region-lookup.js';
+import { servicePath } from '../../common/codec/instance.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { extractHost } from '../../common/lib/net/address.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
+import { resolveNamespaceRoot } from '../../common/model/namespace.js';
+import type { CatalogCache, ServiceNamesSubscription } from '../api/cache/catalog-cache.js';
+import type { Principal } from '../api/member-fanout.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import type { CachedService, DnsBackend, ResolvedName } from './backend.js';
 import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { parseName } from './name-parser.js';

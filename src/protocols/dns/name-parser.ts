@@ -8,7 +8,7 @@
  * 0a000001.addr        always 10.0.0.1               ns.addr           the members
  * ```
  */
-import type { IpAddress } from '../../lib/net/address.js';
+import type { IpAddress } from '../../common/lib/net/address.js';
 
 /** Looks up services by their DNS names. */
 export interface ServiceIndex {

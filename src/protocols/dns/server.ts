@@ -1,7 +1,7 @@
 /** The DNS server of a member. It resolves service names over UDP and TCP on the same port. */
 
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import { unmapIpv4 } from '../../lib/net/address.js';
+import { unmapIpv4 } from '../../common/lib/net/address.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { listenForClients } from '../client-listener.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { DnsHandler } from './handler.js';

@@ -4,11 +4,11 @@
  * catalog.
  */
 
-import type { CatalogCache } from '../../api/cache/catalog-cache.js';
-import type { Principal } from '../../api/member-fanout.js';
-import type { InRegion } from '../../catalog/catalog-reader.js';
-import type { Instance } from '../../model/instance.js';
-import type { AccessChecker } from '../../server/member-api.js';
+import type { InRegion } from '../../common/catalog/catalog-reader.js';
+import type { Instance } from '../../common/model/instance.js';
+import type { AccessChecker } from '../../server/member/member-api.js';
+import type { CatalogCache } from '../api/cache/catalog-cache.js';
+import type { Principal } from '../api/member-fanout.js';
 import type { CachedService } from './backend.js';
 
 type Instances = readonly Instance[];

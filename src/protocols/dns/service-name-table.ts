@@ -1,5 +1,5 @@
 /** Lookup tables from DNS names, which ignore case, to a fixed set of service names. */
-import { groupBy } from '../../lib/collections/group-by.js';
+import { groupBy } from '../../common/lib/collections/group-by.js';
 import type { ServiceIndex } from './name-parser.js';
 
 export class ServiceNameTable {

@@ -8,7 +8,7 @@ import {
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { parseHostPort, unmapIpv4 } from '../../lib/net/address.js';
+import { parseHostPort, unmapIpv4 } from '../../common/lib/net/address.js';
 import type { SlowClientMonitor } from '../slow-clients.js';
 import type { DnsClient } from './client-limiter.js';
 import type { DnsHandler } from './handler.js';

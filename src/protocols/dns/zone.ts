@@ -3,13 +3,13 @@
  * and service state, and cached until the service changes.
  */
 
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { route } from '../../catalog/routing.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
-import { getFailoverPolicy } from '../../codec/balancing-fields.js';
-import type { IpAddress } from '../../lib/net/address.js';
-import type { Instance } from '../../model/instance.js';
-import { validateRegionName } from '../../model/regions.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { route } from '../../common/catalog/routing.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { getFailoverPolicy } from '../../common/codec/balancing-fields.js';
+import type { IpAddress } from '../../common/lib/net/address.js';
+import type { Instance } from '../../common/model/instance.js';
+import { validateRegionName } from '../../common/model/regions.js';
 import { SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { DnsBackend } from './backend.js';
 import type { DnsClient } from './client-limiter.js';

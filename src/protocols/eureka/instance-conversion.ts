@@ -1,7 +1,7 @@
 /** Converts an instance of the catalog to Eureka's `InstanceInfo`. Pure. */
 
-import { parseIp } from '../../lib/net/address.js';
-import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
+import { parseIp } from '../../common/lib/net/address.js';
+import { FIELD_DEFAULTS, type Instance } from '../../common/model/instance.js';
 import {
   DEFAULT_LEASE_SECONDS,
   type EurekaMetadata,

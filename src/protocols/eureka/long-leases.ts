@@ -7,10 +7,11 @@
  * Invariant: a lease ends no earlier than requested, and at most `EXTENSION_MS` plus
  * `RENEWAL_INTERVAL_MS` later.
  */
-import type { TtlSpec } from '../../api/ttl-registration.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import { isRollcallError } from '../../model/errors.js';
-import { SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
+
+import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import type { TtlSpec } from '../api/ttl-registration.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { getEurekaMetadata, type HasProtocolData, withEurekaMetadata } from './metadata.js';
 

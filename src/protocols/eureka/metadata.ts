@@ -4,9 +4,9 @@
  * validated when read.
  */
 import * as v from 'valibot';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { PORT_MAX } from '../../lib/net/address.js';
-import type { ProtocolData } from '../../model/instance-extension.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { PORT_MAX } from '../../common/lib/net/address.js';
+import type { ProtocolData } from '../../common/model/instance-extension.js';
 
 /** The largest value of a Java `int`. */
 export const INT_MAX = 2 ** 31 - 1;

@@ -3,13 +3,13 @@
  * honored is rejected by name. Pure.
  */
 
-import type { TtlSpec } from '../../api/ttl-registration.js';
-import { validateSpec } from '../../catalog/registration-spec.js';
-import { validateAddress } from '../../codec/instance-address.js';
-import { isLoopback, PORT_MAX, parseIp } from '../../lib/net/address.js';
-import { invalidArgument } from '../../model/errors.js';
-import { FIELD_DEFAULTS } from '../../model/instance.js';
-import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
+import { validateSpec } from '../../common/catalog/registration-spec.js';
+import { validateAddress } from '../../common/codec/instance-address.js';
+import { isLoopback, PORT_MAX, parseIp } from '../../common/lib/net/address.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { FIELD_DEFAULTS } from '../../common/model/instance.js';
+import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../common/model/limits.js';
+import type { TtlSpec } from '../api/ttl-registration.js';
 import {
   DATA_CENTERS,
   DEFAULT_LEASE_SECONDS,

@@ -3,8 +3,8 @@
  * string or a number.
  */
 import { SaxesParser } from 'saxes';
-import { invalidArgument } from '../../model/errors.js';
-import { HTTP_BODY_DEPTH_MAX } from '../../model/limits.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import { HTTP_BODY_DEPTH_MAX } from '../../common/model/limits.js';
 
 export type EurekaBody = Readonly<Record<string, unknown>>;
 

@@ -5,13 +5,13 @@
  * as DELETED, for clients that do not verify the hash.
  */
 
-import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
-import { effectiveInstances } from '../../catalog/routing.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
-import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
-import type { Time } from '../../lib/environment.js';
-import { HOSTS_SERVICE } from '../../model/host-checks.js';
-import type { Instance } from '../../model/instance.js';
+import type { CatalogState, ServiceState } from '../../common/catalog/catalog-reader.js';
+import { effectiveInstances } from '../../common/catalog/routing.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import type { Time } from '../../common/lib/environment.js';
+import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
+import type { Instance } from '../../common/model/instance.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import {
   type EurekaInstanceInfo,

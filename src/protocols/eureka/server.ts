@@ -3,13 +3,13 @@
  * without changes.
  */
 
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import type { TtlCaller, TtlSpec } from '../../api/ttl-registration.js';
-import { type ErrorCode, isRollcallError } from '../../model/errors.js';
-import { EUREKA_PROPAGATION_MS } from '../../model/limits.js';
-import { resolveNamespaceRoot } from '../../model/namespace.js';
-import { toStateEnum } from '../../rpc/proto-conversions.js';
-import { fromJson } from '../../rpc/proto-json.js';
+import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
+import { EUREKA_PROPAGATION_MS } from '../../common/model/limits.js';
+import { resolveNamespaceRoot } from '../../common/model/namespace.js';
+import { toStateEnum } from '../../common/rpc/proto-conversions.js';
+import { fromJson } from '../../common/rpc/proto-json.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
+import type { TtlCaller, TtlSpec } from '../api/ttl-registration.js';
 import {
   type CompatApi,
   type CompatDeps,

@@ -5,10 +5,11 @@
  * operator's drain, which needs the `operate` permission: applications set their own override, and
  * must not be able to undo a drain that way.
  */
-import type { TtlSpec } from '../../api/ttl-registration.js';
-import { receivesTraffic } from '../../catalog/routing.js';
-import { invalidArgument } from '../../model/errors.js';
-import type { Instance, InstanceState } from '../../model/instance.js';
+
+import { receivesTraffic } from '../../common/catalog/routing.js';
+import { invalidArgument } from '../../common/model/errors.js';
+import type { Instance, InstanceState } from '../../common/model/instance.js';
+import type { TtlSpec } from '../api/ttl-registration.js';
 import {
   getEurekaMetadata,
   type HasProtocolData,

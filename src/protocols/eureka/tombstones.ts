@@ -4,11 +4,11 @@
  * traffic split hides. A member also compares while no client polls it, because a client may fail
  * over to it from another member.
  */
-import type { CatalogState } from '../../catalog/catalog-reader.js';
-import { instancePath, servicePath } from '../../codec/instance.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import type { Instance } from '../../model/instance.js';
+import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { instancePath, servicePath } from '../../common/codec/instance.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
+import type { Instance } from '../../common/model/instance.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type Deletions, listInstances, toInstanceKey } from './response-encoders.js';
 

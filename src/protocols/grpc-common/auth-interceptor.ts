@@ -1,18 +1,18 @@
 /** gRPC authentication interceptor. It verifies a call's token before the handler runs. */
 
-import type { FaultHandler } from '../../api/fault-isolation.js';
-import type { SharedTicker } from '../../api/shared-ticker.js';
-import type { Time } from '../../lib/environment.js';
-import type { TokenIdentity } from '../../model/access.js';
-import { invalidArgument, overloadedError, RollcallError } from '../../model/errors.js';
-import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
-import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
+import type { Time } from '../../common/lib/environment.js';
+import type { TokenIdentity } from '../../common/model/access.js';
+import { invalidArgument, overloadedError, RollcallError } from '../../common/model/errors.js';
+import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../common/model/namespace.js';
+import { NAMESPACE_HEADER } from '../../common/rpc/service-definitions.js';
 import type {
   RemoteClient,
   TokenAuthenticator,
   TokenValidator,
-} from '../../security/auth/token-authenticator.js';
-import type { MemberApi } from '../../server/member-api.js';
+} from '../../common/security/auth/token-authenticator.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { FaultHandler } from '../api/fault-isolation.js';
+import type { SharedTicker } from '../api/shared-ticker.js';
 import { toCallStatus } from './error-status.js';
 import { getIdentities, getPeerAddress } from './principal.js';
 import {

@@ -1,7 +1,7 @@
 /** Tells the client of a rejected connection the reason, and when to retry. */
 import { constants, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { RollcallError } from '../../model/errors.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import { toCallStatus } from './error-status.js';
 import { CONNECTIONS_REFUSED_AT_ONCE_MAX } from './limits.js';
 import { toTrailers } from './server-call.js';

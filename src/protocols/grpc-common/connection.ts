@@ -11,13 +11,13 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
-import { quotaKey, type SharedBudget } from '../../admission/fair-share.js';
-import type { ConnectionFence } from '../../model/command.js';
+import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
+import type { ConnectionFence } from '../../common/model/command.js';
 import {
   READ_BYTES_MIN,
   UNAUTHORIZED_CALLS_GUARANTEED,
   UNAUTHORIZED_CALLS_MAX,
-} from '../../model/limits.js';
+} from '../../common/model/limits.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import { UNAUTHORIZED_BYTES_GUARANTEED, UNFINISHED_REQUESTS_BYTES_MAX } from './limits.js';

@@ -3,9 +3,9 @@
  * mapping is exhaustive: a new error code does not compile without a status.
  */
 import { Metadata, status } from '@grpc/grpc-js';
-import { type ErrorCode, RollcallError } from '../../model/errors.js';
-import { messageWithoutCode, toErrorDetail } from '../../rpc/error-conversion.js';
-import { codec, ERROR_TRAILER } from '../../rpc/service-definitions.js';
+import { type ErrorCode, RollcallError } from '../../common/model/errors.js';
+import { messageWithoutCode, toErrorDetail } from '../../common/rpc/error-conversion.js';
+import { codec, ERROR_TRAILER } from '../../common/rpc/service-definitions.js';
 
 /**
  * Maximum length of a status message. It is sent as a header, whose size is limited, and a path

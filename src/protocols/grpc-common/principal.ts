@@ -2,9 +2,10 @@
  * Derives the principal of a gRPC call. Its identities for access control are the connection's
  * source address and its authenticated credentials.
  */
-import type { Principal } from '../../api/member-fanout.js';
-import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
-import { NAMESPACE_HEADER } from '../../rpc/service-definitions.js';
+
+import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
+import { NAMESPACE_HEADER } from '../../common/rpc/service-definitions.js';
+import type { Principal } from '../api/member-fanout.js';
 
 interface PeerConnection {
   getPeer(): string;

@@ -3,10 +3,10 @@
  * its own call, and a request that cannot be decoded never reaches a handler.
  */
 
-import type { FaultHandler } from '../../api/fault-isolation.js';
-import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
-import { RollcallError } from '../../model/errors.js';
-import type { Method } from '../../rpc/message-types.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Method } from '../../common/rpc/message-types.js';
+import type { FaultHandler } from '../api/fault-isolation.js';
+import type { ProtocolMetrics } from '../api/protocol-adapter.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
 import type { ServerCall } from './server-call.js';
 

@@ -4,8 +4,8 @@
  * pause first, then reads, then all other requests. They resume in FIFO order.
  */
 
-import { SharedBudget } from '../../admission/fair-share.js';
-import { CONNECTION_UNSENT_BYTES_MAX, SEND_BUFFER_BYTES_MAX } from '../../model/limits.js';
+import { SharedBudget } from '../../common/admission/fair-share.js';
+import { CONNECTION_UNSENT_BYTES_MAX, SEND_BUFFER_BYTES_MAX } from '../../common/model/limits.js';
 
 export class SendBudget {
   readonly #memberBudget: SharedBudget;

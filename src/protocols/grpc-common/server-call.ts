@@ -12,9 +12,9 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import type { ConnectionFence } from '../../model/command.js';
-import type { Method } from '../../rpc/message-types.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import type { ConnectionFence } from '../../common/model/command.js';
+import type { Method } from '../../common/rpc/message-types.js';
 import { UNAUTHORIZED_REQUEST_MS_MAX } from './limits.js';
 import { getSendBudget, type SendBudget } from './send-budget.js';
 

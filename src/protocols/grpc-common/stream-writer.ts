@@ -3,8 +3,8 @@
  * has not accepted yet, signals when the buffer has drained, and ends the call exactly once with a
  * status. An optional preface (already encoded fields) is prepended to the first message.
  */
-import type { RollcallError } from '../../model/errors.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../common/model/limits.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
 import { getSendBudget, type SendBudget } from './send-budget.js';
 

@@ -3,16 +3,16 @@
  * progress, and the long-running calls that must be redirected when the member shuts down.
  */
 
-import type { ApiContext } from '../../api/api-context.js';
+import type { ConnectionFence } from '../../common/model/command.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { ApiContext } from '../api/api-context.js';
 import type {
   ProtocolContext,
   ProtocolMetrics,
   ProtocolTlsConfig,
-} from '../../api/protocol-adapter.js';
-import { StreamRegistrations } from '../../api/stream-registration.js';
-import type { ConnectionFence } from '../../model/command.js';
-import type { RollcallError } from '../../model/errors.js';
-import type { MemberApi } from '../../server/member-api.js';
+} from '../api/protocol-adapter.js';
+import { StreamRegistrations } from '../api/stream-registration.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import { EpochInterceptor } from './epoch-interceptor.js';
 import { UnaryCallerPool } from './unary-calls.js';

@@ -1,7 +1,8 @@
 /** The base class of the streaming calls that use the member's API. */
-import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
-import type { RollcallError } from '../../model/errors.js';
-import type { Attachment, AttachOptions, Delivery } from '../../server/member-api.js';
+
+import type { RollcallError } from '../../common/model/errors.js';
+import type { Attachment, AttachOptions, Delivery } from '../../server/member/member-api.js';
+import { attachIsolated, type CallSink } from '../api/fault-isolation.js';
 import { getPrincipal } from '../grpc-common/principal.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import { StreamWriter, type WritableCall } from '../grpc-common/stream-writer.js';

@@ -3,10 +3,11 @@
  * previous one (backpressure). It limits the number of concurrent backups and how long one may
  * stall.
  */
-import { checkPermission } from '../../api/member-operations.js';
-import type * as wire from '../../gen/index.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { codec } from '../../rpc/service-definitions.js';
+
+import type * as wire from '../../common/gen/index.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { codec } from '../../common/rpc/service-definitions.js';
+import { checkPermission } from '../api/member-operations.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPrincipal } from '../grpc-common/principal.js';
 import type { ServerCall } from '../grpc-common/server-call.js';

@@ -5,14 +5,19 @@
  */
 
 import type { Metadata } from '@grpc/grpc-js';
-import { CLUSTER_OPERATIONS } from '../../api/cluster-operations.js';
-import { authorize, MEMBER_OPERATIONS, type MemberOperation } from '../../api/member-operations.js';
-import type * as wire from '../../gen/index.js';
-import { invalidArgument, isRollcallError, type RollcallError } from '../../model/errors.js';
-import { toErrorDetail } from '../../rpc/error-conversion.js';
-import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { codec, ERROR_TRAILER, NAMESPACE_HEADER, services } from '../../rpc/service-definitions.js';
-import type { ForwardedRequestHandler } from '../../server/member-api.js';
+import type * as wire from '../../common/gen/index.js';
+import { invalidArgument, isRollcallError, type RollcallError } from '../../common/model/errors.js';
+import { toErrorDetail } from '../../common/rpc/error-conversion.js';
+import type { Method, Outgoing } from '../../common/rpc/message-types.js';
+import {
+  codec,
+  ERROR_TRAILER,
+  NAMESPACE_HEADER,
+  services,
+} from '../../common/rpc/service-definitions.js';
+import type { ForwardedRequestHandler } from '../../server/member/member-api.js';
+import { CLUSTER_OPERATIONS } from '../api/cluster-operations.js';
+import { authorize, MEMBER_OPERATIONS, type MemberOperation } from '../api/member-operations.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getIdentities, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
 import type { AnyReply } from '../grpc-common/recovery-interceptor.js';

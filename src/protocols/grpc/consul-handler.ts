@@ -1,8 +1,9 @@
 /** The ForwardConsul RPC. It may be a blocking query, so a shutdown ends it as it ends a stream. */
-import { authorize } from '../../api/member-operations.js';
-import type { ForwardConsulRequest } from '../../gen/index.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+
+import type { ForwardConsulRequest } from '../../common/gen/index.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { resolveNamespaceRoot, toNamespaceName } from '../../common/model/namespace.js';
+import { authorize } from '../api/member-operations.js';
 import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
 import type { AnyReply } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';

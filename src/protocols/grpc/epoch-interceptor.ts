@@ -4,10 +4,10 @@
  * epochs. The only cost per call is one header, which HTTP/2 header compression caches.
  */
 
-import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';
-import { RollcallError } from '../../model/errors.js';
-import { CLUSTER_EPOCH_HEADER, codec } from '../../rpc/service-definitions.js';
-import type { WatchStart } from '../../server/member-api.js';
+import { type ClusterEpoch, formatEpochToken } from '../../common/model/cluster-epoch.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { CLUSTER_EPOCH_HEADER, codec } from '../../common/rpc/service-definitions.js';
+import type { WatchStart } from '../../server/member/member-api.js';
 import { type CallStatus, toCallStatus } from '../grpc-common/error-status.js';
 import type { AnyCall, AnyHandler, AnyReply } from '../grpc-common/recovery-interceptor.js';
 

@@ -4,20 +4,20 @@
  * encoder.
  */
 
-import type { Principal } from '../../api/member-fanout.js';
-import { expectOutcome, expectQueryResult, type SuccessDelivery } from '../../api/operation.js';
-import { countDeletedNodes, TREE_OPERATIONS } from '../../api/tree-operations.js';
-import type * as wire from '../../gen/index.js';
-import * as tags from '../../gen/tags.js';
-import type { CreatedOutcome, SetDataOutcome } from '../../model/command-outcome.js';
-import type { EventBatch, TreeEvent } from '../../model/event.js';
-import type { Revision } from '../../model/id-types.js';
-import { type NodeStat, NULL_DATA, type Override, type TreeNode } from '../../model/node.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import { EVENT_TYPES, NODE_KINDS } from '../../rpc/proto-conversions.js';
-import { MessageWriter } from '../../rpc/protobuf-writer.js';
-import { codec } from '../../rpc/service-definitions.js';
-import type { MemberApi } from '../../server/member-api.js';
+import type * as wire from '../../common/gen/index.js';
+import * as tags from '../../common/gen/tags.js';
+import type { CreatedOutcome, SetDataOutcome } from '../../common/model/command-outcome.js';
+import type { EventBatch, TreeEvent } from '../../common/model/event.js';
+import type { Revision } from '../../common/model/id-types.js';
+import { type NodeStat, NULL_DATA, type Override, type TreeNode } from '../../common/model/node.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { EVENT_TYPES, NODE_KINDS } from '../../common/rpc/proto-conversions.js';
+import { MessageWriter } from '../../common/rpc/protobuf-writer.js';
+import { codec } from '../../common/rpc/service-definitions.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { Principal } from '../api/member-fanout.js';
+import { expectOutcome, expectQueryResult, type SuccessDelivery } from '../api/operation.js';
+import { countDeletedNodes, TREE_OPERATIONS } from '../api/tree-operations.js';
 
 export function writeStat(writer: MessageWriter, field: number, stat: NodeStat): void {
   const start = writer.begin(field);

@@ -1,5 +1,5 @@
 /** Limits of the gRPC adapter, each with the reason for its value. */
-import { ATTACHMENT_REQUESTS_MAX, CHECKPOINT_HELD_MS } from '../../model/limits.js';
+import { ATTACHMENT_REQUESTS_MAX, CHECKPOINT_HELD_MS } from '../../common/model/limits.js';
 
 /**
  * Maximum number of frames and operations accepted from a stream whose client reads no responses.

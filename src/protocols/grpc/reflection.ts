@@ -7,10 +7,10 @@
 
 import { status } from '@grpc/grpc-js';
 import descriptor from 'protobufjs/ext/descriptor/index.js';
-import { DESCRIPTORS } from '../../gen/descriptors.js';
-import { RollcallError } from '../../model/errors.js';
-import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { loadSchema } from '../../rpc/protobuf-schema.js';
+import { DESCRIPTORS } from '../../common/gen/descriptors.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { Method, Outgoing } from '../../common/rpc/message-types.js';
+import { loadSchema } from '../../common/rpc/protobuf-schema.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { MalformedRequest, withSafeDecoders } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';

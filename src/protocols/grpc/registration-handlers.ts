@@ -4,14 +4,14 @@
  * client renews with heartbeats to any member.
  */
 
-import { getDrainWaitMs } from '../../api/catalog-operations.js';
-import type { StreamRegistration } from '../../api/stream-registration.js';
-import type { TtlCaller } from '../../api/ttl-registration.js';
-import type * as wire from '../../gen/index.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import { toInstanceMessage } from '../../rpc/proto-conversions.js';
-import { codec } from '../../rpc/service-definitions.js';
+import type * as wire from '../../common/gen/index.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { toInstanceMessage } from '../../common/rpc/proto-conversions.js';
+import { codec } from '../../common/rpc/service-definitions.js';
+import { getDrainWaitMs } from '../api/catalog-operations.js';
+import type { StreamRegistration } from '../api/stream-registration.js';
+import type { TtlCaller } from '../api/ttl-registration.js';
 import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
 import type { AnyReply } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';

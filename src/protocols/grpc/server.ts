@@ -7,12 +7,12 @@
 import type { EventEmitter } from 'node:events';
 import type { Server, ServiceDefinition } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { REQUEST_BYTES_MAX } from '../../model/limits.js';
-import { services } from '../../rpc/service-definitions.js';
-import type { BoundListener } from '../../rpc/tcp-listener.js';
-import type { MemberApi } from '../../server/member-api.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { REQUEST_BYTES_MAX } from '../../common/model/limits.js';
+import { services } from '../../common/rpc/service-definitions.js';
+import type { BoundListener } from '../../common/rpc/tcp-listener.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';

@@ -3,12 +3,12 @@
  * in production, virtual time in the simulator.
  */
 
-import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
-import { authorize } from '../../api/member-operations.js';
-import { ACCESS_OPERATIONS } from '../../api/rbac-operations.js';
-import { SESSION_OPERATIONS } from '../../api/session-operations.js';
-import type { RollcallError } from '../../model/errors.js';
-import { services } from '../../rpc/service-definitions.js';
+import type { RollcallError } from '../../common/model/errors.js';
+import { services } from '../../common/rpc/service-definitions.js';
+import { CATALOG_OPERATIONS } from '../api/catalog-operations.js';
+import { authorize } from '../api/member-operations.js';
+import { ACCESS_OPERATIONS } from '../api/rbac-operations.js';
+import { SESSION_OPERATIONS } from '../api/session-operations.js';
 import { withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPrincipal } from '../grpc-common/principal.js';

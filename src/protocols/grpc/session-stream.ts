@@ -5,13 +5,25 @@
  * operation gets an error response; only a malformed frame closes the stream.
  */
 
+import { SharedFilter } from '../../common/catalog/shared-watch-filter.js';
+import type * as wire from '../../common/gen/index.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import {
+  ATTACHMENT_REQUESTS_MAX,
+  SESSION_LABEL_BYTES_MAX,
+  SLOW_REQUEST_MS,
+} from '../../common/model/limits.js';
+import { toErrorDetail } from '../../common/rpc/error-conversion.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { toWireMs } from '../../common/rpc/proto-conversions.js';
+import type { Delivery, MemberApi, Request } from '../../server/member/member-api.js';
 import {
   CATALOG_OPERATIONS,
   parseInstanceFilter,
   SESSION_REGISTRATION_OPERATIONS,
-} from '../../api/catalog-operations.js';
-import { toAnnounceRequest } from '../../api/host-operations.js';
-import type { Principal } from '../../api/member-fanout.js';
+} from '../api/catalog-operations.js';
+import { toAnnounceRequest } from '../api/host-operations.js';
+import type { Principal } from '../api/member-fanout.js';
 import {
   type CallerInfo,
   type FailureDelivery,
@@ -22,22 +34,10 @@ import {
   type ResponseBuilder,
   type SuccessDelivery,
   toWriteRequest,
-} from '../../api/operation.js';
-import { resolveClientAddress } from '../../api/registration.js';
-import { SESSION_OPERATIONS, SESSION_STREAM_OPERATIONS } from '../../api/session-operations.js';
-import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree-operations.js';
-import { SharedFilter } from '../../catalog/shared-watch-filter.js';
-import type * as wire from '../../gen/index.js';
-import { invalidArgument, RollcallError } from '../../model/errors.js';
-import {
-  ATTACHMENT_REQUESTS_MAX,
-  SESSION_LABEL_BYTES_MAX,
-  SLOW_REQUEST_MS,
-} from '../../model/limits.js';
-import { toErrorDetail } from '../../rpc/error-conversion.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import { toWireMs } from '../../rpc/proto-conversions.js';
-import type { Delivery, MemberApi, Request } from '../../server/member-api.js';
+} from '../api/operation.js';
+import { resolveClientAddress } from '../api/registration.js';
+import { SESSION_OPERATIONS, SESSION_STREAM_OPERATIONS } from '../api/session-operations.js';
+import { TREE_OPERATIONS, toWatchRequest } from '../api/tree-operations.js';
 import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
 import { MalformedRequest } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';

@@ -3,21 +3,21 @@
  * changes is encoded once for all subscribers. Large updates are encoded chunk by chunk, as the
  * client reads them.
  */
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import type { InstanceChange } from '../../catalog/instance-changes.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { InstanceChange } from '../../common/catalog/instance-changes.js';
 import type {
   ChangesUpdate,
   InstanceUpdate,
   SnapshotUpdate,
-} from '../../catalog/instance-cursor.js';
-import * as wire from '../../gen/index.js';
-import * as tags from '../../gen/tags.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import type { Instance } from '../../model/instance.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import { toInstanceMessage } from '../../rpc/proto-conversions.js';
-import { MessageWriter } from '../../rpc/protobuf-writer.js';
-import { codec } from '../../rpc/service-definitions.js';
+} from '../../common/catalog/instance-cursor.js';
+import * as wire from '../../common/gen/index.js';
+import * as tags from '../../common/gen/tags.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import type { Instance } from '../../common/model/instance.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { toInstanceMessage } from '../../common/rpc/proto-conversions.js';
+import { MessageWriter } from '../../common/rpc/protobuf-writer.js';
+import { codec } from '../../common/rpc/service-definitions.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from './limits.js';
 
 const CHANGE_TYPES: Readonly<Record<InstanceChange['type'], number>> = {

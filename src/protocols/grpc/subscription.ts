@@ -4,16 +4,16 @@
  * its quota.
  */
 
-import type { InstanceFeed } from '../../api/cache/instance-feed.js';
-import { parseInstanceFilter, validateServiceName } from '../../api/catalog-operations.js';
-import { getRejection } from '../../api/operation.js';
-import type { InstanceUpdate } from '../../catalog/instance-cursor.js';
-import { servicePath } from '../../codec/instance.js';
-import type * as wire from '../../gen/index.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { InstanceFilter } from '../../model/instance.js';
-import { toWireMs } from '../../rpc/proto-conversions.js';
-import type { Delivery } from '../../server/member-api.js';
+import type { InstanceUpdate } from '../../common/catalog/instance-cursor.js';
+import { servicePath } from '../../common/codec/instance.js';
+import type * as wire from '../../common/gen/index.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { InstanceFilter } from '../../common/model/instance.js';
+import { toWireMs } from '../../common/rpc/proto-conversions.js';
+import type { Delivery } from '../../server/member/member-api.js';
+import type { InstanceFeed } from '../api/cache/instance-feed.js';
+import { parseInstanceFilter, validateServiceName } from '../api/catalog-operations.js';
+import { getRejection } from '../api/operation.js';
 import { getPrincipal } from '../grpc-common/principal.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';

@@ -4,8 +4,16 @@
  * above the per-connection limit, an idle one is evicted.
  */
 
-import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
-import type { Principal } from '../../api/member-fanout.js';
+import type { Clock } from '../../common/lib/environment.js';
+import { overloadedError, RollcallError } from '../../common/model/errors.js';
+import {
+  ATTACHMENT_REQUESTS_MAX,
+  REQUEST_TIMEOUT_MS_MAX,
+  SLOW_REQUEST_MS,
+} from '../../common/model/limits.js';
+import type { Attachment, Delivery, MemberApi, Request } from '../../server/member/member-api.js';
+import { attachIsolated, type CallContext, type CallSink } from '../api/fault-isolation.js';
+import type { Principal } from '../api/member-fanout.js';
 import {
   type CallerInfo,
   type FailureDelivery,
@@ -13,17 +21,9 @@ import {
   type Operation,
   type OperationRequest,
   type SuccessDelivery,
-} from '../../api/operation.js';
-import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
-import { resolveClientAddress } from '../../api/registration.js';
-import type { Clock } from '../../lib/environment.js';
-import { overloadedError, RollcallError } from '../../model/errors.js';
-import {
-  ATTACHMENT_REQUESTS_MAX,
-  REQUEST_TIMEOUT_MS_MAX,
-  SLOW_REQUEST_MS,
-} from '../../model/limits.js';
-import type { Attachment, Delivery, MemberApi, Request } from '../../server/member-api.js';
+} from '../api/operation.js';
+import type { ProtocolMetrics } from '../api/protocol-adapter.js';
+import { resolveClientAddress } from '../api/registration.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPeerAddress, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
 import type { AnyCall, AnyReply } from '../grpc-common/recovery-interceptor.js';

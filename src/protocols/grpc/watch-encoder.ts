@@ -3,20 +3,24 @@
  * same path, so its encoded form is cached for the lifetime of the batch.
  */
 
-import { UTF8_BYTES_PER_CHAR_MAX } from '../../api/cluster-operations.js';
-import { getRejection } from '../../api/operation.js';
-import { toWatchRequest } from '../../api/tree-operations.js';
-import type { SharedFilter } from '../../catalog/shared-watch-filter.js';
-import type * as wire from '../../gen/index.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { RollcallError } from '../../model/errors.js';
-import type { EventBatch } from '../../model/event.js';
-import { estimateExtensionBytes } from '../../model/instance-extension.js';
-import { PAGE_BYTES_MAX } from '../../model/limits.js';
-import type { Override, TreeNode } from '../../model/node.js';
-import { toEventMessage, toSnapshotNodeMessage, toWireMs } from '../../rpc/proto-conversions.js';
-import { codec } from '../../rpc/service-definitions.js';
-import type { Delivery, WatchStart } from '../../server/member-api.js';
+import type { SharedFilter } from '../../common/catalog/shared-watch-filter.js';
+import type * as wire from '../../common/gen/index.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { EventBatch } from '../../common/model/event.js';
+import { estimateExtensionBytes } from '../../common/model/instance-extension.js';
+import { PAGE_BYTES_MAX } from '../../common/model/limits.js';
+import type { Override, TreeNode } from '../../common/model/node.js';
+import {
+  toEventMessage,
+  toSnapshotNodeMessage,
+  toWireMs,
+} from '../../common/rpc/proto-conversions.js';
+import { codec } from '../../common/rpc/service-definitions.js';
+import type { Delivery, WatchStart } from '../../server/member/member-api.js';
+import { UTF8_BYTES_PER_CHAR_MAX } from '../api/cluster-operations.js';
+import { getRejection } from '../api/operation.js';
+import { toWatchRequest } from '../api/tree-operations.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
 import { AttachedCall } from './attached-call.js';

@@ -5,7 +5,7 @@
  * merged or reordered, and the first change after a quiet interval is never delayed.
  */
 
-import type { Cancel, Time } from '../../lib/environment.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 import { WRITE_BATCH_INTERVAL_MS, WRITE_BATCH_SUBSCRIBERS_MIN } from './limits.js';
 
 /** A stream that buffers its writes between `cork` and `uncork`. */

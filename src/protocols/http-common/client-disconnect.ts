@@ -1,7 +1,7 @@
 /** Detects a write request whose client gave up while it waited in a socket (guarantee C8). */
 import type { Socket } from 'node:net';
-import type { Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
+import type { Time } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
 
 /**
  * Rejects with ABORTED if the client's close is directly behind its request, as after a process

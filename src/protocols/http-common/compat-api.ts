@@ -4,17 +4,17 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { CatalogCache } from '../../api/cache/catalog-cache.js';
-import type { LocalClient } from '../../api/local-client.js';
-import type { ManagedInstances } from '../../api/managed-instances.js';
-import type { Principal } from '../../api/member-fanout.js';
-import type { Operation } from '../../api/operation.js';
-import type { TtlRegistrations } from '../../api/ttl-registration.js';
-import type { Time } from '../../lib/environment.js';
-import type { ErrorCode, RollcallError } from '../../model/errors.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
-import type { Outgoing } from '../../rpc/message-types.js';
-import type { MemberApi } from '../../server/member-api.js';
+import type { Time } from '../../common/lib/environment.js';
+import type { ErrorCode, RollcallError } from '../../common/model/errors.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { CatalogCache } from '../api/cache/catalog-cache.js';
+import type { LocalClient } from '../api/local-client.js';
+import type { ManagedInstances } from '../api/managed-instances.js';
+import type { Principal } from '../api/member-fanout.js';
+import type { Operation } from '../api/operation.js';
+import type { TtlRegistrations } from '../api/ttl-registration.js';
 
 /** One request to a compatibility API. */
 export interface CompatRequest {

@@ -10,18 +10,18 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
-import { SharedBudget } from '../../admission/fair-share.js';
-import type { Principal } from '../../api/member-fanout.js';
-import type { ProtocolMetrics, ProtocolServer } from '../../api/protocol-adapter.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { unmapIpv4 } from '../../lib/net/address.js';
-import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { SharedBudget } from '../../common/admission/fair-share.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { unmapIpv4 } from '../../common/lib/net/address.js';
+import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
   HTTP_BODIES_BYTES_MAX,
   HTTP_BODY_BYTES_MAX,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-} from '../../model/limits.js';
-import type { TokenValidator } from '../../security/auth/token-authenticator.js';
+} from '../../common/model/limits.js';
+import type { TokenValidator } from '../../common/security/auth/token-authenticator.js';
+import type { Principal } from '../api/member-fanout.js';
+import type { ProtocolMetrics, ProtocolServer } from '../api/protocol-adapter.js';
 import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
 import { rejectIfDisconnected } from './client-disconnect.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';

@@ -1,12 +1,12 @@
 /** Serves a compatibility API on a member, with the member's authentication and data. */
 
-import { withLocalClient } from '../../api/local-client.js';
-import { ManagedInstances } from '../../api/managed-instances.js';
-import { authorize } from '../../api/member-operations.js';
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import { unmapIpv4 } from '../../lib/net/address.js';
-import { RollcallError } from '../../model/errors.js';
-import type { RemoteClient } from '../../security/auth/token-authenticator.js';
+import { unmapIpv4 } from '../../common/lib/net/address.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { RemoteClient } from '../../common/security/auth/token-authenticator.js';
+import { withLocalClient } from '../api/local-client.js';
+import { ManagedInstances } from '../api/managed-instances.js';
+import { authorize } from '../api/member-operations.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import type { CompatApi, CompatDeps } from './compat-api.js';

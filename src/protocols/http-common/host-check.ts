@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { formatRemoteAddress, isLoopback, parseHostName } from '../../lib/net/address.js';
-import { RollcallError } from '../../model/errors.js';
-import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
+import { formatRemoteAddress, isLoopback, parseHostName } from '../../common/lib/net/address.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 
 /**
  * Maximum length of a DNS name. The logged host name is truncated to it, because a header can be

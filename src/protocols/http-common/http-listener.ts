@@ -3,10 +3,10 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
-import type { ProtocolServer } from '../../api/protocol-adapter.js';
-import type { Time } from '../../lib/environment.js';
-import { HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
-import { drainConnection } from '../../rpc/connection-drain.js';
+import type { Time } from '../../common/lib/environment.js';
+import { HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
+import { drainConnection } from '../../common/rpc/connection-drain.js';
+import type { ProtocolServer } from '../api/protocol-adapter.js';
 import { type Client, type ListenerDeps, listenForClients } from '../client-listener.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { HTTP_COMPAT_IDLE_MS_MAX } from './limits.js';

@@ -10,16 +10,19 @@ import {
   type SharedBudget,
   UsageCounter,
   withinFairShare,
-} from '../../admission/fair-share.js';
-import { Fifo } from '../../lib/collections/queue.js';
-import type { Time } from '../../lib/environment.js';
+} from '../../common/admission/fair-share.js';
+import { Fifo } from '../../common/lib/collections/queue.js';
+import type { Time } from '../../common/lib/environment.js';
 import {
   invalidArgument,
   isRollcallError,
   overloadedError,
   RollcallError,
-} from '../../model/errors.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
+} from '../../common/model/errors.js';
+import {
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_STALL_TIMEOUT_MS,
+} from '../../common/model/limits.js';
 import type { SlowClientMonitor } from '../slow-clients.js';
 import {
   HTTP_PIPELINED_REQUESTS_MAX,

@@ -2,12 +2,12 @@
  * Cache of response bodies that many clients share. Each is encoded once, without blocking the
  * event loop.
  */
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import type { Time } from '../../lib/environment.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import type { Time } from '../../common/lib/environment.js';
 import {
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_INSTANCES_AT_ONCE_MAX,
-} from '../../model/limits.js';
+} from '../../common/model/limits.js';
 import { HTTP_CACHED_BODIES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR } from './limits.js';
 
 /**

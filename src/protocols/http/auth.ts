@@ -7,16 +7,21 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
-import type { SharedBudget } from '../../admission/fair-share.js';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { formatHostPort, isLoopback, parseHostName, unmapIpv4 } from '../../lib/net/address.js';
-import { RollcallError } from '../../model/errors.js';
-import { UI_SESSION_HEADER } from '../../model/ui-headers.js';
+import type { SharedBudget } from '../../common/admission/fair-share.js';
+import {
+  formatHostPort,
+  isLoopback,
+  parseHostName,
+  unmapIpv4,
+} from '../../common/lib/net/address.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { UI_SESSION_HEADER } from '../../common/model/ui-headers.js';
 import type {
   TokenAuthenticator,
   TokenValidator,
-} from '../../security/auth/token-authenticator.js';
-import type { MemberApi } from '../../server/member-api.js';
+} from '../../common/security/auth/token-authenticator.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { isFromThisMachine } from '../client-listener.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
 import { type UiSession, UiSessions } from './ui-sessions.js';

@@ -6,10 +6,10 @@
  */
 
 import type { Socket } from 'node:net';
-import { UnauthorizedConnections } from '../../admission/unauthorized-connections.js';
-import { formatRemoteAddress } from '../../lib/net/address.js';
-import type { AdmittedConnection } from '../../server/connection-limiter.js';
-import type { MemberApi } from '../../server/member-api.js';
+import { UnauthorizedConnections } from '../../common/admission/unauthorized-connections.js';
+import { formatRemoteAddress } from '../../common/lib/net/address.js';
+import type { AdmittedConnection } from '../../server/member/connection-limiter.js';
+import type { MemberApi } from '../../server/member/member-api.js';
 import { toAdmittedConnection } from '../client-listener.js';
 import { HTTP_CONNECTIONS_MAX } from './limits.js';
 

@@ -13,8 +13,8 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { Clock, Time } from '../../lib/environment.js';
-import { HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
+import type { Clock, Time } from '../../common/lib/environment.js';
+import { HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import type { MonitoredConnection, SlowClientMonitor } from '../slow-clients.js';
 import { HTTP_REQUEST_MS_MAX, HTTP_STREAMS_MAX, HTTP_STREAMS_MEGABYTES_MAX } from './limits.js';

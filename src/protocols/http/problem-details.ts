@@ -3,8 +3,8 @@
  * error code that all protocols share.
  */
 import type { Context } from 'hono';
-import type { ErrorCode, FailureOutcome, RollcallError } from '../../model/errors.js';
-import { messageWithoutCode } from '../../rpc/error-conversion.js';
+import type { ErrorCode, FailureOutcome, RollcallError } from '../../common/model/errors.js';
+import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 
 type Status = 400 | 401 | 403 | 404 | 405 | 409 | 412 | 413 | 500 | 501 | 503;
 

@@ -7,7 +7,7 @@ import { Http2ServerRequest, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../model/limits.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
 import type { HttpEnv } from './auth.js';
 
 type HttpContext = Context<HttpEnv>;

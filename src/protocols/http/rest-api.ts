@@ -4,8 +4,8 @@
  * 9457 problem documents.
  */
 import type { Hono } from 'hono';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { RollcallError } from '../../model/errors.js';
+import { RollcallError } from '../../common/model/errors.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { createEnvironment } from '../environment.js';
 import { LongPollLimiter } from '../http-common/request-limits.js';
 import { type HttpEnv, localOnlyError } from './auth.js';

@@ -1,7 +1,7 @@
 /** Builds the router of the REST API from a route table, with its listing and OpenAPI document. */
 import { type Handler, Hono } from 'hono';
-import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
-import { isRollcallError, type RollcallError } from '../../model/errors.js';
+import { isRollcallError, type RollcallError } from '../../common/model/errors.js';
+import type { ProtocolMetrics } from '../api/protocol-adapter.js';
 import { rejectIfDisconnected } from '../http-common/client-disconnect.js';
 import type { HttpEnv } from './auth.js';
 import { problemResponse } from './problem-details.js';

@@ -3,8 +3,8 @@
  * session keeps the token that opened it, so that every request authenticates that token again.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { UsageCounter } from '../../admission/fair-share.js';
-import type { Clock } from '../../lib/environment.js';
+import { UsageCounter } from '../../common/admission/fair-share.js';
+import type { Clock } from '../../common/lib/environment.js';
 import { UI_SESSION_IDLE_MS_MAX, UI_SESSION_MS_MAX, UI_SESSIONS_MAX } from './limits.js';
 
 const SECRET_BYTES = 32;

@@ -5,13 +5,13 @@
  * reads slowly gets the newest state once its send buffer has drained.
  */
 
-import { quotaKey, type SharedBudget } from '../../admission/fair-share.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { isRoutable } from '../../catalog/routing.js';
-import type { DiscoveryRequest } from '../../gen/xds.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
-import type { CallerStatus } from '../../model/subscribers.js';
+import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { isRoutable } from '../../common/catalog/routing.js';
+import type { DiscoveryRequest } from '../../common/gen/xds.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { CallerStatus } from '../../common/model/subscribers.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import { StreamWriter } from '../grpc-common/stream-writer.js';
 import type { RequestScheduler } from '../request-scheduler.js';

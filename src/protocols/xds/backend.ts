@@ -1,15 +1,15 @@
 /** The interface between the xDS adapter and the catalog of a member or an agent. */
 
-import type { ViewSubscription } from '../../api/cache/materializer.js';
-import type { Principal } from '../../api/member-fanout.js';
 import type {
   CatalogState,
   CatalogWaitOptions,
   ServiceState,
-} from '../../catalog/catalog-reader.js';
-import type { ServiceReport } from '../../model/call-stats.js';
-import type { CallerStatus } from '../../model/subscribers.js';
-import type { XdsClientKind } from '../../model/xds.js';
+} from '../../common/catalog/catalog-reader.js';
+import type { ServiceReport } from '../../common/model/call-stats.js';
+import type { CallerStatus } from '../../common/model/subscribers.js';
+import type { XdsClientKind } from '../../common/model/xds.js';
+import type { ViewSubscription } from '../api/cache/materializer.js';
+import type { Principal } from '../api/member-fanout.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
 
 /**

@@ -3,10 +3,10 @@
  * carry its token, so a stream is authenticated then, and not when it opens.
  */
 
-import type { FaultHandler } from '../../api/fault-isolation.js';
-import type { Node } from '../../gen/xds.js';
-import { overloadedError, RollcallError } from '../../model/errors.js';
-import { classifyXdsClient } from '../../model/xds.js';
+import type { Node } from '../../common/gen/xds.js';
+import { overloadedError, RollcallError } from '../../common/model/errors.js';
+import { classifyXdsClient } from '../../common/model/xds.js';
+import type { FaultHandler } from '../api/fault-isolation.js';
 import { AUTHORIZATION_HEADER } from '../grpc-common/auth-interceptor.js';
 import { getPeerAddress } from '../grpc-common/principal.js';
 import { MalformedRequest, rejectCall } from '../grpc-common/recovery-interceptor.js';

@@ -2,9 +2,9 @@
  * Encoded resources and responses that streams share. A change of a service is encoded once for
  * each name, zone and kind of client, and the same buffer is written to all of its streams.
  */
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
 import type { ResourceType, XdsNode } from './backend.js';
 import { ENCODINGS_PER_SERVICE_MAX } from './limits.js';
 import { encodeAssignment, encodeCluster, encodeListener, parseResourceName } from './resources.js';

@@ -4,8 +4,8 @@
  * closes each connection, and refuses the next one from that address. It accepts all others for a
  * short time, so that a new client gets the last known lists even if no member has a leader.
  */
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import type { Cancel, Time } from '../../lib/environment.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 import { ISOLATED_CONNECTION_MS, REFUSAL_MS, REFUSED_ADDRESSES_MAX } from './limits.js';
 
 const CHECK_INTERVAL_MS = 500;

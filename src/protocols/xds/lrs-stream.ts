@@ -2,15 +2,15 @@
  * One LRS stream, on which a client reports its calls to each locality. A locality is one instance,
  * and its sub-zone is the instance ID. The counts become untimed calls in the call statistics.
  */
-import { quotaKey } from '../../admission/fair-share.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { type InstanceLoad, toServiceReports } from '../../catalog/load-reports.js';
-import type { ClusterStats, LoadStatsRequest } from '../../gen/xds.js';
-import type { Time } from '../../lib/environment.js';
-import { RateLimiter } from '../../lib/rate-limiter.js';
-import type { ServiceReport } from '../../model/call-stats.js';
-import { invalidArgument, overloadedError, RollcallError } from '../../model/errors.js';
-import { validateName } from '../../model/path.js';
+import { quotaKey } from '../../common/admission/fair-share.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { type InstanceLoad, toServiceReports } from '../../common/catalog/load-reports.js';
+import type { ClusterStats, LoadStatsRequest } from '../../common/gen/xds.js';
+import type { Time } from '../../common/lib/environment.js';
+import { RateLimiter } from '../../common/lib/rate-limiter.js';
+import type { ServiceReport } from '../../common/model/call-stats.js';
+import { invalidArgument, overloadedError, RollcallError } from '../../common/model/errors.js';
+import { validateName } from '../../common/model/path.js';
 import { rejectCall } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { RequestScheduler } from '../request-scheduler.js';

@@ -1,12 +1,12 @@
 /** The xDS backend of a member, which reads its own tree and applies its access rules. */
 
-import type { CatalogCache } from '../../api/cache/catalog-cache.js';
-import type { Principal } from '../../api/member-fanout.js';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import type { CatalogState, CatalogWaitOptions } from '../../catalog/catalog-reader.js';
-import { toReportBatches } from '../../catalog/load-reports.js';
-import type { CallerStatus } from '../../model/subscribers.js';
-import type { MemberApi } from '../../server/member-api.js';
+import type { CatalogState, CatalogWaitOptions } from '../../common/catalog/catalog-reader.js';
+import { toReportBatches } from '../../common/catalog/load-reports.js';
+import type { CallerStatus } from '../../common/model/subscribers.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { CatalogCache } from '../api/cache/catalog-cache.js';
+import type { Principal } from '../api/member-fanout.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { type AuthContext, withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { getIdentities } from '../grpc-common/principal.js';
 import type { AnyCall } from '../grpc-common/recovery-interceptor.js';

@@ -4,25 +4,25 @@
  * what Envoy and the gRPC clients for Go, Java, Python and Node.js accept. Has no side effects.
  */
 
-import { routeByIpAddress } from '../../catalog/ip-endpoints.js';
-import { WEIGHT_MAX } from '../../catalog/routing.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { routeByIpAddress } from '../../common/catalog/ip-endpoints.js';
+import { WEIGHT_MAX } from '../../common/catalog/routing.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import {
   ON,
   parseNumberInRange,
   SETTING_RANGES,
   type SettingRange,
-} from '../../codec/balancing-fields.js';
-import type { OutlierDetection, RetryPolicy } from '../../gen/xds.js';
-import type { Instance } from '../../model/instance.js';
-import { validateName } from '../../model/path.js';
-import type { ServiceSettings } from '../../model/settings.js';
+} from '../../common/codec/balancing-fields.js';
+import type { OutlierDetection, RetryPolicy } from '../../common/gen/xds.js';
+import type { Instance } from '../../common/model/instance.js';
+import { validateName } from '../../common/model/path.js';
+import type { ServiceSettings } from '../../common/model/settings.js';
 import {
   HASH_KEY_HEADER,
   HTTP_OPTIONS_KEY,
   ROUTER_FILTER,
   type XdsClientKind,
-} from '../../model/xds.js';
+} from '../../common/model/xds.js';
 import type { XdsNode } from './backend.js';
 import { TYPE_URLS, toDuration, xdsCodec } from './schema.js';
 

@@ -1,8 +1,8 @@
 /** The service definitions, type URLs and message codecs of xDS (proto/xds/xds.proto). */
-import type * as xds from '../../gen/xds.js';
-import { XDS_PROTOS } from '../../gen/xds-protos.js';
-import type { Codec } from '../../rpc/message-types.js';
-import { loadSchema } from '../../rpc/protobuf-schema.js';
+import type * as xds from '../../common/gen/xds.js';
+import { XDS_PROTOS } from '../../common/gen/xds-protos.js';
+import type { Codec } from '../../common/rpc/message-types.js';
+import { loadSchema } from '../../common/rpc/protobuf-schema.js';
 
 const PACKAGE = 'rollcall.xds';
 const schema = loadSchema(PACKAGE, XDS_PROTOS);

@@ -1,7 +1,7 @@
 /** The xDS server of a member. It is the control plane of gRPC clients and of Envoy. */
 
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import { parseHostPort } from '../../lib/net/address.js';
+import { parseHostPort } from '../../common/lib/net/address.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { MemberXdsBackend } from './member-backend.js';
 import { listenForXds } from './xds-server.js';
 

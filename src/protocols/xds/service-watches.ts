@@ -2,10 +2,10 @@
  * The service watches of one ADS stream, with the last state of each. There is one for each resource
  * name, so that the budget also bounds the names that differ only by their port.
  */
-import type { SharedBudget } from '../../admission/fair-share.js';
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import type { Time } from '../../lib/environment.js';
-import { overloadedError, RollcallError } from '../../model/errors.js';
+import type { SharedBudget } from '../../common/admission/fair-share.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { Time } from '../../common/lib/environment.js';
+import { overloadedError, RollcallError } from '../../common/model/errors.js';
 import type { ServiceWatch, XdsBackend, XdsClient } from './backend.js';
 
 interface Options {

@@ -2,11 +2,11 @@
  * The `version_info` of xDS responses: a cluster epoch and a revision. A client names its last
  * version when it reconnects, so that a server that is behind does not send it an older list.
  */
-import type { ServiceState } from '../../catalog/catalog-reader.js';
-import { route } from '../../catalog/routing.js';
-import { isLaterEpoch, parseEpochToken } from '../../model/cluster-epoch.js';
-import { hasReason } from '../../model/instance-status.js';
-import { RESTORED_SESSION_MS } from '../../model/limits.js';
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { route } from '../../common/catalog/routing.js';
+import { isLaterEpoch, parseEpochToken } from '../../common/model/cluster-epoch.js';
+import { hasReason } from '../../common/model/instance-status.js';
+import { RESTORED_SESSION_MS } from '../../common/model/limits.js';
 import { CATCH_UP_MS } from './limits.js';
 
 export type Version = Pick<ServiceState, 'clusterEpoch' | 'revision'>;

@@ -3,11 +3,11 @@
  * may read. A client deletes a cluster that a response leaves out, so a service stays listed for a
  * minute after its last instance, which covers a restart and a restore.
  */
-import type { CatalogState } from '../../catalog/catalog-reader.js';
-import type { Cancel, Time } from '../../lib/environment.js';
-import { RollcallError } from '../../model/errors.js';
-import { HOSTS_SERVICE } from '../../model/host-checks.js';
-import { RESTORED_SESSION_MS } from '../../model/limits.js';
+import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
+import { RESTORED_SESSION_MS } from '../../common/model/limits.js';
 import type { XdsBackend, XdsClient } from './backend.js';
 import { RESOURCE_NAMES_MAX, WILDCARD_INTERVAL_MS, WILDCARD_WAIT_MS } from './limits.js';
 

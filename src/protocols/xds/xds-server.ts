@@ -1,9 +1,9 @@
 /** The xDS listener, which a member and an agent run over their own backends. */
 
-import { SharedBudget } from '../../admission/fair-share.js';
-import { createFaultHandler } from '../../api/fault-isolation.js';
-import type { ProtocolMetrics, ProtocolServer } from '../../api/protocol-adapter.js';
-import { RejectionLogThrottle } from '../../security/rejection-log-throttle.js';
+import { SharedBudget } from '../../common/admission/fair-share.js';
+import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
+import { createFaultHandler } from '../api/fault-isolation.js';
+import type { ProtocolMetrics, ProtocolServer } from '../api/protocol-adapter.js';
 import { type ListenerDeps, listenForClients } from '../client-listener.js';
 import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';
 import { ConnectionRejector } from '../grpc-common/connection-rejector.js';

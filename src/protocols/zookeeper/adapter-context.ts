@@ -1,9 +1,10 @@
 /** State shared by all connections of the ZooKeeper adapter. */
-import type { CallContext } from '../../api/fault-isolation.js';
-import type { ProtocolMetrics } from '../../api/protocol-adapter.js';
-import type { Cancel } from '../../lib/environment.js';
-import type { Revision } from '../../model/id-types.js';
-import type { MemberApi } from '../../server/member-api.js';
+
+import type { Cancel } from '../../common/lib/environment.js';
+import type { Revision } from '../../common/model/id-types.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { CallContext } from '../api/fault-isolation.js';
+import type { ProtocolMetrics } from '../api/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import type { CuratorEnabledFlag } from './curator-enabled-flag.js';
 import type { ConnectionStats, LastResponse, Latency, WatcherStats } from './four-letter/stats.js';

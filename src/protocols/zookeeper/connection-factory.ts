@@ -3,18 +3,19 @@
  * connections share, creates the reserved nodes that clients expect, and closes everything on
  * shutdown. It accepts any socket or socket-like transport.
  */
-import { createFaultHandler } from '../../api/fault-isolation.js';
-import type { RequestWithoutId } from '../../api/local-client.js';
-import type { SuccessDelivery } from '../../api/operation.js';
-import type { ProtocolContext } from '../../api/protocol-adapter.js';
-import { encodeBody } from '../../codec/command.js';
-import { parseDuration } from '../../lib/duration.js';
-import type { Cancel } from '../../lib/environment.js';
-import type { Create } from '../../model/command.js';
-import { NO_INDEX } from '../../model/id-types.js';
-import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
-import { READ } from '../../model/node.js';
-import type { Request } from '../../server/member-api.js';
+
+import { encodeBody } from '../../common/codec/command.js';
+import { parseDuration } from '../../common/lib/duration.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import type { Create } from '../../common/model/command.js';
+import { NO_INDEX } from '../../common/model/id-types.js';
+import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import { READ } from '../../common/model/node.js';
+import type { Request } from '../../server/member/member-api.js';
+import { createFaultHandler } from '../api/fault-isolation.js';
+import type { RequestWithoutId } from '../api/local-client.js';
+import type { SuccessDelivery } from '../api/operation.js';
+import type { ProtocolContext } from '../api/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import {
   canServe,

@@ -4,13 +4,13 @@
  * is sent as one write. Any error that ZooKeeper's protocol cannot express closes the connection,
  * and the client reconnects.
  */
-import { encodeBody } from '../../codec/command.js';
-import type { Cancel } from '../../lib/environment.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import { NO_SESSION, type Revision } from '../../model/id-types.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
-import { ROOT } from '../../model/path.js';
-import type { Attachment, Delivery, Sink } from '../../server/member-api.js';
+import { encodeBody } from '../../common/codec/command.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
+import { NO_SESSION, type Revision } from '../../common/model/id-types.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../common/model/limits.js';
+import { ROOT } from '../../common/model/path.js';
+import type { Attachment, Delivery, Sink } from '../../server/member/member-api.js';
 import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './adapter-context.js';
 import { collectStats, FourLetterWriter } from './four-letter/collect-stats.js';
 import {

@@ -10,29 +10,29 @@
  * services are decoded and kept in memory.
  */
 
-import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
-import { getRejection } from '../../api/operation.js';
-import { isInSelectedRegion } from '../../catalog/region-view.js';
-import { isRoutable, needsRouting } from '../../catalog/routing.js';
-import { readSettingsView } from '../../catalog/service-view.js';
-import { parseVersionPolicy } from '../../catalog/version-policy.js';
+import { isInSelectedRegion } from '../../common/catalog/region-view.js';
+import { isRoutable, needsRouting } from '../../common/catalog/routing.js';
+import { readSettingsView } from '../../common/catalog/service-view.js';
+import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import {
   decodeInstance,
   isCopyPath,
   isInstanceOrCopyPath,
   mayNeedRouting,
   SERVICES_ROOT,
-} from '../../codec/instance.js';
-import { parseObject } from '../../codec/untrusted-json.js';
-import type { Cancel } from '../../lib/environment.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
-import { asRevision, type Revision, type SessionId } from '../../model/id-types.js';
-import { hasReason } from '../../model/instance-status.js';
-import type { NodeStat, Override, TreeNode } from '../../model/node.js';
-import { lastPathSegment, parentPath } from '../../model/path.js';
-import { getCopyRegion } from '../../model/regions.js';
-import type { Attachment, Delivery, WatchScope } from '../../server/member-api.js';
-import type { QueryResult } from '../../server/read-query-types.js';
+} from '../../common/codec/instance.js';
+import { parseObject } from '../../common/codec/untrusted-json.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
+import { asRevision, type Revision, type SessionId } from '../../common/model/id-types.js';
+import { hasReason } from '../../common/model/instance-status.js';
+import type { NodeStat, Override, TreeNode } from '../../common/model/node.js';
+import { lastPathSegment, parentPath } from '../../common/model/path.js';
+import { getCopyRegion } from '../../common/model/regions.js';
+import type { Attachment, Delivery, WatchScope } from '../../server/member/member-api.js';
+import type { QueryResult } from '../../server/member/read-query-types.js';
+import { attachIsolated, type CallContext, type CallSink } from '../api/fault-isolation.js';
+import { getRejection } from '../api/operation.js';
 import { toDisabledVersion } from './disabled-version.js';
 import { ServiceRouting } from './service-routing.js';
 

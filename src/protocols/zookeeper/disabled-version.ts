@@ -3,7 +3,7 @@
  * stored one, because CuratorCache, on which Curator's ServiceCache is built, ignores a change of
  * data unless the version has changed too.
  */
-import { isInstanceOrCopyPath } from '../../codec/instance.js';
+import { isInstanceOrCopyPath } from '../../common/codec/instance.js';
 
 const DISABLED_OFFSET = 2 ** 30;
 

@@ -5,7 +5,7 @@
  * is valid only for the session in which it saw it.
  */
 import { createHash } from 'node:crypto';
-import { encodeBody } from '../../codec/command.js';
+import { encodeBody } from '../../common/codec/command.js';
 import {
   asRevision,
   asSessionId,
@@ -13,9 +13,9 @@ import {
   NO_SESSION,
   type Revision,
   type SessionId,
-} from '../../model/id-types.js';
-import { SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
-import type { Attachment, Delivery } from '../../server/member-api.js';
+} from '../../common/model/id-types.js';
+import { SESSION_TIMEOUT_MS_MIN } from '../../common/model/limits.js';
+import type { Attachment, Delivery } from '../../server/member/member-api.js';
 import { canServe, type ZooKeeperContext } from './adapter-context.js';
 import type { Identity } from './identity.js';
 import type { ConnectRequest } from './jute/messages.js';

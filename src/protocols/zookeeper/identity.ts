@@ -4,11 +4,11 @@
  * decide whether it grants anything.
  */
 import { createHash } from 'node:crypto';
-import { validateIdentities } from '../../codec/command.js';
-import { CONTROL_CHARACTER } from '../../codec/command-field-codecs.js';
-import { LruCache } from '../../lib/collections/lru-cache.js';
-import { AUTH_FAILURES_TRACKED_MAX } from '../../model/limits.js';
-import { AuthFailureBackoff } from '../../security/auth/failure-backoff.js';
+import { validateIdentities } from '../../common/codec/command.js';
+import { CONTROL_CHARACTER } from '../../common/codec/command-field-codecs.js';
+import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import { AUTH_FAILURES_TRACKED_MAX } from '../../common/model/limits.js';
+import { AuthFailureBackoff } from '../../common/security/auth/failure-backoff.js';
 import type { ZooKeeperRequest } from './jute/messages.js';
 
 type AuthRequest = Extract<ZooKeeperRequest, { readonly type: 'auth' }>;

@@ -4,18 +4,18 @@
  * many pending requests is not read until some complete (backpressure).
  */
 
-import { assert } from '../../lib/assert.js';
-import { Fifo } from '../../lib/collections/queue.js';
-import { asRevision, NO_SESSION, type Revision } from '../../model/id-types.js';
-import { SLOW_REQUEST_MS } from '../../model/limits.js';
+import { assert } from '../../common/lib/assert.js';
+import { Fifo } from '../../common/lib/collections/queue.js';
+import { asRevision, NO_SESSION, type Revision } from '../../common/model/id-types.js';
+import { SLOW_REQUEST_MS } from '../../common/model/limits.js';
 import type {
   Attachment,
   Delivery,
   ReadRequest,
   Request,
   WriteRequest,
-} from '../../server/member-api.js';
-import type { Query, QueryResult } from '../../server/read-query-types.js';
+} from '../../server/member/member-api.js';
+import type { Query, QueryResult } from '../../server/member/read-query-types.js';
 import type { TrafficStats, ZooKeeperContext } from './adapter-context.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';

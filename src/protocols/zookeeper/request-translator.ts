@@ -3,16 +3,16 @@
  * ZooKeeper would reject it up front. Reads use session consistency: they see this member's state,
  * but never anything older than the client has seen.
  */
-import { encodeBody, validateBody } from '../../codec/command.js';
-import { unreachable } from '../../lib/assert.js';
-import { parseIpRange } from '../../lib/net/address.js';
-import type { CommandBody, TransactOperation } from '../../model/command.js';
-import type { Revision } from '../../model/id-types.js';
-import { ACL_ENTRIES_MAX, TRANSACTION_OPERATIONS_MAX } from '../../model/limits.js';
-import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
-import { validatePath } from '../../model/path.js';
-import type { ReadRequest, WriteRequest } from '../../server/member-api.js';
-import type { PointRead, Query } from '../../server/read-query-types.js';
+import { encodeBody, validateBody } from '../../common/codec/command.js';
+import { unreachable } from '../../common/lib/assert.js';
+import { parseIpRange } from '../../common/lib/net/address.js';
+import type { CommandBody, TransactOperation } from '../../common/model/command.js';
+import type { Revision } from '../../common/model/id-types.js';
+import { ACL_ENTRIES_MAX, TRANSACTION_OPERATIONS_MAX } from '../../common/model/limits.js';
+import { type AclEntry, PERMISSIONS_ALL } from '../../common/model/node.js';
+import { validatePath } from '../../common/model/path.js';
+import type { ReadRequest, WriteRequest } from '../../server/member/member-api.js';
+import type { PointRead, Query } from '../../server/member/read-query-types.js';
 import { toStoredVersion } from './disabled-version.js';
 import {
   BAD_ARGUMENTS,

@@ -4,12 +4,16 @@
  * nothing is written and the connection must close, so that the client reconnects.
  */
 
-import { unreachable } from '../../lib/assert.js';
-import type { Outcome, RejectedOutcome, TransactResult } from '../../model/command-outcome.js';
-import { NAMES_BYTES_MAX } from '../../model/limits.js';
-import { NULL_DATA } from '../../model/node.js';
-import type { Delivery } from '../../server/member-api.js';
-import type { QueryResult } from '../../server/read-query-types.js';
+import { unreachable } from '../../common/lib/assert.js';
+import type {
+  Outcome,
+  RejectedOutcome,
+  TransactResult,
+} from '../../common/model/command-outcome.js';
+import { NAMES_BYTES_MAX } from '../../common/model/limits.js';
+import { NULL_DATA } from '../../common/model/node.js';
+import type { Delivery } from '../../server/member/member-api.js';
+import type { QueryResult } from '../../server/member/read-query-types.js';
 import {
   INVALID_ACL,
   MARSHALLING_ERROR,

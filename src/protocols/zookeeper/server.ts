@@ -4,8 +4,8 @@
  */
 
 import type { Socket } from 'node:net';
-import type { ProtocolContext, ProtocolServer } from '../../api/protocol-adapter.js';
-import { formatHostPort, unmapIpv4 } from '../../lib/net/address.js';
+import { formatHostPort, unmapIpv4 } from '../../common/lib/net/address.js';
+import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { type Client, listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import { SlowClientMonitor } from '../slow-clients.js';

@@ -1,15 +1,15 @@
 /** Tracks the instances of one service that are UP, but that routing gives no traffic. No I/O. */
 
-import { isInSelectedRegion } from '../../catalog/region-view.js';
+import { isInSelectedRegion } from '../../common/catalog/region-view.js';
 import {
   effectiveEndpoints,
   isRoutable,
   needsRouting,
   type Routable,
-} from '../../catalog/routing.js';
-import { ServiceCounts } from '../../catalog/service-counts.js';
-import { hasTimeout } from '../../model/instance-status.js';
-import type { VersionPolicy } from '../../model/split.js';
+} from '../../common/catalog/routing.js';
+import { ServiceCounts } from '../../common/catalog/service-counts.js';
+import { hasTimeout } from '../../common/model/instance-status.js';
+import type { VersionPolicy } from '../../common/model/split.js';
 
 export class ServiceRouting {
   #counts = new ServiceCounts();

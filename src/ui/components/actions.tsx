@@ -2,8 +2,8 @@
 
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import type { DrainImpact, DrainPreview, DrainTarget } from '../../model/hosts.js';
-import type { InstanceRow, ServiceRow } from '../../model/ui-views.js';
+import type { DrainImpact, DrainPreview, DrainTarget } from '../../common/model/hosts.js';
+import type { InstanceRow, ServiceRow } from '../../common/model/ui-views.js';
 import { ApiError, apiPath, request, sendJson } from '../data/api-client.js';
 import { frame } from '../data/view-feed.js';
 import { formatCount } from '../format/number-format.js';

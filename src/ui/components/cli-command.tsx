@@ -2,7 +2,7 @@
  * Shows the CLI command equivalent to a UI action, so that operators can learn it and paste it
  * during an incident.
  */
-import { shellQuote } from '../../lib/shell-quote.js';
+import { shellQuote } from '../../common/lib/shell-quote.js';
 import { currentRoute } from '../router.js';
 import { CopyButton } from './copy-button.js';
 

@@ -1,6 +1,6 @@
 /** A list of events, each with its time, icon, actor, reason and a link to details. */
 import { useRef } from 'preact/hooks';
-import type { EventRow } from '../../model/ui-views.js';
+import type { EventRow } from '../../common/model/ui-views.js';
 import { formatActor } from '../data/actor-name.js';
 import { formatDay, formatTimeOfDay, memberClock, zone } from '../format/time-format.js';
 import { routeToHref } from '../router.js';

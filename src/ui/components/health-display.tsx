@@ -3,15 +3,15 @@
  * shown as healthier than its instances.
  */
 
-import { describeStates } from '../../format/instance-counts.js';
-import { describeLatency } from '../../format/units.js';
-import { isHealthy } from '../../model/instance.js';
+import { describeStates } from '../../common/format/instance-counts.js';
+import { describeLatency } from '../../common/format/units.js';
+import { isHealthy } from '../../common/model/instance.js';
 import type {
   CallStatsSummary,
   InstanceRow,
   InstanceStateCounts,
   ServiceRow,
-} from '../../model/ui-views.js';
+} from '../../common/model/ui-views.js';
 import { formatCount, formatInteger, formatPercent, formatRate } from '../format/number-format.js';
 import { Icon, type IconName } from './status-icons.js';
 

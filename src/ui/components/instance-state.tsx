@@ -1,6 +1,6 @@
 /** Displays the state and the override of an instance, for the pages of services and hosts. */
-import type { DisplayState } from '../../model/instance.js';
-import type { InstanceRow } from '../../model/ui-views.js';
+import type { DisplayState } from '../../common/model/instance.js';
+import type { InstanceRow } from '../../common/model/ui-views.js';
 import { formatActor } from '../data/actor-name.js';
 import { buildHref } from '../router.js';
 import { Icon, type IconName } from './status-icons.js';

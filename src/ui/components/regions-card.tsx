@@ -1,5 +1,5 @@
 /** The links to other regions, on the Cluster page and on the page of an imported service. */
-import type { RegionsPanel } from '../../model/ui-views.js';
+import type { RegionsPanel } from '../../common/model/ui-views.js';
 import { formatInteger } from '../format/number-format.js';
 import { Icon } from './status-icons.js';
 

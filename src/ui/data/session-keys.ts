@@ -2,7 +2,11 @@
  * Stores the secret keys that the web UI sends in request headers. A request is authenticated only
  * if it has both the cookie and the matching key (see `model/ui-headers.ts`).
  */
-import { UI_RELAY_ENTRY, UI_RELAY_HEADER, UI_SESSION_HEADER } from '../../model/ui-headers.js';
+import {
+  UI_RELAY_ENTRY,
+  UI_RELAY_HEADER,
+  UI_SESSION_HEADER,
+} from '../../common/model/ui-headers.js';
 
 /**
  * The local storage entry that holds the session key. Its name includes the URL path, because a

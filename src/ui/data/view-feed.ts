@@ -4,7 +4,7 @@
  * the socket is open, and in a resumed tab until new data arrives.
  */
 import { computed, effect, signal } from '@preact/signals';
-import type { ViewMetadata, Views } from '../../model/ui-views.js';
+import type { ViewMetadata, Views } from '../../common/model/ui-views.js';
 import { clock, memberClock, now, setMemberTime } from '../format/time-format.js';
 import { currentRoute, type Query, withQuery } from '../router.js';
 import { ApiError, request } from './api-client.js';

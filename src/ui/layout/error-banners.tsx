@@ -5,7 +5,7 @@
 
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { asSentence } from '../../format/sentence-case.js';
+import { asSentence } from '../../common/format/sentence-case.js';
 import { Command } from '../components/cli-command.js';
 import { Icon } from '../components/status-icons.js';
 import { Moment } from '../components/time-display.js';

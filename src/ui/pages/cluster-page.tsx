@@ -1,6 +1,6 @@
 /** The Cluster page: member health, failure tolerance and client sessions. */
 
-import type { ClusterView, MemberRow } from '../../model/ui-views.js';
+import type { ClusterView, MemberRow } from '../../common/model/ui-views.js';
 import { confirmRevokeSession } from '../components/actions.js';
 import { Command, formatCommand } from '../components/cli-command.js';
 import { ActionButton } from '../components/confirm-dialog.js';

@@ -6,7 +6,7 @@ import type {
   HealthIssue,
   InstanceStateCounts,
   OverviewView,
-} from '../../model/ui-views.js';
+} from '../../common/model/ui-views.js';
 import { Command } from '../components/cli-command.js';
 import { EventList, getEventIcon } from '../components/event-list.js';
 import { CallStatsPanel, getVisibleCounts } from '../components/health-display.js';

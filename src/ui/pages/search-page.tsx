@@ -2,8 +2,8 @@
  * The search page. It also finds departed instances, so that a user looking for a missing server
  * sees when it left and why.
  */
-import { formatHostPort } from '../../lib/net/address.js';
-import type { SearchView } from '../../model/ui-views.js';
+import { formatHostPort } from '../../common/lib/net/address.js';
+import type { SearchView } from '../../common/model/ui-views.js';
 import { Command, formatCommand } from '../components/cli-command.js';
 import { EventList } from '../components/event-list.js';
 import { formatHealth, getHealthLevel } from '../components/health-display.js';

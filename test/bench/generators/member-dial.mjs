@@ -3,7 +3,7 @@
  * client keeps its connection to a silent member, and with it its place in that member's queues. It
  * dials one candidate at a time, and moves only if that connects while the member is still silent.
  */
-import { services } from '../../../dist/rpc/service-definitions.js';
+import { services } from '../../../dist/common/rpc/service-definitions.js';
 import { GrpcStream } from './grpc-stream.mjs';
 
 /** The time after which a dial is slow, before jitter. It doubles with each failure. */

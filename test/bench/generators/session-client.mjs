@@ -5,13 +5,13 @@
  * resends its unanswered requests. It registers again only if the cluster ends its session.
  */
 import { randomBytes } from 'node:crypto';
-import { instancePath } from '../../../dist/codec/instance.js';
-import { InstanceState } from '../../../dist/gen/index.js';
+import { instancePath } from '../../../dist/common/codec/instance.js';
+import { InstanceState } from '../../../dist/common/gen/index.js';
 import {
   SESSION_GRACE_MS_DEFAULT,
   SESSION_TIMEOUT_MS_DEFAULT,
-} from '../../../dist/model/limits.js';
-import { codec } from '../../../dist/rpc/service-definitions.js';
+} from '../../../dist/common/model/limits.js';
+import { codec } from '../../../dist/common/rpc/service-definitions.js';
 import { addJitter, MemberDialer } from './member-dial.mjs';
 
 const TOUCH_INTERVAL_MS = SESSION_TIMEOUT_MS_DEFAULT / 3;

@@ -6,7 +6,7 @@
 import { createServer } from 'node:http';
 import { Server, status } from '@grpc/grpc-js';
 import { connect } from '../../../dist/client/index.js';
-import { serve } from '../../../dist/integrations/servers/index.js';
+import { serve } from '../../../dist/client/integrations/servers/index.js';
 import { Behaviour } from './behaviour.mjs';
 import { LAB } from './grpc-service.mjs';
 

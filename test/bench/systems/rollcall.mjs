@@ -8,7 +8,7 @@ import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { codec, services } from '../../../dist/rpc/service-definitions.js';
+import { codec, services } from '../../../dist/common/rpc/service-definitions.js';
 import { root } from '../../../scripts/staleness.mjs';
 import { age } from '../aging.mjs';
 import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';

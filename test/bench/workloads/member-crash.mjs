@@ -4,7 +4,7 @@
  * each kill, the member is restarted and its clients move back.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../dist/model/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../dist/common/model/limits.js';
 import { sharedCases } from '../shared-cases.mjs';
 import { lostNotes } from './idle.mjs';
 import { countInstances, withRegistrars } from './registrars.mjs';

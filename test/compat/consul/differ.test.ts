@@ -16,8 +16,8 @@ import {
   type TestContext,
   test,
 } from 'vitest';
-import type { Random } from '../../../src/lib/environment.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
-import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../src/model/client-limits.js';
+import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../src/common/model/client-limits.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
 import { installConsul, startConsul } from '../../support/consul/server.js';

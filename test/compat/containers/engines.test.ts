@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
-import type { Instance } from '../../../src/model/instance.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { MAIN } from '../../support/clusters/processes.js';
 import {
   describeMissingEngine,

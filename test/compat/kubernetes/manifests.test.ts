@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
-import { VERSION } from '../../../src/gen/version.js';
+import { VERSION } from '../../../src/common/gen/version.js';
 import { connect } from '../../support/client/connect.js';
 import { Pods, readManifests, type StatefulSet } from '../../support/clusters/pods.js';
 import { until } from '../../support/fault-injection/drill.js';

@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { parse } from 'yaml';
 import { QUERIES, renderDashboards } from '../../../cluster/grafana/generate.mjs';
-import { METRIC_DEFINITIONS as CALLERS } from '../../../src/integrations/metrics/instrument.js';
-import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { METRIC_DEFINITIONS as CALLERS } from '../../../src/client/integrations/metrics/instrument.js';
+import { createMetrics } from '../../../src/server/member/metrics/metrics.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 interface Rule {

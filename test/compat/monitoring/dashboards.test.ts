@@ -17,7 +17,7 @@ import { Registry } from 'prom-client';
 import { expect, onTestFinished, test } from 'vitest';
 import { QUERIES } from '../../../cluster/grafana/generate.mjs';
 import type { Client, Discovery, Registration } from '../../../src/client/index.js';
-import { instrument } from '../../../src/integrations/metrics/index.js';
+import { instrument } from '../../../src/client/integrations/metrics/index.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { toScrapeTarget } from '../../support/monitoring/alert-scenarios.js';

@@ -1,7 +1,7 @@
 /** promtool checks every metric, including those that a single member does not report. */
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { createMetrics } from '../../../src/server/member/metrics/metrics.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 

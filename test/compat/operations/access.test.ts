@@ -1,7 +1,7 @@
 /** Runs the blocks about identities and roles on the cluster of the production guide. */
 import { dirname } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
-import { UI_RELAY_HEADER } from '../../../src/model/ui-headers.js';
+import { UI_RELAY_HEADER } from '../../../src/common/model/ui-headers.js';
 import { installFromConda, tryInstall } from '../../support/consul/programs.js';
 import { findInlineCommand, findShellBlock } from '../../support/docs/blocks.js';
 import {

@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { isRolloutFinished } from '../../../src/catalog/rollout.js';
-import { RESPONSES_MIN } from '../../../src/catalog/rollout-baseline.js';
-import type { Rollout } from '../../../src/model/rollout.js';
+import { isRolloutFinished } from '../../../src/common/catalog/rollout.js';
+import { RESPONSES_MIN } from '../../../src/common/catalog/rollout-baseline.js';
+import type { Rollout } from '../../../src/common/model/rollout.js';
 import { formatSeconds, recordMeasurement } from '../../support/fault-injection/drill.js';
 import {
   CALLERS,

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { runCheck } from '../../../src/health/check-loop.js';
-import { PROBE_OUTPUT_BYTES_MAX } from '../../../src/health/limits.js';
-import { createCommandProbe } from '../../../src/health/probes/command-probe.js';
+import { runCheck } from '../../../src/common/health/check-loop.js';
+import { PROBE_OUTPUT_BYTES_MAX } from '../../../src/common/health/limits.js';
+import { createCommandProbe } from '../../../src/common/health/probes/command-probe.js';
 
 const NEVER = new AbortController().signal;
 const runScript = (script: string, signal = NEVER) =>

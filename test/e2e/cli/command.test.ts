@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { MEMBER_NAME, normalizeOutput } from '../../support/assertions/process-output.js';
 import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';

@@ -3,7 +3,7 @@
  * unhealthy.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { OverviewView, ServicesView } from '../../../src/model/ui-views.js';
+import type { OverviewView, ServicesView } from '../../../src/common/model/ui-views.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';

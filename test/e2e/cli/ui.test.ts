@@ -5,7 +5,11 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { ClusterView, OverviewView, ServicePageView } from '../../../src/model/ui-views.js';
+import type {
+  ClusterView,
+  OverviewView,
+  ServicePageView,
+} from '../../../src/common/model/ui-views.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';

@@ -17,14 +17,14 @@ import {
   type TestContext,
   test,
 } from 'vitest';
-import { fromErrorDetail } from '../../../src/rpc/error-conversion.js';
-import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import { fromErrorDetail } from '../../../src/common/rpc/error-conversion.js';
+import type { Method, Outgoing } from '../../../src/common/rpc/message-types.js';
 import {
   CLUSTER_EPOCH_HEADER,
   codec,
   ERROR_TRAILER,
   services,
-} from '../../../src/rpc/service-definitions.js';
+} from '../../../src/common/rpc/service-definitions.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { connectRaw } from '../../support/protocols/grpc/raw-stream.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';

@@ -5,8 +5,8 @@
 import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, ClientOptions } from '../../../src/client/index.js';
-import type * as wire from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { normalizeOutput } from '../../support/assertions/process-output.js';
 import { connect } from '../../support/client/connect.js';

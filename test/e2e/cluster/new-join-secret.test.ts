@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { probeMember } from '../../../src/transport/bootstrap.js';
+import { probeMember } from '../../../src/server/transport/bootstrap.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';

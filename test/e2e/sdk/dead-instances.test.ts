@@ -11,8 +11,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../../src/client/index.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {

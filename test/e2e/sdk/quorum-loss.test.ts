@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {

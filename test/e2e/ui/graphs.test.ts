@@ -3,8 +3,8 @@
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { withRollout } from '../../../src/catalog/rollout.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { withRollout } from '../../../src/common/catalog/rollout.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { connect } from '../../support/client/connect.js';
 import {

@@ -4,10 +4,10 @@
  */
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { parseRollout } from '../../../src/catalog/rollout.js';
-import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { startRollout, undoRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { readSettings } from '../../../src/cli/service-settings.js';
+import { parseRollout } from '../../../src/common/catalog/rollout.js';
+import { parseSplit } from '../../../src/common/catalog/traffic-split.js';
 import { connect } from '../../support/client/connect.js';
 import {
   findAccessibilityViolations,

@@ -9,8 +9,8 @@ import {
   decodeCacheFile,
   encodeCacheFile,
 } from '../../../src/client/discovery/disk-cache.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { Instance } from '../../../src/model/instance.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { instance } from '../../support/builders/instance.js';
 import { roundTrip, type Target } from '../target.js';
 

@@ -4,13 +4,16 @@
  * never return data that was not stored.
  */
 
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { SECTOR_BYTES, segmentName } from '../../../src/storage/log/segment.js';
-import { scanSegment } from '../../../src/storage/log/segment-scan.js';
-import { decodeOperations, writeOperation } from '../../../src/storage/log/wal-operations.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { openMemoryStorage } from '../../../src/storage/open-storage.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { SECTOR_BYTES, segmentName } from '../../../src/server/storage/log/segment.js';
+import { scanSegment } from '../../../src/server/storage/log/segment-scan.js';
+import {
+  decodeOperations,
+  writeOperation,
+} from '../../../src/server/storage/log/wal-operations.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
+import { openMemoryStorage } from '../../../src/server/storage/open-storage.js';
 import { LAST_INDEX, startMember, storeMember } from '../../support/storage/stored-member.js';
 import {
   createRandom,

@@ -3,7 +3,7 @@
  * received from peers, disks and clients.
  */
 import fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
+import { ByteReader, ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   decodeBackupHeader,
   decodeCheckpointMeta,
@@ -11,24 +11,24 @@ import {
   encodeBackupHeader,
   encodeCheckpointMeta,
   encodeRows,
-} from '../../../src/codec/checkpoint.js';
-import { decodeRow, type StateRow } from '../../../src/codec/checkpoint-row.js';
-import { decodeCommand, encodeBody, encodeCommand } from '../../../src/codec/command.js';
-import { encodeOutcome } from '../../../src/codec/command-outcome.js';
+} from '../../../src/common/codec/checkpoint.js';
+import { decodeRow, type StateRow } from '../../../src/common/codec/checkpoint-row.js';
+import { decodeCommand, encodeBody, encodeCommand } from '../../../src/common/codec/command.js';
+import { encodeOutcome } from '../../../src/common/codec/command-outcome.js';
 import {
   decodeConfiguration,
   encodeConfiguration,
   encodeLogBatch,
-} from '../../../src/codec/log-batch.js';
+} from '../../../src/common/codec/log-batch.js';
 import {
   decodeHello,
   decodePeerMessages,
   encodeHello,
   encodeMessage,
-} from '../../../src/codec/peer-messages.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
-import { encodeFrame, FrameReader, PREFACE } from '../../../src/transport/link/frame.js';
+} from '../../../src/common/codec/peer-messages.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/common/model/id-types.js';
+import { encodeFrame, FrameReader, PREFACE } from '../../../src/server/transport/link/frame.js';
 import { anyConfiguration, anyLogBatch, anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { anyCommandBody, anyOutcome } from '../../support/codec/command-arbitraries.js';
 import { decodeLogBatch, decodeMessage, decodeOutcome } from '../../support/codec/decoders.js';

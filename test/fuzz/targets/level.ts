@@ -2,13 +2,13 @@
  * Fuzz targets for the code that validates LevelDB's files before LevelDB opens them. Inputs get
  * valid checksums, which would otherwise reject nearly all of them.
  */
-import { DecodeError } from '../../../src/codec/byte-buffer.js';
+import { DecodeError } from '../../../src/common/codec/byte-buffer.js';
 import {
   FOOTER_BYTES,
   iterateBlockHandles,
   Manifest,
   readFooter,
-} from '../../../src/storage/level/verify-checksums.js';
+} from '../../../src/server/storage/level/verify-checksums.js';
 import { encodeAddedTables, encodeFragment, FULL } from '../../support/storage/level-support.js';
 import type { Target } from '../target.js';
 

@@ -3,22 +3,22 @@
  * of requests.
  */
 
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { decodeCommand, encodeCommand } from '../../../src/codec/command.js';
-import type * as wire from '../../../src/gen/index.js';
-import type { Messages } from '../../../src/gen/index.js';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { asMemberId, asSessionId } from '../../../src/model/id-types.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { decodeCommand, encodeCommand } from '../../../src/common/codec/command.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import type { Messages } from '../../../src/common/gen/index.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { asMemberId, asSessionId } from '../../../src/common/model/id-types.js';
+import type { Method, Outgoing } from '../../../src/common/rpc/message-types.js';
+import { listMessageTypes } from '../../../src/common/rpc/protobuf-schema.js';
+import { codec, schema, services } from '../../../src/common/rpc/service-definitions.js';
 import { getOperationSpec } from '../../../src/protocols/grpc/session-stream.js';
 import {
   MalformedRequest,
   withSafeDecoders,
 } from '../../../src/protocols/grpc-common/recovery-interceptor.js';
-import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { listMessageTypes } from '../../../src/rpc/protobuf-schema.js';
-import { codec, schema, services } from '../../../src/rpc/service-definitions.js';
-import type { Request } from '../../../src/server/member-api.js';
+import type { Request } from '../../../src/server/member/member-api.js';
 import type { Target } from '../target.js';
 
 type Operation = Outgoing<wire.StreamOperation>;

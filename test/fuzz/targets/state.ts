@@ -3,10 +3,10 @@
  * without breaking an invariant, even those that a protocol adapter would have rejected (R25: apply
  * never throws).
  */
-import { decodeCommand } from '../../../src/codec/command.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asRevision, asTerm } from '../../../src/model/id-types.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import { decodeCommand } from '../../../src/common/codec/command.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asRevision, asTerm } from '../../../src/common/model/id-types.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { encodeEntry, START_TIME_MS } from '../../support/state/driver.js';
 import { checkTree } from '../../support/state/invariants.js';

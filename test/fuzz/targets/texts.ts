@@ -6,19 +6,24 @@
 import { splitAddress } from '../../../src/cli/member/config/initial-members.js';
 import { parseSettings } from '../../../src/cli/member/config/settings.js';
 import { parseSettingsFile } from '../../../src/cli/member/config/yaml-file.js';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import { decodeSettings, encodeSettings } from '../../../src/codec/service-settings.js';
-import { parseSize } from '../../../src/format/units.js';
-import { parseDuration } from '../../../src/lib/duration.js';
-import { isInRange, parseHostPort, parseIp, parseIpRange } from '../../../src/lib/net/address.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import { decodeSettings, encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { parseSize } from '../../../src/common/format/units.js';
+import { parseDuration } from '../../../src/common/lib/duration.js';
+import {
+  isInRange,
+  parseHostPort,
+  parseIp,
+  parseIpRange,
+} from '../../../src/common/lib/net/address.js';
 import {
   comparePaths,
   isWithin,
   lastPathSegment,
   parentPath,
   validatePath,
-} from '../../../src/model/path.js';
-import { memberUri, parseMemberIdentities } from '../../../src/security/tls/uri-identity.js';
+} from '../../../src/common/model/path.js';
+import { memberUri, parseMemberIdentities } from '../../../src/common/security/tls/uri-identity.js';
 import { roundTrip, type Target } from '../target.js';
 
 const encoder = new TextEncoder();

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startConsulApi } from '../../../src/agent/apis/consul.js';
 import type { LocalInstances } from '../../../src/agent/local-instances.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { beforeEach, expect, test } from 'vitest';
 import type { FixedPort } from '../../../src/agent/context.js';
 import { DRAIN_TIMEOUT_MS, SWEEP_MS } from '../../../src/agent/proxy/limits.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import {
   connectRaw,
   getResponse,

@@ -1,7 +1,7 @@
 /** Tests that the protocols whose names ignore case find a service under any spelling. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { AgentCatalog } from '../../../src/agent/catalog/agent-catalog.js';
-import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
+import { CatalogCache } from '../../../src/protocols/api/cache/catalog-cache.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { connectRaw, send, serveHttp } from '../../support/agent/proxy.js';
 import { connect } from '../../support/client/connect.js';

@@ -2,10 +2,10 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startDns } from '../../../src/agent/apis/dns.js';
 import type { Client, ClientOptions } from '../../../src/client/index.js';
-import { DRAIN_WAIT_MS_MIN } from '../../../src/model/limits.js';
+import { DRAIN_WAIT_MS_MIN } from '../../../src/common/model/limits.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { DRAIN_WAIT_MS_MAX } from '../../../src/server/limits.js';
+import { DRAIN_WAIT_MS_MAX } from '../../../src/server/member/limits.js';
 import { startAgentCatalog } from '../../support/agent/catalog.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';

@@ -3,7 +3,7 @@ import type http from 'node:http';
 import https from 'node:https';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SWEEP_MS } from '../../../src/agent/proxy/limits.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import {
   echoRequest,
   listen,

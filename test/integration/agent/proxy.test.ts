@@ -8,7 +8,10 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
-import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/traffic-split.js';
+import {
+  isAssignedToNewVersion,
+  toSplitFields,
+} from '../../../src/common/catalog/traffic-split.js';
 import {
   connectRaw,
   echoRequest,

@@ -8,11 +8,14 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'v
 import { IDENTITIES_MAX, INSTANCES_MAX } from '../../../src/agent/registry/limits.js';
 import type { LocalCheck } from '../../../src/agent/registry/service-definition.js';
 import type { Client } from '../../../src/client/index.js';
-import { FAIL_OPEN_FIELD, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
-import { DEFAULT_PROBE_SETTINGS } from '../../../src/health/probe-target.js';
-import type { ProbeTarget } from '../../../src/model/health-check.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { NO_SETTINGS, withFields } from '../../../src/model/settings.js';
+import {
+  FAIL_OPEN_FIELD,
+  SUSPECT_TIMEOUT_FIELD,
+} from '../../../src/common/codec/balancing-fields.js';
+import { DEFAULT_PROBE_SETTINGS } from '../../../src/common/health/probe-target.js';
+import type { ProbeTarget } from '../../../src/common/model/health-check.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
+import { NO_SETTINGS, withFields } from '../../../src/common/model/settings.js';
 import {
   apiService,
   fileService,

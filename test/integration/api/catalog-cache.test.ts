@@ -3,14 +3,14 @@
  * each time, and misses no change between two responses.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
-import { createFaultHandler } from '../../../src/api/fault-isolation.js';
-import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../../../src/api/limits.js';
-import { SharedTicker } from '../../../src/api/shared-ticker.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { MemberApi, Sink } from '../../../src/server/member-api.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../../src/common/model/access.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import { CatalogCache } from '../../../src/protocols/api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../../src/protocols/api/fault-isolation.js';
+import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../../../src/protocols/api/limits.js';
+import { SharedTicker } from '../../../src/protocols/api/shared-ticker.js';
+import type { MemberApi, Sink } from '../../../src/server/member/member-api.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 

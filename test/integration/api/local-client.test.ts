@@ -3,9 +3,9 @@
  * client has attached to that session.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { createFaultHandler } from '../../../src/api/fault-isolation.js';
-import { LocalClient } from '../../../src/api/local-client.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { createFaultHandler } from '../../../src/protocols/api/fault-isolation.js';
+import { LocalClient } from '../../../src/protocols/api/local-client.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -1,16 +1,16 @@
 /** Tests managed instances and the extensions of TTL registrations on one member, in virtual time. */
 
 import { describe, expect, it } from 'vitest';
-import type { CallContext } from '../../../src/api/fault-isolation.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import { CHECK_OUTPUT_BYTES_MAX, PAGE_NODES_MAX } from '../../../src/common/model/limits.js';
+import { fromJson } from '../../../src/common/rpc/proto-json.js';
+import type { CallContext } from '../../../src/protocols/api/fault-isolation.js';
 import {
   type HostCaller,
   ManagedInstances,
   type ManagedRegistration,
-} from '../../../src/api/managed-instances.js';
-import { TtlRegistrations } from '../../../src/api/ttl-registration.js';
-import { encodeBody } from '../../../src/codec/command.js';
-import { CHECK_OUTPUT_BYTES_MAX, PAGE_NODES_MAX } from '../../../src/model/limits.js';
-import { fromJson } from '../../../src/rpc/proto-json.js';
+} from '../../../src/protocols/api/managed-instances.js';
+import { TtlRegistrations } from '../../../src/protocols/api/ttl-registration.js';
 import { spec } from '../../support/builders/instance.js';
 import { register } from '../../support/state/driver.js';
 import {

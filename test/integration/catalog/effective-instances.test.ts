@@ -9,15 +9,15 @@ import {
   changesBetween,
   type EffectiveView,
   effectiveView,
-} from '../../../src/catalog/effective-instances.js';
-import type { InstanceChange } from '../../../src/catalog/instance-changes.js';
-import { matchesFilter } from '../../../src/catalog/instance-filter.js';
-import { effectiveInstances, receivesTraffic } from '../../../src/catalog/routing.js';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../../src/catalog/version-policy.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
+} from '../../../src/common/catalog/effective-instances.js';
+import type { InstanceChange } from '../../../src/common/catalog/instance-changes.js';
+import { matchesFilter } from '../../../src/common/catalog/instance-filter.js';
+import { effectiveInstances, receivesTraffic } from '../../../src/common/catalog/routing.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../src/common/catalog/version-policy.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { Instance, InstanceFilter } from '../../../src/common/model/instance.js';
 import { instance } from '../../support/builders/instance.js';
 
 class Service {

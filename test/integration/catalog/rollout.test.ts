@@ -4,12 +4,12 @@
  */
 
 import { expect, test } from 'vitest';
-import { isRolloutFinished, parseRollout } from '../../../src/catalog/rollout.js';
-import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { validateSettings } from '../../../src/codec/service-settings.js';
-import type { CallCounts, VersionCallResults } from '../../../src/model/call-stats.js';
-import type { Rollout, Verification } from '../../../src/model/rollout.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { isRolloutFinished, parseRollout } from '../../../src/common/catalog/rollout.js';
+import { updateBaseline } from '../../../src/common/catalog/rollout-baseline.js';
+import { validateSettings } from '../../../src/common/codec/service-settings.js';
+import type { CallCounts, VersionCallResults } from '../../../src/common/model/call-stats.js';
+import type { Rollout, Verification } from '../../../src/common/model/rollout.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   baseline,

@@ -6,7 +6,7 @@ import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { takeFirst } from '../../../src/cli/paginated-listing.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
 import { createCacheDir } from '../../support/client/disk-cache-setup.js';

@@ -1,8 +1,6 @@
 /** Tests the commands of rollouts against an in-process cluster, whose leader runs them. */
 
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { withState } from '../../../src/catalog/rollout.js';
-import { parseSplit, withoutSplit } from '../../../src/catalog/traffic-split.js';
 import {
   requireRollout,
   startRollout,
@@ -17,9 +15,11 @@ import {
   setVersionWeight,
 } from '../../../src/cli/service-settings.js';
 import type { Client, Discovery } from '../../../src/client/index.js';
-import { SPLIT_FIELD_NAMES } from '../../../src/codec/balancing-fields.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import type { Rollout } from '../../../src/model/rollout.js';
+import { withState } from '../../../src/common/catalog/rollout.js';
+import { parseSplit, withoutSplit } from '../../../src/common/catalog/traffic-split.js';
+import { SPLIT_FIELD_NAMES } from '../../../src/common/codec/balancing-fields.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import type { Rollout } from '../../../src/common/model/rollout.js';
 import { redact } from '../../support/assertions/redact.js';
 import { startFirstStep } from '../../support/cli/rollouts.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';

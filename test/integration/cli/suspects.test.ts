@@ -8,8 +8,8 @@ import { commandDepsStorage, getCommandDeps } from '../../../src/cli/command-dep
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { services } from '../../../src/rpc/service-definitions.js';
-import { CONTAINER_IDLE_MS } from '../../../src/server/limits.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
+import { CONTAINER_IDLE_MS } from '../../../src/server/member/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';

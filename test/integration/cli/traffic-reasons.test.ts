@@ -1,6 +1,6 @@
 /** Tests that the API and `rollcall why` say whether an instance receives traffic, and how to change it. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

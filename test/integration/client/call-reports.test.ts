@@ -3,8 +3,8 @@
  * reports to only one member.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import type { Calls, Client } from '../../../src/client/index.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 

@@ -7,7 +7,7 @@ import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CacheFileStore } from '../../../src/client/discovery/disk-cache.js';
 import type { ClientOptions } from '../../../src/client/index.js';
-import { STALE_LIST_DELAY_MS } from '../../../src/model/client-limits.js';
+import { STALE_LIST_DELAY_MS } from '../../../src/common/model/client-limits.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { CACHE_KEY, createCacheDir } from '../../support/client/disk-cache-setup.js';

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import type { Client, HeldLock, Session } from '../../../src/client/index.js';
 import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import {

@@ -4,7 +4,7 @@
  */
 import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
-import { abandonOnAbort, type Check, runCheck } from '../../../src/health/check-loop.js';
+import { abandonOnAbort, type Check, runCheck } from '../../../src/common/health/check-loop.js';
 
 const ECHO_WORKER_SOURCE =
   "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (it) => parentPort.postMessage(it));";

@@ -5,11 +5,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { CheckMonitor, type CheckSink } from '../../../src/health/local/check-monitor.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import type { CheckReport } from '../../../src/model/health-check.js';
-import type { InstanceState } from '../../../src/model/instance.js';
-import type { PeriodicCheck } from '../../../src/model/periodic-check.js';
+import { CheckMonitor, type CheckSink } from '../../../src/common/health/local/check-monitor.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import type { CheckReport } from '../../../src/common/model/health-check.js';
+import type { InstanceState } from '../../../src/common/model/instance.js';
+import type { PeriodicCheck } from '../../../src/common/model/periodic-check.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { startHttpServer, startUnresponsiveServer } from '../../support/cli/check/servers.js';
 

@@ -1,11 +1,14 @@
 /** Tests the scheduling of a member's probes in virtual time, with fake probes. */
 import { expect, test } from 'vitest';
-import { abandonOnAbort } from '../../../src/health/check-loop.js';
-import { PROBES_AT_ONCE_MAX } from '../../../src/health/limits.js';
-import type { CheckResult, Probe } from '../../../src/model/health-check.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { InstanceOwner } from '../../../src/model/instance-extension.js';
-import { type ProbedInstance, ProbeRunner } from '../../../src/server/probes/probe-runner.js';
+import { abandonOnAbort } from '../../../src/common/health/check-loop.js';
+import { PROBES_AT_ONCE_MAX } from '../../../src/common/health/limits.js';
+import type { CheckResult, Probe } from '../../../src/common/model/health-check.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { InstanceOwner } from '../../../src/common/model/instance-extension.js';
+import {
+  type ProbedInstance,
+  ProbeRunner,
+} from '../../../src/server/member/probes/probe-runner.js';
 import { TestTime } from '../../support/client/test-time.js';
 
 const PASSING: CheckResult = { status: 'passing', output: 'connected' };

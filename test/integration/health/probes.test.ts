@@ -9,19 +9,25 @@ import { text } from 'node:stream/consumers';
 import { status as grpcStatus, Server, ServerCredentials } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { CheckAllowlist } from '../../../src/health/allowlist.js';
-import { runCheck } from '../../../src/health/check-loop.js';
+import { CheckAllowlist } from '../../../src/common/health/allowlist.js';
+import { runCheck } from '../../../src/common/health/check-loop.js';
 import {
   PROBE_BODY_BYTES_MAX,
   PROBE_OUTPUT_BYTES_MAX,
   PROBE_REDIRECTS_MAX,
-} from '../../../src/health/limits.js';
-import { DEFAULT_PROBE_SETTINGS, type HttpTarget } from '../../../src/health/probe-target.js';
-import { createProbe } from '../../../src/health/probes/probe.js';
-import type { ProbePolicy } from '../../../src/health/probes/probe-policy.js';
-import type { ProbeTarget } from '../../../src/model/health-check.js';
-import { healthService } from '../../../src/rpc/health-service.js';
-import { createMemberPolicy, type Lookup } from '../../../src/server/probes/member-policy.js';
+} from '../../../src/common/health/limits.js';
+import {
+  DEFAULT_PROBE_SETTINGS,
+  type HttpTarget,
+} from '../../../src/common/health/probe-target.js';
+import { createProbe } from '../../../src/common/health/probes/probe.js';
+import type { ProbePolicy } from '../../../src/common/health/probes/probe-policy.js';
+import type { ProbeTarget } from '../../../src/common/model/health-check.js';
+import { healthService } from '../../../src/common/rpc/health-service.js';
+import {
+  createMemberPolicy,
+  type Lookup,
+} from '../../../src/server/member/probes/member-policy.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   findClosedPort,

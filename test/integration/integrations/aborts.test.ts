@@ -6,9 +6,9 @@ import * as currentGrpc from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
 import type { Discovery } from '../../../src/client/index.js';
-import { installResolver } from '../../../src/integrations/grpc/index.js';
-import { createAgent } from '../../../src/integrations/http/agent/index.js';
-import { createDispatcher } from '../../../src/integrations/http/index.js';
+import { installResolver } from '../../../src/client/integrations/grpc/index.js';
+import { createAgent } from '../../../src/client/integrations/http/agent/index.js';
+import { createDispatcher } from '../../../src/client/integrations/http/index.js';
 import {
   listen,
   openRequest,

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { HttpDrain, isHttpServer } from '../../../src/lifecycle/http-drain.js';
+import { HttpDrain, isHttpServer } from '../../../src/client/lifecycle/http-drain.js';
 
 const GET = 'GET / HTTP/1.1\r\nHost: a\r\n\r\n';
 const QUIET_MS = 60;

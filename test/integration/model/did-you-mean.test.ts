@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { findSimilarNames } from '../../../src/lib/did-you-mean.js';
+import { findSimilarNames } from '../../../src/common/lib/did-you-mean.js';
 
 describe('did-you-mean suggestions', () => {
   it('finding suggestions among 100,000 long names takes less than 5 seconds', () => {

@@ -5,12 +5,16 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import type { InstanceTraffic, RouteReason } from '../../../src/catalog/routing.js';
 import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
-import { hasTimeout, parseReasons, STATUS_REASONS } from '../../../src/model/instance-status.js';
-import { ALL_REGIONS } from '../../../src/model/regions.js';
-import type { ServicePageView } from '../../../src/model/ui-views.js';
+import type { InstanceTraffic, RouteReason } from '../../../src/common/catalog/routing.js';
+import {
+  hasTimeout,
+  parseReasons,
+  STATUS_REASONS,
+} from '../../../src/common/model/instance-status.js';
+import { ALL_REGIONS } from '../../../src/common/model/regions.js';
+import type { ServicePageView } from '../../../src/common/model/ui-views.js';
 import {
   FEATURES,
   PAIR_ROWS,

@@ -1,8 +1,8 @@
 /** Tests how native clients report health checks, and how each of them sees the results. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { CheckUpdate, Registration } from '../../../src/client/index.js';
-import { InstanceState } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { InstanceState } from '../../../src/common/gen/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { INVISIBLE_CHARACTER, UNSAFE_TEXTS } from '../../support/cli/control-characters.js';
 import { connect } from '../../support/client/connect.js';
 import { ServiceCache } from '../../support/conformance/service-cache.js';

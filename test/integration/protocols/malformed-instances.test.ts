@@ -6,12 +6,12 @@
 import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
 import { expect, test } from 'vitest';
-import { readSettingsView } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { decodeSpec } from '../../../src/codec/instance.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { EMPTY_EXTENSION } from '../../../src/model/extension-changes.js';
-import type { Instance } from '../../../src/model/instance.js';
+import { readSettingsView } from '../../../src/common/catalog/service-view.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import { decodeSpec } from '../../../src/common/codec/instance.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { EMPTY_EXTENSION } from '../../../src/common/model/extension-changes.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { HEALTH_ENTRY_SELECTORS } from '../../../src/protocols/consul/filter/selectors.js';
 import {
   checksBody,

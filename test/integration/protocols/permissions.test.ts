@@ -10,7 +10,7 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { isRollcallError } from '../../../src/model/errors.js';
+import { isRollcallError } from '../../../src/common/model/errors.js';
 import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { SDK_OPERATIONS } from '../../support/protocols/permissions/operations.js';

@@ -1,6 +1,6 @@
 /** Tests what the clients of each protocol see while no disk of the cluster completes a write. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { SegmentWriter } from '../../../src/storage/log/segment.js';
+import { SegmentWriter } from '../../../src/server/storage/log/segment.js';
 import { send, startMembers } from '../../support/protocols/all-protocols.js';
 import { ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 

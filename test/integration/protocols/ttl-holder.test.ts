@@ -3,8 +3,8 @@
  * protocol.
  */
 import { describe, expect, test } from 'vitest';
-import { toStateEnum } from '../../../src/rpc/proto-conversions.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { toStateEnum } from '../../../src/common/rpc/proto-conversions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { connect } from '../../support/client/connect.js';
 import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
 import { type CallFailure, callOn } from '../../support/protocols/grpc/harness.js';

@@ -3,10 +3,10 @@
  * for every protocol that can wait.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { LongPollLimiter } from '../../../src/protocols/http-common/request-limits.js';
-import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';

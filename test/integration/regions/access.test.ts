@@ -1,6 +1,6 @@
 /** Regions with namespaces, access control and ACLs. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { PERMISSIONS_ALL } from '../../../src/model/node.js';
+import { PERMISSIONS_ALL } from '../../../src/common/model/node.js';
 import { connect } from '../../support/client/connect.js';
 import { SERVERS, startAgent } from '../../support/regions/lookups.js';
 import { poll, startPair } from '../../support/regions/region.js';

@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { installResolver } from '../../../src/integrations/grpc/index.js';
-import { createDispatcher } from '../../../src/integrations/http/index.js';
+import { installResolver } from '../../../src/client/integrations/grpc/index.js';
+import { createDispatcher } from '../../../src/client/integrations/http/index.js';
 import { connectRaw, listen, send, serveHttp } from '../../support/agent/proxy.js';
 import {
   createCaller,

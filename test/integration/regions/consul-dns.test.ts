@@ -1,7 +1,7 @@
 /** Regions in Consul's API and in DNS, on a member and on an agent. */
 import { existsSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
-import { REGION_EXPIRY_MS, REGION_STALE_MS } from '../../../src/model/regions.js';
+import { REGION_EXPIRY_MS, REGION_STALE_MS } from '../../../src/common/model/regions.js';
 import { createLookups, openLookups, SERVERS, startAgent } from '../../support/regions/lookups.js';
 import { poll, startPair } from '../../support/regions/region.js';
 

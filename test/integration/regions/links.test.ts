@@ -2,9 +2,12 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { RESTORED_SESSION_MS, SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { REGION_EXPIRY_MS } from '../../../src/model/regions.js';
-import { SERVICE_COPIES_MAX } from '../../../src/regions/limits.js';
+import {
+  RESTORED_SESSION_MS,
+  SESSION_TIMEOUT_MS_DEFAULT,
+} from '../../../src/common/model/limits.js';
+import { REGION_EXPIRY_MS } from '../../../src/common/model/regions.js';
+import { SERVICE_COPIES_MAX } from '../../../src/server/regions/limits.js';
 import { connect } from '../../support/client/connect.js';
 import { poll, startPair, TestRegion } from '../../support/regions/region.js';
 import { getTargets } from '../../support/regions/targets.js';

@@ -1,6 +1,6 @@
 /** Clusters and caches that return with old state. */
 import { expect, test, vi } from 'vitest';
-import { REGION_EXPIRY_MS } from '../../../src/model/regions.js';
+import { REGION_EXPIRY_MS } from '../../../src/common/model/regions.js';
 import { connect } from '../../support/client/connect.js';
 import { poll, startPair } from '../../support/regions/region.js';
 import { getTargets } from '../../support/regions/targets.js';

@@ -1,7 +1,7 @@
 /** What the CLI, the metrics and the web UI report about regions. */
 import { expect, test } from 'vitest';
-import { verifyBackup } from '../../../src/backup/backup-file.js';
-import { DELETE_TREE_NODES_MAX } from '../../../src/state/limits.js';
+import { verifyBackup } from '../../../src/server/backup/backup-file.js';
+import { DELETE_TREE_NODES_MAX } from '../../../src/server/state/limits.js';
 import { poll, startPair, TestRegion } from '../../support/regions/region.js';
 
 const get = async ({ listeners }: TestRegion, path: string) =>

@@ -1,9 +1,9 @@
 /** Regions in REST, gRPC, xDS, Eureka and ZooKeeper. The conformance matrix covers plain lookups. */
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { SubscribeResponse } from '../../../src/gen/index.js';
+import type { SubscribeResponse } from '../../../src/common/gen/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { BAD_VERSION, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
-import { services } from '../../../src/rpc/service-definitions.js';
 import { callOn, MessageQueue } from '../../support/protocols/grpc/harness.js';
 import { EventStream } from '../../support/protocols/http/harness.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';

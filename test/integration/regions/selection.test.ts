@@ -1,6 +1,6 @@
 /** Which region receives the calls of the SDK. */
 import { expect, test } from 'vitest';
-import { route } from '../../../src/catalog/routing.js';
+import { route } from '../../../src/common/catalog/routing.js';
 import { poll, startPair, TestRegion } from '../../support/regions/region.js';
 import { getTargets, toSplit } from '../../support/regions/targets.js';
 

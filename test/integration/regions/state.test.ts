@@ -1,9 +1,9 @@
 /** Regions in the state machine. The driver checks `state/region-invariants.ts` after every entry. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm } from '../../../src/model/id-types.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
+import type { InstanceSpec } from '../../../src/common/model/instance.js';
 import { toSplit } from '../../support/regions/targets.js';
 import { create, openBody, remove, rev, setQuota, sid } from '../../support/state/driver.js';
 import { drainHost, override, registration, undrainHost } from '../../support/state/hosts.js';

@@ -7,11 +7,11 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { TlsAcceptor, type TlsAcceptorOptions } from '../../../src/security/tls/acceptor.js';
+import { TlsAcceptor, type TlsAcceptorOptions } from '../../../src/common/security/tls/acceptor.js';
 import {
   describeInboundTlsError,
   isExpectedOfBrowser,
-} from '../../../src/security/tls/error-messages.js';
+} from '../../../src/common/security/tls/error-messages.js';
 import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 import { TestCredentialSource } from '../../support/transport/support.js';
 

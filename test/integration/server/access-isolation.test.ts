@@ -7,9 +7,9 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
-import type { Query } from '../../../src/server/read-query-types.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/common/model/id-types.js';
+import type { Query } from '../../../src/server/member/read-query-types.js';
 import {
   bytes,
   create,

@@ -4,14 +4,14 @@
  * its memory nor falsify the statistics.
  */
 import { expect, test } from 'vitest';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { CallTimes, type CallTimesRow } from '../../../src/lib/latency-histogram.js';
-import type { ServiceReport } from '../../../src/model/call-stats.js';
-import { CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
-import { SessionBinding } from '../../../src/server/clients/connection.js';
-import { CALLS_BYTES_MAX } from '../../../src/server/limits.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { CallTimes, type CallTimesRow } from '../../../src/common/lib/latency-histogram.js';
+import type { ServiceReport } from '../../../src/common/model/call-stats.js';
+import { CALL_REPORT_ROWS_MAX } from '../../../src/common/model/limits.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/member/clients/call-stats.js';
+import { SessionBinding } from '../../../src/server/member/clients/connection.js';
+import { CALLS_BYTES_MAX } from '../../../src/server/member/limits.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;

@@ -1,7 +1,7 @@
 /** Tests that call trends are summed over the members, and that a restarted member is reported. */
 import { Client, credentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';

@@ -1,12 +1,12 @@
 /** Tests check heartbeats from a client's member to the leader, in virtual time (HC1 to HC7). */
 import { expect, test } from 'vitest';
-import { ATTACHMENT_REQUESTS_MAX } from '../../../src/model/limits.js';
+import { ATTACHMENT_REQUESTS_MAX } from '../../../src/common/model/limits.js';
 import {
   CHECK_HEARTBEATS_PENDING_MAX,
   CHECK_HEARTBEATS_PER_MESSAGE_MAX,
-} from '../../../src/server/limits.js';
-import type { CheckHeartbeatRequest } from '../../../src/server/member-api.js';
-import type { Core } from '../../../src/server/member-core.js';
+} from '../../../src/server/member/limits.js';
+import type { CheckHeartbeatRequest } from '../../../src/server/member/member-api.js';
+import type { Core } from '../../../src/server/member/member-core.js';
 import { remove } from '../../support/state/driver.js';
 import {
   CHECK_ID,

@@ -4,9 +4,9 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { AttachOptions } from '../../../src/server/member-api.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { AttachOptions } from '../../../src/server/member/member-api.js';
 import { bytes, create, register, set, setQuota } from '../../support/state/driver.js';
 import { checkTree } from '../../support/state/invariants.js';
 import {

@@ -1,8 +1,11 @@
 /** Tests what members do under overload: postponed expiry (S19) and the admission of handshakes. */
 import { describe, expect, it } from 'vitest';
-import type { MemberId } from '../../../src/model/id-types.js';
-import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/model/limits.js';
-import { HANDSHAKE_RETRY_AFTER_MS, HANDSHAKES_QUEUED_MAX } from '../../../src/server/limits.js';
+import type { MemberId } from '../../../src/common/model/id-types.js';
+import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/common/model/limits.js';
+import {
+  HANDSHAKE_RETRY_AFTER_MS,
+  HANDSHAKES_QUEUED_MAX,
+} from '../../../src/server/member/limits.js';
 import { create } from '../../support/state/driver.js';
 import { OWNER, registerManaged } from '../../support/state/managed-instances.js';
 import type { TestClient } from '../../unit/server/support.js';

@@ -3,9 +3,9 @@
  * and expired operator overrides.
  */
 import { describe, expect, it } from 'vitest';
-import type { CommandBody, SetOverride } from '../../../src/model/command.js';
-import { Reaper } from '../../../src/server/leader/expiry-timers.js';
-import { REAPS_PER_TICK_MAX } from '../../../src/server/limits.js';
+import type { CommandBody, SetOverride } from '../../../src/common/model/command.js';
+import { Reaper } from '../../../src/server/member/leader/expiry-timers.js';
+import { REAPS_PER_TICK_MAX } from '../../../src/server/member/limits.js';
 import { create, Driver, register, remove, set } from '../../support/state/driver.js';
 import { drainHost } from '../../support/state/hosts.js';
 import { rev } from '../../unit/server/support.js';

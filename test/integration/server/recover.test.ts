@@ -18,16 +18,16 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
+import { recoverCluster } from '../../../src/server/member/disaster-recovery/recover.js';
 import {
   type DataDirSummary,
   nextGeneration,
   rankByLogProgress,
-} from '../../../src/server/disaster-recovery/surviving-data-dir.js';
-import { type MemberConfig, startMember } from '../../../src/server/main.js';
-import { readState } from '../../../src/server/replica/startup-recovery.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
-import { openStorage } from '../../../src/storage/open-storage.js';
+} from '../../../src/server/member/disaster-recovery/surviving-data-dir.js';
+import { type MemberConfig, startMember } from '../../../src/server/member/main.js';
+import { readState } from '../../../src/server/member/replica/startup-recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { openStorage } from '../../../src/server/storage/open-storage.js';
 import { errorWith, mentioning } from '../../support/assertions/errors.js';
 import { redact } from '../../support/assertions/redact.js';
 import {

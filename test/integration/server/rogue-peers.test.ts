@@ -8,20 +8,20 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { encodeBody } from '../../../src/codec/command.js';
-import type { ClusterEpoch } from '../../../src/model/cluster-epoch.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import type { ClusterEpoch } from '../../../src/common/model/cluster-epoch.js';
 import {
   asClusterId,
   asIndex,
   asMemberId,
   asSessionId,
   asTerm,
-} from '../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import type { LogBatch } from '../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../src/model/raft-messages.js';
-import { type RunningMember, startMember } from '../../../src/server/main.js';
-import type { CloseReason } from '../../../src/transport/link/frame.js';
+} from '../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
+import type { LogBatch } from '../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../src/common/model/raft-messages.js';
+import { type RunningMember, startMember } from '../../../src/server/member/main.js';
+import type { CloseReason } from '../../../src/server/transport/link/frame.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/transport/raw-link.js';

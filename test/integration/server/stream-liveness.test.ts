@@ -1,6 +1,6 @@
 /** Tests the messages by which the client of a session stream decides whether to stay. */
 import { expect, it } from 'vitest';
-import type { Core } from '../../../src/server/member-core.js';
+import type { Core } from '../../../src/server/member/member-core.js';
 import { create } from '../../support/state/driver.js';
 import { TestClient } from '../../unit/server/support.js';
 import { ThreeMemberCluster } from '../../unit/server/three-member-cluster.js';

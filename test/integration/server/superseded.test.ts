@@ -7,9 +7,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
-import { type MemberConfig, startMember } from '../../../src/server/main.js';
-import { openStorage } from '../../../src/storage/open-storage.js';
+import { recoverCluster } from '../../../src/server/member/disaster-recovery/recover.js';
+import { type MemberConfig, startMember } from '../../../src/server/member/main.js';
+import { openStorage } from '../../../src/server/storage/open-storage.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
 

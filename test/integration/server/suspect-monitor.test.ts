@@ -3,12 +3,12 @@
  * real state machine, with many suspects and with delayed commits.
  */
 import { describe, expect, it, vi } from 'vitest';
-import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
-import { asTerm, type SessionId } from '../../../src/model/id-types.js';
-import { CheckTimers } from '../../../src/server/leader/check-timers.js';
-import { SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
-import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';
+import type { ExpireSession, UpdateSuspect } from '../../../src/common/model/command.js';
+import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
+import { CheckTimers } from '../../../src/server/member/leader/check-timers.js';
+import { SessionExpiryWheel } from '../../../src/server/member/leader/expiry-timers.js';
+import { SuspectMonitor } from '../../../src/server/member/leader/suspect-monitor.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/member/limits.js';
 import { Driver, register } from '../../support/state/driver.js';
 
 const TICK_MS = 100;

@@ -4,18 +4,18 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { applySpecDefaults } from '../../../src/catalog/registration-spec.js';
-import { parseRollout, promote, undo } from '../../../src/catalog/rollout.js';
-import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
-import { decodeSettings, encodeSettings } from '../../../src/codec/service-settings.js';
-import { ANY_VERSION, type CommandBody } from '../../../src/model/command.js';
-import type { SessionId } from '../../../src/model/id-types.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
-import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/model/limits.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import type { TreeNode } from '../../../src/model/node.js';
-import { lastPathSegment } from '../../../src/model/path.js';
-import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
+import { applySpecDefaults } from '../../../src/common/catalog/registration-spec.js';
+import { parseRollout, promote, undo } from '../../../src/common/catalog/rollout.js';
+import { decodeInstance, encodeInstance, servicePath } from '../../../src/common/codec/instance.js';
+import { decodeSettings, encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { ANY_VERSION, type CommandBody } from '../../../src/common/model/command.js';
+import type { SessionId } from '../../../src/common/model/id-types.js';
+import type { InstanceSpec } from '../../../src/common/model/instance.js';
+import { EXPIRY_POSTPONEMENT_MS_MAX } from '../../../src/common/model/limits.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import type { TreeNode } from '../../../src/common/model/node.js';
+import { lastPathSegment } from '../../../src/common/model/path.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../src/common/model/settings.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { create, register } from '../../support/state/driver.js';
 import { TCP_PROBE } from '../../support/state/managed.js';

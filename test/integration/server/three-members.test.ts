@@ -7,10 +7,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { encodeBody } from '../../../src/codec/command.js';
-import type { Logger } from '../../../src/lib/environment.js';
-import { type RunningMember, startMember } from '../../../src/server/main.js';
-import type { Delivery } from '../../../src/server/member-api.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import type { Logger } from '../../../src/common/lib/environment.js';
+import { type RunningMember, startMember } from '../../../src/server/member/main.js';
+import type { Delivery } from '../../../src/server/member/member-api.js';
 import { freePorts } from '../../support/network/ports.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

@@ -4,8 +4,8 @@
  * time: new members join, then an operator removes the initial ones.
  */
 import { expect, test } from 'vitest';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import { SimulatedCluster } from '../../sim/cluster.js';
 import type { SimMember } from '../../sim/sim-member.js';

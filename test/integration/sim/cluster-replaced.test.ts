@@ -4,8 +4,8 @@
  * cluster ID, while one client watches a service and two others are registered in it.
  */
 import { expect, test } from 'vitest';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import { SimulatedCluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';

@@ -3,7 +3,7 @@
  * as if they woke up on every tick. Runs a complete cluster in virtual time.
  */
 import { expect, test, vi } from 'vitest';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 

@@ -3,7 +3,10 @@
  * the fault scenarios H1, H2 and H18 in virtual time, injecting each fault at the critical moment.
  */
 import { expect, test } from 'vitest';
-import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';
+import type {
+  MembershipRequest,
+  MembershipResponse,
+} from '../../../src/common/model/membership.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 

@@ -4,7 +4,10 @@
  * virtual time and loses their disks one at a time.
  */
 import { describe, expect, test } from 'vitest';
-import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';
+import type {
+  MembershipRequest,
+  MembershipResponse,
+} from '../../../src/common/model/membership.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 

@@ -4,8 +4,8 @@
  * that expire at about the time the responses arrive.
  */
 import { expect, test } from 'vitest';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
 import { clientNetOf } from '../../sim/clients/net/client-net.js';
 import { SimulatedCluster } from '../../sim/cluster.js';
 import { OverloadScenario } from '../../sim/overload.js';

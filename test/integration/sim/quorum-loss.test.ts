@@ -7,9 +7,9 @@
  * early.
  */
 import { expect, test } from 'vitest';
-import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../src/model/limits.js';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../src/common/model/limits.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
 import { clientNetOf } from '../../sim/clients/net/client-net.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import { SimulatedCluster } from '../../sim/cluster.js';

@@ -5,9 +5,9 @@
  * determinism.
  */
 import { expect, test } from 'vitest';
-import { QUIET_MS_MAX } from '../../../src/model/stream-liveness.js';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { QUIET_MS_MAX } from '../../../src/common/model/stream-liveness.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
 import { checkHistory } from '../../sim/checkers/index.js';
 import { STEP_CHECKS, TRUTH_TAP } from '../../sim/checkers/steps.js';
 import { KINDS, SdkFleet } from '../../sim/clients/sdk/index.js';

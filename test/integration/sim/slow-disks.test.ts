@@ -4,7 +4,7 @@
  */
 
 import { expect, test } from 'vitest';
-import { DISK_HUNG_MS } from '../../../src/server/limits.js';
+import { DISK_HUNG_MS } from '../../../src/server/member/limits.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 

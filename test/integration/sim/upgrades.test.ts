@@ -5,7 +5,7 @@
  * next.
  */
 import { expect, test } from 'vitest';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { AUDIT_INFO, requestUpgrade } from '../../sim/upgrading.js';

@@ -4,7 +4,7 @@
  * clusters in virtual time whose members support different cluster versions.
  */
 import { expect, test } from 'vitest';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { requestUpgrade } from '../../sim/upgrading.js';

@@ -4,14 +4,14 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { AuditRow } from '../../../src/codec/checkpoint-row.js';
-import type { AuditAction } from '../../../src/model/audit-records.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import { qualifyName, toNamespaceRoot } from '../../../src/model/namespace.js';
-import { ROOT } from '../../../src/model/path.js';
-import { AuditLog } from '../../../src/state/audit.js';
-import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
-import { AUDIT_ENTRIES_MAX } from '../../../src/state/limits.js';
+import type { AuditRow } from '../../../src/common/codec/checkpoint-row.js';
+import type { AuditAction } from '../../../src/common/model/audit-records.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import { qualifyName, toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { ROOT } from '../../../src/common/model/path.js';
+import { AuditLog } from '../../../src/server/state/audit.js';
+import { DirtyTracker } from '../../../src/server/state/dirty-tracking.js';
+import { AUDIT_ENTRIES_MAX } from '../../../src/server/state/limits.js';
 
 class AuditFixture {
   readonly log = new AuditLog(new DirtyTracker());

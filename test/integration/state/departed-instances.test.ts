@@ -3,8 +3,8 @@
  * instance can leave is recorded with its reason, up to the retention limits.
  */
 import { describe, expect, it } from 'vitest';
-import type { Departure } from '../../../src/model/audit-records.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import type { Departure } from '../../../src/common/model/audit-records.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import {
   bytes,
   create,

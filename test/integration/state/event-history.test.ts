@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { TreeEvent } from '../../../src/model/event.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import { EventHistory } from '../../../src/state/event-history.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import { EventHistory } from '../../../src/server/state/event-history.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { eventWith } from '../../support/builders/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
 import { customCheck, managed } from '../../support/state/managed.js';

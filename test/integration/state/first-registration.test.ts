@@ -1,8 +1,8 @@
 /** Tests the registration that is applied in the log entry that opens its session. */
 import { expect, test } from 'vitest';
-import type { Register } from '../../../src/model/command.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/model/limits.js';
-import { DEPARTURES_MAX, FIRST_REGISTRATION_AGE_MS_MAX } from '../../../src/state/limits.js';
+import type { Register } from '../../../src/common/model/command.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/common/model/limits.js';
+import { DEPARTURES_MAX, FIRST_REGISTRATION_AGE_MS_MAX } from '../../../src/server/state/limits.js';
 import { Driver, openBody, register, START_TIME_MS } from '../../support/state/driver.js';
 import { AUDIT_INFO, createEnforcingDriver, roleBinding } from '../../support/state/rbac-driver.js';
 

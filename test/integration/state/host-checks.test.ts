@@ -1,12 +1,12 @@
 /** Tests that the checks of a host reach exactly its instances, whenever a member has restarted. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Row } from '../../../src/codec/checkpoint-row.js';
-import { hasCriticalHostCheck, isHostEntry } from '../../../src/model/host-checks.js';
-import { getHostName, toHostKey } from '../../../src/model/hosts.js';
-import { asRevision, asTerm } from '../../../src/model/id-types.js';
-import type { Instance } from '../../../src/model/instance.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import type { Row } from '../../../src/common/codec/checkpoint-row.js';
+import { hasCriticalHostCheck, isHostEntry } from '../../../src/common/model/host-checks.js';
+import { getHostName, toHostKey } from '../../../src/common/model/hosts.js';
+import { asRevision, asTerm } from '../../../src/common/model/id-types.js';
+import type { Instance } from '../../../src/common/model/instance.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { create, openBody, remove, set } from '../../support/state/driver.js';
 import {
   announce,

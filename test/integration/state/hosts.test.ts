@@ -2,13 +2,13 @@
 
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { toAnnounceRequest } from '../../../src/api/host-operations.js';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm, type SessionId } from '../../../src/model/id-types.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { READ } from '../../../src/model/node.js';
-import { AGENTS_PER_HOST_MAX, HOST_DOWN_RETENTION_MS } from '../../../src/state/limits.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { READ } from '../../../src/common/model/node.js';
+import { toAnnounceRequest } from '../../../src/protocols/api/host-operations.js';
+import { AGENTS_PER_HOST_MAX, HOST_DOWN_RETENTION_MS } from '../../../src/server/state/limits.js';
 import { bytes, create, remove, rev, setAcl, sid } from '../../support/state/driver.js';
 import {
   announce,

@@ -4,9 +4,9 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { CreationOrder } from '../../../src/model/node.js';
-import { comparePaths } from '../../../src/model/path.js';
-import { SUBTREE_WALK_NODES_MAX } from '../../../src/state/limits.js';
+import type { CreationOrder } from '../../../src/common/model/node.js';
+import { comparePaths } from '../../../src/common/model/path.js';
+import { SUBTREE_WALK_NODES_MAX } from '../../../src/server/state/limits.js';
 import { nameListToArray } from '../../support/builders/names.js';
 import {
   bytes,

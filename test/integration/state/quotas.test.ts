@@ -3,8 +3,8 @@
  * match a walk of the subtree.
  */
 import { describe, expect, it } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/state/limits.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/server/state/limits.js';
 import {
   bytes,
   create,

@@ -3,8 +3,8 @@
  * namespaces.
  */
 import { expect, it } from 'vitest';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { ROOT } from '../../../src/model/path.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { ROOT } from '../../../src/common/model/path.js';
 import { openBody } from '../../support/state/driver.js';
 import {
   AUDIT_INFO,

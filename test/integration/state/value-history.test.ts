@@ -3,17 +3,17 @@
  * deleted, while values that a program rewrites constantly are not retained.
  */
 import { describe, expect, it } from 'vitest';
-import { AUTHOR_CHARACTERS_MAX } from '../../../src/codec/limits.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
+import { AUTHOR_CHARACTERS_MAX } from '../../../src/common/codec/limits.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
 import {
   VALUE_HISTORY_BYTES_MAX,
   VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
   VALUE_HISTORY_SHORT_LIVED_MAX,
   VALUE_HISTORY_STABLE_MS,
-} from '../../../src/state/limits.js';
-import { Tree } from '../../../src/state/state-machine.js';
+} from '../../../src/server/state/limits.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import {
   bytes,
   create,

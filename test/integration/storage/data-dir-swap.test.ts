@@ -7,13 +7,13 @@ import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readDataDirIdentity } from '../../../src/server/data-dir.js';
+import { readDataDirIdentity } from '../../../src/server/member/data-dir.js';
 import {
   isMemberDataFile,
   lockAndFinishSwap,
   replaceData,
-} from '../../../src/storage/data-dir-swap.js';
-import { openStorage } from '../../../src/storage/open-storage.js';
+} from '../../../src/server/storage/data-dir-swap.js';
+import { openStorage } from '../../../src/server/storage/open-storage.js';
 import { storeMember } from '../../support/storage/stored-member.js';
 
 const STAMP = '20261223T184500Z';

@@ -3,8 +3,8 @@ import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { lockDirectory } from '../../../src/storage/data-dir-lock.js';
-import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
+import { lockDirectory } from '../../../src/server/storage/data-dir-lock.js';
+import { createLevelDatabases } from '../../../src/server/storage/level-state-database.js';
 import { FastForwardClock } from '../../support/time/fast-forward-clock.js';
 
 const VALUE = new Uint8Array(1_000_000);

@@ -6,7 +6,7 @@ import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, Discovery, WatchEvent } from '../../../src/client/index.js';
 import { connect } from '../../../src/client/index.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 
 const WEB = { address: '10.0.0.1', port: 80 };

@@ -4,16 +4,16 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { asMemberId } from '../../../src/model/id-types.js';
+import { asMemberId } from '../../../src/common/model/id-types.js';
 import {
   computeClusterId,
   describeDifference,
   type InitialMember,
-} from '../../../src/transport/bootstrap.js';
+} from '../../../src/server/transport/bootstrap.js';
 import {
   createSocketTransport,
   type SocketTransport,
-} from '../../../src/transport/socket-transport.js';
+} from '../../../src/server/transport/socket-transport.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { memberId } from '../../support/contract/transport.js';
 import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';

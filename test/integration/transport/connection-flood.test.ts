@@ -6,12 +6,12 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/server/transport/limits.js';
 import {
   createSocketTransport,
   type SocketTransport,
-} from '../../../src/transport/socket-transport.js';
+} from '../../../src/server/transport/socket-transport.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { silentLogger } from '../../support/transport/support.js';
 

@@ -3,13 +3,13 @@
  * also runs them with each kind of peer authentication.
  */
 
-import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
-import type { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/server/transport/memory-network.js';
+import type { PeerAuthenticator } from '../../../src/server/transport/peer-auth.js';
 import {
   createSocketTransport,
   type SocketTransport,
-} from '../../../src/transport/socket-transport.js';
-import type { Transport } from '../../../src/transport/transport.js';
+} from '../../../src/server/transport/socket-transport.js';
+import type { Transport } from '../../../src/server/transport/transport.js';
 import { describeCheckpointTransfer } from '../../support/contract/transfer.js';
 import {
   describeTransport,

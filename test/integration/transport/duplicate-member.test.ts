@@ -4,11 +4,11 @@
  * power loss. The process at the member's configured address always takes precedence.
  */
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
 import {
   createSocketTransport,
   type SocketTransport,
-} from '../../../src/transport/socket-transport.js';
+} from '../../../src/server/transport/socket-transport.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/transport/raw-link.js';

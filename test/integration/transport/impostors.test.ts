@@ -5,19 +5,19 @@
  */
 import { connect, createServer, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import { PEER_TEXT_BYTES_MAX } from '../../../src/model/limits.js';
-import { RejectionLogThrottle } from '../../../src/security/rejection-log-throttle.js';
-import { encodeEnd } from '../../../src/transport/link/frame.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import { PEER_TEXT_BYTES_MAX } from '../../../src/common/model/limits.js';
+import { RejectionLogThrottle } from '../../../src/common/security/rejection-log-throttle.js';
+import { encodeEnd } from '../../../src/server/transport/link/frame.js';
 import {
   createPeerTlsAcceptor,
   encodeIntroduction,
   NONCE_BYTES,
   PeerAuthenticator,
   PeerHandshake,
-} from '../../../src/transport/peer-auth.js';
-import { isOutdated } from '../../../src/transport/transport.js';
+} from '../../../src/server/transport/peer-auth.js';
+import { isOutdated } from '../../../src/server/transport/transport.js';
 import { CLUSTER, memberId, until } from '../../support/contract/transport.js';
 import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';

@@ -7,17 +7,17 @@
 import { type ServiceError, status } from '@grpc/grpc-js';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { PEER_PROTOCOL_VERSION } from '../../../src/codec/peer-messages.js';
-import { parseHostPort } from '../../../src/lib/net/address.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/id-types.js';
-import type { PeerHello } from '../../../src/model/peer-messages.js';
-import { dialPeer, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
-import type { CloseReason } from '../../../src/transport/link/frame.js';
+import { PEER_PROTOCOL_VERSION } from '../../../src/common/codec/peer-messages.js';
+import { parseHostPort } from '../../../src/common/lib/net/address.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import type { PeerHello } from '../../../src/common/model/peer-messages.js';
+import { dialPeer, PEER_SERVICE } from '../../../src/server/transport/grpc/peer-service.js';
+import type { CloseReason } from '../../../src/server/transport/link/frame.js';
 import {
   createSocketTransport,
   type SocketTransport,
-} from '../../../src/transport/socket-transport.js';
+} from '../../../src/server/transport/socket-transport.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/transport/raw-link.js';
 import { silentLogger } from '../../support/transport/support.js';

@@ -6,17 +6,17 @@
 import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { isMemberRunning, probeMember } from '../../../src/transport/bootstrap.js';
-import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
-import { encodeFrame, PREFACE } from '../../../src/transport/link/frame.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { isMemberRunning, probeMember } from '../../../src/server/transport/bootstrap.js';
+import { callPeerOnce, PEER_SERVICE } from '../../../src/server/transport/grpc/peer-service.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/server/transport/limits.js';
+import { encodeFrame, PREFACE } from '../../../src/server/transport/link/frame.js';
 import {
   computeSecretProof,
   encodeIntroduction,
   type PeerAuthenticator,
   proofsMatch,
-} from '../../../src/transport/peer-auth.js';
+} from '../../../src/server/transport/peer-auth.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { redact } from '../../support/assertions/redact.js';
 import { CLUSTER, forward, memberId, until } from '../../support/contract/transport.js';

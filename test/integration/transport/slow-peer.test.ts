@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { PEER_CHUNK_BYTES, PEER_WINDOW_BYTES } from '../../../src/transport/limits.js';
-import { createSocketTransport } from '../../../src/transport/socket-transport.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { PEER_CHUNK_BYTES, PEER_WINDOW_BYTES } from '../../../src/server/transport/limits.js';
+import { createSocketTransport } from '../../../src/server/transport/socket-transport.js';
 import {
   CLUSTER,
   forward,

@@ -3,13 +3,13 @@
  * newly loaded view or when ACLs change.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
-import { createFaultHandler } from '../../../src/api/fault-isolation.js';
-import { SharedTicker } from '../../../src/api/shared-ticker.js';
-import type { ServiceState } from '../../../src/catalog/catalog-reader.js';
-import type { InstanceUpdate } from '../../../src/catalog/instance-cursor.js';
-import type { Instance } from '../../../src/model/instance.js';
-import type { Delivery } from '../../../src/server/member-api.js';
+import type { ServiceState } from '../../../src/common/catalog/catalog-reader.js';
+import type { InstanceUpdate } from '../../../src/common/catalog/instance-cursor.js';
+import type { Instance } from '../../../src/common/model/instance.js';
+import { CatalogCache } from '../../../src/protocols/api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../../src/protocols/api/fault-isolation.js';
+import { SharedTicker } from '../../../src/protocols/api/shared-ticker.js';
+import type { Delivery } from '../../../src/server/member/member-api.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';

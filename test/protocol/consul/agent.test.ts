@@ -1,6 +1,6 @@
 /** Tests Consul's agent API, partly with requests that were recorded from real programs. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { CHECK_OUTPUT_BYTES_MAX } from '../../../src/model/limits.js';
+import { CHECK_OUTPUT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 

@@ -3,7 +3,7 @@
  * only where an operator allows them, and cannot be abused for server-side request forgery.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { CheckAllowlist } from '../../../src/health/allowlist.js';
+import { CheckAllowlist } from '../../../src/common/health/allowlist.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';

@@ -1,6 +1,6 @@
 /** Tests that roles, ACLs and namespaces apply to Consul's KV API. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { NULL_DATA, PERMISSIONS_ALL, READ } from '../../../src/model/node.js';
+import { NULL_DATA, PERMISSIONS_ALL, READ } from '../../../src/common/model/node.js';
 import { connect } from '../../support/client/connect.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';

@@ -3,7 +3,7 @@
  * report timed-out instances that are still listed, and keep their own fields out of tags.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';

@@ -1,7 +1,7 @@
 /** Tests that a draining instance waits only for the polling clients of its own namespace. */
 import { expect, onTestFinished, test } from 'vitest';
+import { NAMESPACE_HEADER } from '../../../src/common/rpc/service-definitions.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
-import { NAMESPACE_HEADER } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

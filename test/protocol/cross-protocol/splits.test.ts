@@ -3,7 +3,10 @@
  * operator drains an instance. Uses one member with all protocol adapters.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/traffic-split.js';
+import {
+  isAssignedToNewVersion,
+  toSplitFields,
+} from '../../../src/common/catalog/traffic-split.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';

@@ -5,8 +5,8 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type OptAnswer } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { services } from '../../../src/rpc/service-definitions.js';
 import { buildQuery, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

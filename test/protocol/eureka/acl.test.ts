@@ -1,7 +1,7 @@
 /** Tests the list of all applications when node ACLs hide instances and no access rules exist. */
 import { expect, test } from 'vitest';
-import { DELETE } from '../../../src/model/node.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { DELETE } from '../../../src/common/model/node.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { startEurekaMember } from '../../support/protocols/eureka.js';
 
 async function startWithHiddenInstance() {

@@ -4,8 +4,8 @@
  */
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
-import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 

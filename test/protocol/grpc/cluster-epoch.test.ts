@@ -1,9 +1,9 @@
 import { Metadata, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { StreamResponse } from '../../../src/gen/index.js';
-import { formatEpochToken } from '../../../src/model/cluster-epoch.js';
-import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { CLUSTER_EPOCH_HEADER, services } from '../../../src/rpc/service-definitions.js';
+import type { StreamResponse } from '../../../src/common/gen/index.js';
+import { formatEpochToken } from '../../../src/common/model/cluster-epoch.js';
+import type { Method, Outgoing } from '../../../src/common/rpc/message-types.js';
+import { CLUSTER_EPOCH_HEADER, services } from '../../../src/common/rpc/service-definitions.js';
 import { Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog, Sessions, Cluster } = services;

@@ -1,7 +1,7 @@
 /** Tests every call of the gRPC API contract against a real member. */
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

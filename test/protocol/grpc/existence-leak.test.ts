@@ -6,9 +6,9 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { formatToken } from '../../../src/codec/api-token.js';
-import type { Method } from '../../../src/rpc/message-types.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { formatToken } from '../../../src/common/codec/api-token.js';
+import type { Method } from '../../../src/common/rpc/message-types.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 /**

@@ -3,8 +3,8 @@
  * and misses none of them.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { StreamItem } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import type { StreamItem } from '../../../src/common/gen/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { connect } from '../../support/client/connect.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 

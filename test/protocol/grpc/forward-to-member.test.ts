@@ -5,8 +5,8 @@
 import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import type { ForwardToMemberResponse } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import type { ForwardToMemberResponse } from '../../../src/common/gen/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';

@@ -1,6 +1,6 @@
 import { service as health } from 'grpc-health-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { Method } from '../../../src/rpc/message-types.js';
+import type { Method } from '../../../src/common/rpc/message-types.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 type HealthMethod = Method<{ service: string }, { status: string }>;

@@ -5,7 +5,7 @@
 
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { redact } from '../../support/assertions/redact.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';

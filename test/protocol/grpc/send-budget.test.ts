@@ -5,11 +5,11 @@
  */
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
-import { SharedBudget } from '../../../src/admission/fair-share.js';
+import { SharedBudget } from '../../../src/common/admission/fair-share.js';
 import {
   ATTACHMENT_UNSENT_BYTES_MAX,
   CONNECTION_UNSENT_BYTES_MAX,
-} from '../../../src/model/limits.js';
+} from '../../../src/common/model/limits.js';
 import { getSendBudget } from '../../../src/protocols/grpc-common/send-budget.js';
 import { StreamWriter } from '../../../src/protocols/grpc-common/stream-writer.js';
 

@@ -7,8 +7,8 @@ import { connect } from 'node:http2';
 import { connect as openSocket } from 'node:net';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { InstanceState, RegistrationStatus } from '../../../src/gen/index.js';
-import { codec, services } from '../../../src/rpc/service-definitions.js';
+import { InstanceState, RegistrationStatus } from '../../../src/common/gen/index.js';
+import { codec, services } from '../../../src/common/rpc/service-definitions.js';
 import { callOn, Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog, Sessions } = services;

@@ -4,7 +4,7 @@
  */
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';
 import { LONG_TTL_WEB, useTtlCluster, WEB } from '../../support/protocols/grpc/ttl-cluster.js';

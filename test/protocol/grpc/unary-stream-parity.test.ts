@@ -3,9 +3,9 @@
  * session stream.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { OperationResponse, StreamOperation } from '../../../src/gen/index.js';
-import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import type { OperationResponse, StreamOperation } from '../../../src/common/gen/index.js';
+import type { Method, Outgoing } from '../../../src/common/rpc/message-types.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { type CallFailure, Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog } = services;

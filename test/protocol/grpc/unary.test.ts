@@ -3,7 +3,7 @@ import { connect, constants } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { type CallFailure, Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

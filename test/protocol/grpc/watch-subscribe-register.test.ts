@@ -3,13 +3,17 @@
  */
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ChangeType, RegistrationStatus, type SubscribeResponse } from '../../../src/gen/index.js';
+import {
+  ChangeType,
+  RegistrationStatus,
+  type SubscribeResponse,
+} from '../../../src/common/gen/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import {
   WRITE_BATCH_INTERVAL_MS,
   WRITE_BATCH_SUBSCRIBERS_MIN,
 } from '../../../src/protocols/grpc/limits.js';
 import { ServerCall } from '../../../src/protocols/grpc-common/server-call.js';
-import { services } from '../../../src/rpc/service-definitions.js';
 import { eventually, Harness, type MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

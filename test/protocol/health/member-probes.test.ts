@@ -1,10 +1,10 @@
 /** Tests that a member without a Consul listener runs the probes of managed instances. */
 import type { RequestListener } from 'node:http';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ManagedInstances } from '../../../src/api/managed-instances.js';
-import { DEFAULT_PROBE_SETTINGS } from '../../../src/health/probe-target.js';
-import { probeTtlMs } from '../../../src/health/probe-ttl.js';
-import type { Probe } from '../../../src/model/health-check.js';
+import { DEFAULT_PROBE_SETTINGS } from '../../../src/common/health/probe-target.js';
+import { probeTtlMs } from '../../../src/common/health/probe-ttl.js';
+import type { Probe } from '../../../src/common/model/health-check.js';
+import { ManagedInstances } from '../../../src/protocols/api/managed-instances.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { instance } from '../../support/builders/instance.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';

@@ -3,7 +3,7 @@
  * unknown Host header when the source address is the client's only credential.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
+import type { ProtocolServerFactory } from '../../../src/protocols/api/protocol-adapter.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';

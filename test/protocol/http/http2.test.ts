@@ -15,7 +15,7 @@ import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
+import type { ProtocolServerFactory } from '../../../src/protocols/api/protocol-adapter.js';
 import { HTTP_STREAMS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { until } from '../../support/fault-injection/drill.js';

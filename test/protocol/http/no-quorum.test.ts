@@ -1,9 +1,9 @@
 /** Tests the HTTP status with which each HTTP-based protocol adapter reports NO_QUORUM. */
 import { expect, onTestFinished, test } from 'vitest';
-import type { ProtocolServerFactory } from '../../../src/api/protocol-adapter.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { asClusterId } from '../../../src/model/id-types.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import type { ProtocolServerFactory } from '../../../src/protocols/api/protocol-adapter.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';

@@ -38,7 +38,8 @@ test('the REST API drains an instance for a given time, and undrains it', async 
 
 test("a REST DELETE that gives a reason can deregister any instance, while a DELETE without a reason is limited to the caller's own instances", async () => {
   const { harness } = http;
-  const { Register } = (await import('../../../src/rpc/service-definitions.js')).services.Catalog;
+  const { Register } = (await import('../../../src/common/rpc/service-definitions.js')).services
+    .Catalog;
   await harness.call(Register, { service: 'db', id: 'a', port: 1, static: true });
   const path = '/services/db/instances/a';
   expect(await http.delete(path)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });

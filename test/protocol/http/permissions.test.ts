@@ -3,10 +3,10 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { formatToken } from '../../../src/codec/api-token.js';
-import type { AccessRule } from '../../../src/gen/index.js';
-import type { Outgoing } from '../../../src/rpc/message-types.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { formatToken } from '../../../src/common/codec/api-token.js';
+import type { AccessRule } from '../../../src/common/gen/index.js';
+import type { Outgoing } from '../../../src/common/rpc/message-types.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { HttpHarness, KEEP_ALIVE_MS } from '../../support/protocols/http/harness.js';
 
 const SECRET = 's'.repeat(43);

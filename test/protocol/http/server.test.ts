@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import type { ProtocolServer } from '../../../src/api/protocol-adapter.js';
+import type { ProtocolServer } from '../../../src/protocols/api/protocol-adapter.js';
 import { createRoutes, startHttpServer } from '../../../src/protocols/http/server.js';
-import type { ServiceStatus } from '../../../src/server/member-api.js';
+import type { ServiceStatus } from '../../../src/server/member/member-api.js';
 import { createFakeMemberContext } from '../../support/protocols/fake-member.js';
 
 async function startServer(status: Partial<ServiceStatus>): Promise<ProtocolServer> {

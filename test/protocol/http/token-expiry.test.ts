@@ -1,10 +1,10 @@
 /** Tests that an event stream does not outlive the token that opened it. */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
-import { formatToken } from '../../../src/codec/api-token.js';
-import type { AccessRule } from '../../../src/gen/index.js';
-import type { Outgoing } from '../../../src/rpc/message-types.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { formatToken } from '../../../src/common/codec/api-token.js';
+import type { AccessRule } from '../../../src/common/gen/index.js';
+import type { Outgoing } from '../../../src/common/rpc/message-types.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import {
   type EventStream,
   HttpHarness,

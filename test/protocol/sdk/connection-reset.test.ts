@@ -6,7 +6,7 @@ import { Duplex, PassThrough } from 'node:stream';
 import { expect, onTestFinished, test } from 'vitest';
 import { plaintextSecurity } from '../../../src/client/core/channel-security.js';
 import { createGrpcChannelFactory } from '../../../src/client/core/grpc-channel.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 
 const ignore = () => {};
 

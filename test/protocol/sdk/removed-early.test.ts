@@ -3,7 +3,7 @@
  * client has started to watch its instance.
  */
 import { expect, test } from 'vitest';
-import { isRollcallError } from '../../../src/model/errors.js';
+import { isRollcallError } from '../../../src/common/model/errors.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 

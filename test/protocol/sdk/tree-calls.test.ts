@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
-import { READ } from '../../../src/model/node.js';
+import { READ } from '../../../src/common/model/node.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 

@@ -4,8 +4,8 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { createDispatcher } from '../../../src/integrations/http/index.js';
-import { serve } from '../../../src/integrations/servers/index.js';
+import { createDispatcher } from '../../../src/client/integrations/http/index.js';
+import { serve } from '../../../src/client/integrations/servers/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';

@@ -11,8 +11,8 @@ import {
   describeInboundTlsError,
   describeMemberTlsError,
   describeOutboundTlsError,
-} from '../../../src/security/tls/error-messages.js';
-import { parseMemberIdentities } from '../../../src/security/tls/uri-identity.js';
+} from '../../../src/common/security/tls/error-messages.js';
+import { parseMemberIdentities } from '../../../src/common/security/tls/uri-identity.js';
 import { redact } from '../../support/assertions/redact.js';
 import {
   type CertKeyPair,

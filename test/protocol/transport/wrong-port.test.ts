@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/peer-service.js';
+import { callPeerOnce, PEER_SERVICE } from '../../../src/server/transport/grpc/peer-service.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 

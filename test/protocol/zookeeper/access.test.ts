@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { FAILURES_BEFORE_BACKOFF } from '../../../src/common/security/auth/failure-backoff.js';
 import * as code from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/protocols/zookeeper/limits.js';
-import { FAILURES_BEFORE_BACKOFF } from '../../../src/security/auth/failure-backoff.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import {
   auth,

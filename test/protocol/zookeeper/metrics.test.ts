@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
-import { startMember } from '../../../src/server/main.js';
+import { startMember } from '../../../src/server/member/main.js';
 import { eventually, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import {
   children,

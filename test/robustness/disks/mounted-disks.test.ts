@@ -8,7 +8,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { isMemberDataFile } from '../../../src/storage/data-dir-swap.js';
+import { isMemberDataFile } from '../../../src/server/storage/data-dir-swap.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';

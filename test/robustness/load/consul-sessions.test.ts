@@ -1,6 +1,6 @@
 /** Tests that a flood of long-lived Consul sessions is bounded, and leaves room for other clients. */
 import { expect, onTestFinished, test } from 'vitest';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
 

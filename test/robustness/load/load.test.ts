@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, isRollcallError } from '../../../src/client/index.js';
-import { WatchScope } from '../../../src/gen/index.js';
+import { WatchScope } from '../../../src/common/gen/index.js';
 import { connect } from '../../support/client/connect.js';
 import type { FaultCluster } from '../../support/fault-injection/cluster.js';
 import { until } from '../../support/fault-injection/drill.js';

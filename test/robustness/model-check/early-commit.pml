@@ -47,7 +47,7 @@ inline commitTo(m, upTo) {
   committed.last = (upTo > committed.last -> upTo : committed.last)
 }
 
-/* truncateLog in src/raft/state.ts. Keeps the entries up to `keep`. */
+/* truncateLog in src/server/raft/state.ts. Keeps the entries up to `keep`. */
 inline truncateLog(m, keep) {
   for (i : keep + 1 .. ENTRIES) { logs[m].termAt[i] = 0 }
   logs[m].last = keep;
@@ -55,7 +55,7 @@ inline truncateLog(m, keep) {
   announcedIndex[m] = (announcedIndex[m] > keep -> 0 : announcedIndex[m])
 }
 
-/* commitAnnouncedIndex in src/raft/follower.ts. */
+/* commitAnnouncedIndex in src/server/raft/follower.ts. */
 inline commitAnnouncedIndex(m) {
   position = (announcedIndex[m] < durableIndex[m] -> announcedIndex[m] : durableIndex[m]);
 #ifndef COMMIT_ANY_PREFIX
@@ -65,7 +65,7 @@ inline commitAnnouncedIndex(m) {
   announcedIndex[m] = (position == announcedIndex[m] -> 0 : announcedIndex[m])
 }
 
-/* sendCommitIndex in src/raft/leader.ts. */
+/* sendCommitIndex in src/server/raft/leader.ts. */
 inline announce(m) {
 #ifdef ANNOUNCE_UNSYNCED
   position = logs[m].last;

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client, Discovery, SessionState } from '../../../src/client/index.js';
-import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/limits.js';
+import { CONFIRMATION_AGE_MS_MAX } from '../../../src/server/member/limits.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/fault-injection/drill.js';

@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
+import { NODE_DATA_BYTES_MAX } from '../../../src/common/model/limits.js';
 import type { FaultCluster } from '../../support/fault-injection/cluster.js';
 import { until } from '../../support/fault-injection/drill.js';
 import {

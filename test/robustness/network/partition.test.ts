@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { MAIN } from '../../support/clusters/processes.js';
 import {
   formatSeconds,

@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import { MAIN } from '../../support/clusters/processes.js';
 import { FLEET_PROGRAM, type FleetPlan, waitForFirstLine } from '../../support/load/fleet.js';
 import { describeMissingNamespaceSupport, Hosts } from '../../support/network/hosts.js';

@@ -5,7 +5,7 @@
  */
 import { credentials, Client as GrpcClient, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
   connectClient,

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { waitUntilSafeToRestart } from '../../../src/cli/commands/status/command.js';
 import type { Client } from '../../../src/client/index.js';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import type { History } from '../../sim/checkers/history.js';
 import { exitMessage, extractNumbers } from '../../support/assertions/process-output.js';
 import { newerBuildPatches } from '../../support/clusters/patched-build.js';

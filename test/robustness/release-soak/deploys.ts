@@ -1,8 +1,8 @@
 /** Releases one version of `web` after another, whichever fault is in progress. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { isRolloutFinished, parseRollout } from '../../../src/catalog/rollout.js';
-import { decodeSettings } from '../../../src/codec/service-settings.js';
+import { isRolloutFinished, parseRollout } from '../../../src/common/catalog/rollout.js';
+import { decodeSettings } from '../../../src/common/codec/service-settings.js';
 import { type Deployment, HOSTS, type Host, retry, type Server } from './deployment.js';
 import { FAULTY_STATUS, type Traffic } from './traffic.js';
 

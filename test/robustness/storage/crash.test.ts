@@ -4,10 +4,10 @@
  * entries.
  */
 import { describe, expect, it } from 'vitest';
-import type { Random } from '../../../src/lib/environment.js';
-import { asIndex } from '../../../src/model/id-types.js';
-import type { LogWrite, SnapshotMeta } from '../../../src/model/raft-log.js';
-import type { LogStore } from '../../../src/storage/wal.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import type { LogWrite, SnapshotMeta } from '../../../src/common/model/raft-log.js';
+import type { LogStore } from '../../../src/server/storage/wal.js';
 import {
   createRandom,
   createStoppingDisk,

@@ -2,8 +2,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
-import type { Row, StateView } from '../../../src/storage/state-database.js';
+import { createLevelDatabases } from '../../../src/server/storage/level-state-database.js';
+import type { Row, StateView } from '../../../src/server/storage/state-database.js';
 import { createMeta } from '../../support/contract/state-database.js';
 import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 

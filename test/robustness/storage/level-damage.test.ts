@@ -12,8 +12,12 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, test } from 'vitest';
-import { crc32c, LOG_BLOCK_BYTES, Manifest } from '../../../src/storage/level/verify-checksums.js';
-import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
+import {
+  crc32c,
+  LOG_BLOCK_BYTES,
+  Manifest,
+} from '../../../src/server/storage/level/verify-checksums.js';
+import { createLevelDatabases } from '../../../src/server/storage/level-state-database.js';
 import { redact } from '../../support/assertions/redact.js';
 import { collectRows } from '../../support/contract/state-database.js';
 import {

@@ -3,7 +3,7 @@
  * deleted only for allowed causes, all nodes of a session are deleted at the revision that ends it,
  * and an ended session creates none.
  */
-import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
+import type { EventBatch, TreeEvent } from '../../../src/common/model/event.js';
 import type { Checker, Violation } from './history.js';
 import { getReplay, type SessionEnd } from './model/replay.js';
 

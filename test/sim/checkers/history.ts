@@ -5,12 +5,12 @@
  * `clientOrder` numbers are per client, in the order in which its application received things.
  */
 
-import type { CommandBody } from '../../../src/model/command.js';
-import type { Outcome } from '../../../src/model/command-outcome.js';
-import type { ErrorCode, FailureOutcome } from '../../../src/model/errors.js';
-import type { EventBatch } from '../../../src/model/event.js';
-import type { TreeNode } from '../../../src/model/node.js';
-import type { Query, QueryResult } from '../../../src/server/read-query-types.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { Outcome } from '../../../src/common/model/command-outcome.js';
+import type { ErrorCode, FailureOutcome } from '../../../src/common/model/errors.js';
+import type { EventBatch } from '../../../src/common/model/event.js';
+import type { TreeNode } from '../../../src/common/model/node.js';
+import type { Query, QueryResult } from '../../../src/server/member/read-query-types.js';
 
 export interface History {
   readonly operations: readonly OperationRecord[];

@@ -4,8 +4,8 @@
  * acknowledged before the read began, and no newer than what could have been committed when it
  * ended. Rejections without a revision are checked the same way.
  */
-import type { CommandBody } from '../../../src/model/command.js';
-import { parentPath } from '../../../src/model/path.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { parentPath } from '../../../src/common/model/path.js';
 import type { Checker, History, OperationRecord, RecordedResult, Violation } from './history.js';
 import { ModelApplyContext, type ModelState } from './model/apply-context.js';
 import { applyOperation, transact } from './model/operations.js';

@@ -2,7 +2,7 @@
  * Computes the range of revisions that a call without a reported revision can have observed. It
  * relies only on the revisions that other calls returned, and when.
  */
-import { parentPath } from '../../../src/model/path.js';
+import { parentPath } from '../../../src/common/model/path.js';
 import type { History, OperationRecord } from './history.js';
 import { getOperationRevision } from './model/replay.js';
 

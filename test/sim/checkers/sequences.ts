@@ -3,8 +3,8 @@
  * numbers assigned under a parent for as long as that parent exists, and the incarnations of each
  * instance ID in the catalog.
  */
-import type { TreeEvent } from '../../../src/model/event.js';
-import { parentPath } from '../../../src/model/path.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
+import { parentPath } from '../../../src/common/model/path.js';
 import type { Checker, History, Violation } from './history.js';
 import { getReplay } from './model/replay.js';
 

@@ -4,12 +4,17 @@
  * events. Every member's state must match its digest (I7, I8), and every ephemeral node must always
  * belong to a live session (I12).
  */
-import { decodeCommand, peekEnvelope } from '../../../src/codec/command.js';
-import { decodeConfiguration } from '../../../src/codec/log-batch.js';
-import type { Command, EntryContext } from '../../../src/model/command.js';
-import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
-import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/id-types.js';
-import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
+import { decodeCommand, peekEnvelope } from '../../../src/common/codec/command.js';
+import { decodeConfiguration } from '../../../src/common/codec/log-batch.js';
+import type { Command, EntryContext } from '../../../src/common/model/command.js';
+import type { EventBatch, TreeEvent } from '../../../src/common/model/event.js';
+import {
+  asRevision,
+  asTerm,
+  NO_SESSION,
+  type SessionId,
+} from '../../../src/common/model/id-types.js';
+import { type ApplyResult, Tree } from '../../../src/server/state/state-machine.js';
 import type { ReportViolation } from '../interfaces.js';
 import type { AppliedEntry, GroundTruth } from './history.js';
 import type { Entry } from './inside/entries.js';

@@ -6,9 +6,9 @@
  * ten seconds must be there.
  */
 
-import type { Command } from '../../../src/model/command.js';
-import type { TreeEvent } from '../../../src/model/event.js';
-import type { Tree } from '../../../src/state/state-machine.js';
+import type { Command } from '../../../src/common/model/command.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
+import type { Tree } from '../../../src/server/state/state-machine.js';
 import type { ReportViolation } from '../interfaces.js';
 
 const STABLE_AFTER_MS = 10_000;

@@ -1,9 +1,9 @@
 /**
  * Records everything that one watch delivers. It starts a separate record for each cluster epoch.
  */
-import type { ErrorCode } from '../../../src/model/errors.js';
-import type { EventBatch } from '../../../src/model/event.js';
-import type { TreeNode } from '../../../src/model/node.js';
+import type { ErrorCode } from '../../../src/common/model/errors.js';
+import type { EventBatch } from '../../../src/common/model/event.js';
+import type { TreeNode } from '../../../src/common/model/node.js';
 import type { WatchItem, WatchRecord } from './history.js';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };

@@ -8,7 +8,7 @@
  *
  * Invariant: suspects ≤ (members − 1) / 2, in any order of damage and crashes.
  */
-import type { Member } from '../../../src/server/member.js';
+import type { Member } from '../../../src/server/member/member.js';
 import type { SimMember } from '../sim-member.js';
 
 /**

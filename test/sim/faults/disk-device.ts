@@ -8,9 +8,12 @@ import type {
   DiskOperation,
   DiskSpan,
   WriteOffset,
-} from '../../../src/storage/memory-disk.js';
-import type { StateFaults, StateOperation } from '../../../src/storage/memory-state-database.js';
-import type { Row } from '../../../src/storage/state-database.js';
+} from '../../../src/server/storage/memory-disk.js';
+import type {
+  StateFaults,
+  StateOperation,
+} from '../../../src/server/storage/memory-state-database.js';
+import type { Row } from '../../../src/server/storage/state-database.js';
 import type { SimMember } from '../sim-member.js';
 
 /** An injected file system error. */

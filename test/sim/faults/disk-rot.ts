@@ -4,10 +4,10 @@
  * written, is never injected, because no member could notice it.
  */
 
-import { parseSegmentName } from '../../../src/storage/log/segment.js';
-import { type ScanResult, scanSegment } from '../../../src/storage/log/segment-scan.js';
-import type { DiskSpan } from '../../../src/storage/memory-disk.js';
-import type { Row } from '../../../src/storage/state-database.js';
+import { parseSegmentName } from '../../../src/server/storage/log/segment.js';
+import { type ScanResult, scanSegment } from '../../../src/server/storage/log/segment-scan.js';
+import type { DiskSpan } from '../../../src/server/storage/memory-disk.js';
+import type { Row } from '../../../src/server/storage/state-database.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 import type { Damage } from './atlas.js';

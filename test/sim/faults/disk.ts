@@ -7,7 +7,7 @@
  * A member that stops or fails to start because of a fault is not a violation and is restarted. One
  * that can never rejoin under its ID is marked `isOut` and stays down for the rest of the run.
  */
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';

@@ -4,8 +4,8 @@
  * promotes and removes members and transfers leadership at any time. Removed members are restarted
  * repeatedly, as a supervisor would do.
  */
-import { isRollcallError } from '../../../src/model/errors.js';
-import { MEMBER_ACTIONS, VOTER_TARGETS } from '../../../src/model/membership.js';
+import { isRollcallError } from '../../../src/common/model/errors.js';
+import { MEMBER_ACTIONS, VOTER_TARGETS } from '../../../src/common/model/membership.js';
 import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';

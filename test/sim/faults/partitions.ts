@@ -2,7 +2,7 @@
  * Network partition nemesis: cuts sets of links for a while, in one or both directions. One pattern
  * is active at a time. Each ends with its links healed, and the next may begin immediately.
  */
-import type { MemberId } from '../../../src/model/id-types.js';
+import type { MemberId } from '../../../src/common/model/id-types.js';
 import type { Nemesis, SimCluster } from '../interfaces.js';
 import { type SeededRandom, shuffled } from '../world.js';
 

@@ -3,8 +3,8 @@
  * each quiet point, when everything has settled. To add one, append it to `INSPECTION_RULES`.
  */
 import { readFileSync } from 'node:fs';
-import { METRIC_TABLE } from '../../../src/server/metrics/metric-definitions.js';
-import { createSnapshotReader } from '../../../src/server/metrics/scrape-snapshot.js';
+import { METRIC_TABLE } from '../../../src/server/member/metrics/metric-definitions.js';
+import { createSnapshotReader } from '../../../src/server/member/metrics/scrape-snapshot.js';
 import { hasBeenHealthy, hasNamesake, isFaultHidden } from './exceptions.js';
 import {
   describeCaller,

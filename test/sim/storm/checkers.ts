@@ -1,6 +1,6 @@
 /** The invariants of the `storm` scenario. Each checker is polled every `POLL_MS`. */
-import { encodeBody } from '../../../src/codec/command.js';
-import type { TreeEvent } from '../../../src/model/event.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
 import { listEras } from '../checkers/steps.js';
 import { Machine } from '../clients/sdk/machine.js';
 import type { SimCluster } from '../interfaces.js';

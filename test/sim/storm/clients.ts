@@ -3,10 +3,10 @@
  * and does nothing but keep it.
  */
 import type { Registration } from '../../../src/client/index.js';
-import { instancePath } from '../../../src/codec/instance.js';
-import { isRollcallError } from '../../../src/model/errors.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { instancePath } from '../../../src/common/codec/instance.js';
+import { isRollcallError } from '../../../src/common/model/errors.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { type Caller, clientNetOf } from '../clients/net/client-net.js';
 import { SimChannel } from '../clients/sdk/channel.js';
 import { Machine } from '../clients/sdk/machine.js';

@@ -3,7 +3,7 @@
 import { expect, onTestFinished } from 'vitest';
 import { ObservableValue } from '../../../src/client/core/observable.js';
 import type { ClientOptions } from '../../../src/client/index.js';
-import { type AgentReport, EMPTY_REPORT } from '../../../src/model/agent-problems.js';
+import { type AgentReport, EMPTY_REPORT } from '../../../src/common/model/agent-problems.js';
 import { connect } from '../client/connect.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 

@@ -10,7 +10,7 @@ import type { LocalInstances } from '../../../src/agent/local-instances.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { RecentIdentities } from '../../../src/agent/registry/identities.js';
 import type { ClientOptions } from '../../../src/client/index.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { connect } from '../client/connect.js';
 import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
 

@@ -7,9 +7,12 @@ import type {
   LocalCheck,
   ServiceDefinition,
 } from '../../../src/agent/registry/service-definition.js';
-import type { HostCaller, ManagedRegistration } from '../../../src/api/managed-instances.js';
 import type { ClientOptions } from '../../../src/client/index.js';
-import { FIELD_DEFAULTS } from '../../../src/model/instance.js';
+import { FIELD_DEFAULTS } from '../../../src/common/model/instance.js';
+import type {
+  HostCaller,
+  ManagedRegistration,
+} from '../../../src/protocols/api/managed-instances.js';
 import { connect } from '../client/connect.js';
 import { temporaryDirectory } from '../runner/temporary-directory.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';

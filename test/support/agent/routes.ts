@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { findConnectError } from '../../../src/health/probes/probe.js';
+import { findConnectError } from '../../../src/common/health/probes/probe.js';
 import { startTestCluster } from '../clusters/in-process.js';
 import { until } from '../fault-injection/drill.js';
 import { freePorts } from '../network/ports.js';

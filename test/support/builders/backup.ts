@@ -2,11 +2,11 @@
  * Test fixtures for backups: a sample state, and the backup blocks that a member would stream for
  * it.
  */
-import { encodeBackupHeader, encodeRows } from '../../../src/codec/checkpoint.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
-import { asClusterId, asMemberId, asTerm } from '../../../src/model/id-types.js';
-import type { CheckpointRow } from '../../../src/model/raft-log.js';
+import { encodeBackupHeader, encodeRows } from '../../../src/common/codec/checkpoint.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { FIRST_VERSION } from '../../../src/common/model/cluster-version.js';
+import { asClusterId, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
+import type { CheckpointRow } from '../../../src/common/model/raft-log.js';
 import { create, Driver, register } from '../state/driver.js';
 
 export const CLUSTER_ID = asClusterId('c'.repeat(32));

@@ -3,12 +3,12 @@
  * test does not set.
  */
 
-import { applySpecDefaults } from '../../../src/catalog/registration-spec.js';
-import { buildInstance, encodeInstance, instancePath } from '../../../src/codec/instance.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
-import type { NodeStat, TreeNode } from '../../../src/model/node.js';
-import { fromStatMessage } from '../../../src/rpc/proto-conversions.js';
+import { applySpecDefaults } from '../../../src/common/catalog/registration-spec.js';
+import { buildInstance, encodeInstance, instancePath } from '../../../src/common/codec/instance.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../../src/common/model/instance.js';
+import type { NodeStat, TreeNode } from '../../../src/common/model/node.js';
+import { fromStatMessage } from '../../../src/common/rpc/proto-conversions.js';
 
 const DEFAULT_FIELDS = { service: 'web', id: 'blue', address: '127.0.0.1', port: 41873 };
 

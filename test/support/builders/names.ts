@@ -1,5 +1,5 @@
 /** Converts between a `NameList` and a plain array of strings. */
-import type { NameList } from '../../../src/model/node.js';
+import type { NameList } from '../../../src/common/model/node.js';
 
 export function nameListToArray({ parts }: NameList): string[] {
   return parts.flatMap((part) => Array.from({ length: part.size }, (_, i) => part.at(i)));

@@ -1,18 +1,18 @@
 /** Builders for test rollouts and for the call reports that a rollout is evaluated against. */
 
-import { DEFAULT_LIMITS } from '../../../src/catalog/canary-analysis.js';
-import { parseRollout, rollBack, withRollout } from '../../../src/catalog/rollout.js';
-import { initialBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { decideStep, type StepObservation } from '../../../src/catalog/rollout-step.js';
-import { CallTimes } from '../../../src/lib/latency-histogram.js';
+import { DEFAULT_LIMITS } from '../../../src/common/catalog/canary-analysis.js';
+import { parseRollout, rollBack, withRollout } from '../../../src/common/catalog/rollout.js';
+import { initialBaseline } from '../../../src/common/catalog/rollout-baseline.js';
+import { decideStep, type StepObservation } from '../../../src/common/catalog/rollout-step.js';
+import { CallTimes } from '../../../src/common/lib/latency-histogram.js';
 import {
   type CallResults,
   type SplitReport,
   sumCallResults,
   type VersionCallResults,
-} from '../../../src/model/call-stats.js';
-import type { Baseline, Rollout } from '../../../src/model/rollout.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
+} from '../../../src/common/model/call-stats.js';
+import type { Baseline, Rollout } from '../../../src/common/model/rollout.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 
 export const STEP_INTERVAL_MS = 600_000;
 

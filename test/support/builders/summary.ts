@@ -2,9 +2,9 @@
  * Builders for service summaries in tests, with defaults for every field that a test does not set.
  */
 
-import { evaluateHealth, type HealthInput } from '../../../src/catalog/service-health.js';
 import type { ServiceSummary } from '../../../src/client/index.js';
-import type { ServiceHealth } from '../../../src/model/service-health.js';
+import { evaluateHealth, type HealthInput } from '../../../src/common/catalog/service-health.js';
+import type { ServiceHealth } from '../../../src/common/model/service-health.js';
 
 const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expected: 0, lost: 0 };
 

@@ -1,8 +1,8 @@
 /** Starts rollouts in tests. */
 import { expect } from 'vitest';
-import { parseSplit } from '../../../src/catalog/traffic-split.js';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { readSettings } from '../../../src/cli/service-settings.js';
+import { parseSplit } from '../../../src/common/catalog/traffic-split.js';
 
 /** Starts a rollout, and resolves with it once the leader has taken the first step. */
 export async function startFirstStep(...[client, service, plan]: Parameters<typeof startRollout>) {

@@ -8,7 +8,7 @@ import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { ServiceDiscovery } from '../../../src/client/discovery/discovery.js';
 import type { DiscoverOptions } from '../../../src/client/index.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import type { PendingRead } from '../client/service-cache-setup.js';
 import { firstChoice, TestTime } from '../client/test-time.js';
 

@@ -8,8 +8,8 @@ import { MemberConnections } from '../../../src/client/core/member-connections.j
 import { TreeCalls } from '../../../src/client/core/node-operations.js';
 import { NO_ROOT, type PathPrefix } from '../../../src/client/core/path-prefix.js';
 import type { ClientLogger } from '../../../src/client/index.js';
-import type { Random } from '../../../src/lib/environment.js';
-import type { RollcallError } from '../../../src/model/errors.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import type { RollcallError } from '../../../src/common/model/errors.js';
 import { FakeCluster } from './fake-cluster.js';
 import { firstChoice, TestTime } from './test-time.js';
 

@@ -3,15 +3,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { toTreeNode } from '../../../src/client/core/responses.js';
 import {
   type CachedInstanceList,
   CacheFileStore,
   DiskCache,
 } from '../../../src/client/discovery/disk-cache.js';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import type { Instance } from '../../../src/model/instance.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { node, TestLog } from './service-cache-setup.js';
 import { TestTime } from './test-time.js';
 

@@ -2,7 +2,7 @@
  * The service catalog of the fake cluster. It tracks which session owns each instance ID, and
  * checks the incarnation or the owner on changes.
  */
-import type { ErrorCode } from '../../../src/model/errors.js';
+import type { ErrorCode } from '../../../src/common/model/errors.js';
 import type { FakeCluster, Operation, Outcome } from './fake-cluster.js';
 import { errorDetail } from './fake-messages.js';
 

@@ -11,11 +11,11 @@ import type {
   StreamHandler,
   UnaryCallOptions,
 } from '../../../src/client/core/channel.js';
-import type * as wire from '../../../src/gen/index.js';
-import { type ClusterEpoch, formatEpochToken } from '../../../src/model/cluster-epoch.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import { type ClusterEpoch, formatEpochToken } from '../../../src/common/model/cluster-epoch.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import type { Method, Outgoing } from '../../../src/common/rpc/message-types.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { applyToCatalog, type FakeRegistration } from './fake-catalog.js';
 import { EMPTY_STAT, errorDetail } from './fake-messages.js';
 import { hangUntilTimeout } from './hung-call.js';

@@ -1,5 +1,5 @@
 /** Node stat with every field set to zero. */
-import type * as wire from '../../../src/gen/index.js';
+import type * as wire from '../../../src/common/gen/index.js';
 
 export const EMPTY_STAT: wire.Stat = {
   createRevision: 0,

@@ -1,6 +1,6 @@
 /** Simulates a unary call to a hung member. */
 import type { UnaryCallOptions } from '../../../src/client/core/channel.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 
 /** Never resolves. Rejects with TIMEOUT when the call times out or is aborted. */
 export function hangUntilTimeout({ signal, timeoutMs }: UnaryCallOptions): Promise<never> {

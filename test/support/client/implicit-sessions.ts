@@ -1,7 +1,7 @@
 /** Support for SDK clients of a member whose clock skips ahead. */
 import { vi } from 'vitest';
 import { SessionManager } from '../../../src/client/core/session.js';
-import { SESSION_TIMEOUT_MS_MAX } from '../../../src/model/limits.js';
+import { SESSION_TIMEOUT_MS_MAX } from '../../../src/common/model/limits.js';
 
 const { startHandshake } = SessionManager.prototype;
 

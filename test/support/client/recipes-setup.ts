@@ -8,8 +8,8 @@ import { systemEntropy } from '../../../src/client/core/entropy.js';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Client, SessionOptions } from '../../../src/client/index.js';
 import { type RecipeDeps, SharedSession } from '../../../src/client/recipes/shared-session.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 /** The shortest session timeout that the cluster allows. */

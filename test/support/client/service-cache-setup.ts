@@ -3,10 +3,10 @@ import { TreeWatch } from '../../../src/client/core/watch.js';
 import type { InstanceListCache } from '../../../src/client/discovery/disk-cache.js';
 import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
 import type { ClientLogger, DiscoverOptions, InstanceList } from '../../../src/client/index.js';
-import { markAsSuspect } from '../../../src/codec/instance.js';
-import type * as wire from '../../../src/gen/index.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
+import { markAsSuspect } from '../../../src/common/codec/instance.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../../src/common/model/instance.js';
 import { instanceNode } from '../builders/instance.js';
 import { TestTime } from './test-time.js';
 

@@ -2,7 +2,7 @@
  * A fake clock that advances only when the test advances it, and a deterministic source of
  * randomness.
  */
-import type { Random, Time } from '../../../src/lib/environment.js';
+import type { Random, Time } from '../../../src/common/lib/environment.js';
 
 export class TestTime implements Time {
   #nowMs = 1_000;

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -51,7 +51,7 @@ export function overrideLimits(limits: Readonly<Record<string, number>>): Source
  * introduces quotas in that version.
  */
 export function newerBuildPatches(): SourcePatch[] {
-  const file = 'model/cluster-version.js';
+  const file = 'common/model/cluster-version.js';
   return [
     {
       file,
@@ -69,8 +69,12 @@ export function newerBuildPatches(): SourcePatch[] {
 /** Returns patches that simulate an older build, which lacks the Diagnose RPC. */
 export function olderBuildPatches(): SourcePatch[] {
   return [
-    { file: 'gen/version.js', line: /VERSION = '[^']+'/, replacement: "VERSION = '0.0.9'" },
-    { file: 'api/member-operations.js', line: /^ +Diagnose: {$/m, replacement: 'NotYet: {' },
+    { file: 'common/gen/version.js', line: /VERSION = '[^']+'/, replacement: "VERSION = '0.0.9'" },
+    {
+      file: 'protocols/api/member-operations.js',
+      line: /^ +Diagnose: {$/m,
+      replacement: 'NotYet: {',
+    },
   ];
 }
 

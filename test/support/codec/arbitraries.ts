@@ -3,16 +3,16 @@
  * codec round-trip tests.
  */
 import fc from 'fast-check';
-import { encodeConfiguration } from '../../../src/codec/log-batch.js';
-import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
+import { encodeConfiguration } from '../../../src/common/codec/log-batch.js';
+import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/common/model/audit-records.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
 import type {
   Configuration,
   ConfiguredMember,
   LogBatch,
   SnapshotMeta,
-} from '../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../src/model/raft-messages.js';
+} from '../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../src/common/model/raft-messages.js';
 
 const anyId = () => fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
 const anyTerm = () => fc.integer({ min: 1, max: 2 ** 40 }).map(asTerm);

@@ -2,9 +2,9 @@
  * fast-check arbitraries for command bodies, node stats and outcomes that respect the size limits.
  */
 import fc from 'fast-check';
-import type { CommandBody, Guard } from '../../../src/model/command.js';
-import type { Outcome } from '../../../src/model/command-outcome.js';
-import { REJECTION_CODES } from '../../../src/model/errors.js';
+import type { CommandBody, Guard } from '../../../src/common/model/command.js';
+import type { Outcome } from '../../../src/common/model/command-outcome.js';
+import { REJECTION_CODES } from '../../../src/common/model/errors.js';
 import {
   CHECK_KINDS,
   CHECK_STATUSES,
@@ -12,10 +12,10 @@ import {
   type CheckResult,
   type CheckSpec,
   type ProbeTarget,
-} from '../../../src/model/health-check.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
-import type { NodeStat } from '../../../src/model/node.js';
-import { validateName } from '../../../src/model/path.js';
+} from '../../../src/common/model/health-check.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/common/model/id-types.js';
+import type { NodeStat } from '../../../src/common/model/node.js';
+import { validateName } from '../../../src/common/model/path.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 /** The actor is never empty, because empty audit information is not written to the log. */

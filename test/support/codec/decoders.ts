@@ -1,8 +1,8 @@
 /** Decoders for values that the product reads only as parts of larger records. */
-import { type ByteReader, decodeWith, tryRead } from '../../../src/codec/byte-buffer.js';
-import { readOutcome } from '../../../src/codec/command-outcome.js';
-import { readLogBatch } from '../../../src/codec/log-batch.js';
-import { readMessage } from '../../../src/codec/peer-messages.js';
+import { type ByteReader, decodeWith, tryRead } from '../../../src/common/codec/byte-buffer.js';
+import { readOutcome } from '../../../src/common/codec/command-outcome.js';
+import { readLogBatch } from '../../../src/common/codec/log-batch.js';
+import { readMessage } from '../../../src/common/codec/peer-messages.js';
 
 /** Decodes an outcome that exactly fills `bytes`. */
 export function decodeOutcome(bytes: Uint8Array) {

@@ -1,22 +1,22 @@
 /** fast-check arbitraries for peer messages between members, and a helper that encodes them. */
 import fc from 'fast-check';
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodePeerMessage } from '../../../src/codec/peer-messages.js';
-import { ERROR_CODES } from '../../../src/model/errors.js';
-import { CHECK_STATUSES } from '../../../src/model/health-check.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { encodePeerMessage } from '../../../src/common/codec/peer-messages.js';
+import { ERROR_CODES } from '../../../src/common/model/errors.js';
+import { CHECK_STATUSES } from '../../../src/common/model/health-check.js';
 import {
   asIndex,
   asMemberId,
   asRevision,
   asSessionId,
   asTerm,
-} from '../../../src/model/id-types.js';
-import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/model/membership.js';
+} from '../../../src/common/model/id-types.js';
+import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/common/model/membership.js';
 import {
   PEER_AUTH_MODES,
   type PeerMessage,
   type SessionEpoch,
-} from '../../../src/model/peer-messages.js';
+} from '../../../src/common/model/peer-messages.js';
 import { anyRaftMessage } from './arbitraries.js';
 
 export const anyText = () => fc.string({ unit: 'grapheme', maxLength: 40 });

@@ -1,16 +1,16 @@
 /** fast-check arbitraries for checkpoint rows, and a helper that encodes them. */
 
 import fc from 'fast-check';
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   type Row,
   type StateRow,
   writeRowKey,
   writeRowValue,
-} from '../../../src/codec/checkpoint-row.js';
-import { ACCESS_MODES, type Rule } from '../../../src/model/access.js';
-import { AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
-import { asMemberId, asRevision, asSessionId } from '../../../src/model/id-types.js';
+} from '../../../src/common/codec/checkpoint-row.js';
+import { ACCESS_MODES, type Rule } from '../../../src/common/model/access.js';
+import { AUDIT_ACTIONS } from '../../../src/common/model/audit-records.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/common/model/id-types.js';
 import { anyAcl, anyData, anyName, anyOutcome, anyPath, anyStat } from './command-arbitraries.js';
 
 const count = fc.maxSafeNat();

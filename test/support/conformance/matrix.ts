@@ -8,11 +8,15 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { StaleListDelay } from '../../../src/client/discovery/stale-list-delay.js';
-import { FAIL_OPEN_FIELD, ON, SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
-import { REQUIRE_ROLLOUT_FIELD } from '../../../src/codec/version-fields.js';
-import { type ImportStatus, REGION_STALE_MS } from '../../../src/model/regions.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import {
+  FAIL_OPEN_FIELD,
+  ON,
+  SUSPECT_TIMEOUT_FIELD,
+} from '../../../src/common/codec/balancing-fields.js';
+import { REQUIRE_ROLLOUT_FIELD } from '../../../src/common/codec/version-fields.js';
+import { type ImportStatus, REGION_STALE_MS } from '../../../src/common/model/regions.js';
 import { connect } from '../client/connect.js';
 import { startWan } from '../regions/wan.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';

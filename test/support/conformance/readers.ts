@@ -12,10 +12,15 @@ import { Client, credentials } from '@grpc/grpc-js';
 import type { SrvAnswer, StringAnswer } from 'dns-packet';
 import { runRenderLoop } from '../../../src/cli/commands/render/render-loop.js';
 import { parseTemplate } from '../../../src/cli/commands/render/template.js';
-import { ChangeType, Consistency, type Instance, InstanceState } from '../../../src/gen/index.js';
-import { isRollcallError } from '../../../src/model/errors.js';
+import {
+  ChangeType,
+  Consistency,
+  type Instance,
+  InstanceState,
+} from '../../../src/common/gen/index.js';
+import { isRollcallError } from '../../../src/common/model/errors.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { ADS_SERVICE, TYPE_URLS, xdsCodec } from '../../../src/protocols/xds/schema.js';
-import { services } from '../../../src/rpc/service-definitions.js';
 import { connect } from '../client/connect.js';
 import { createDnsClient } from '../protocols/dns/query.js';
 import { callOn } from '../protocols/grpc/harness.js';

@@ -1,12 +1,12 @@
 /** Contract tests for `StateDatabase`, run against LevelDB and the in-memory fake. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
 import type {
   CheckpointMeta,
   Row,
   StateDatabase,
   StateDatabases,
-} from '../../../src/storage/state-database.js';
+} from '../../../src/server/storage/state-database.js';
 
 export interface DatabasesUnderTest {
   readonly databases: StateDatabases;

@@ -3,9 +3,12 @@
  * tests in transport.ts.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import { PEER_CHUNK_BYTES } from '../../../src/transport/limits.js';
-import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import { PEER_CHUNK_BYTES } from '../../../src/server/transport/limits.js';
+import type {
+  CheckpointChunk,
+  CheckpointRequest,
+} from '../../../src/server/transport/transport.js';
 import {
   linkMembers,
   type Member,

@@ -4,28 +4,28 @@
  * for a fixed time.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { type ClusterEpoch, initialEpoch } from '../../../src/common/model/cluster-epoch.js';
 import {
   asClusterId,
   asIndex,
   asMemberId,
   asTerm,
   type MemberId,
-} from '../../../src/model/id-types.js';
-import type { MembershipRequest } from '../../../src/model/membership.js';
+} from '../../../src/common/model/id-types.js';
+import type { MembershipRequest } from '../../../src/common/model/membership.js';
 import type {
   Forward,
   ForwardedRequest,
   PeerMessage,
   RememberedProgress,
-} from '../../../src/model/peer-messages.js';
-import type { ConfiguredMember } from '../../../src/model/raft-log.js';
+} from '../../../src/common/model/peer-messages.js';
+import type { ConfiguredMember } from '../../../src/common/model/raft-log.js';
 import type {
   CheckpointChunk,
   CheckpointRequest,
   Transport,
   TransportHandler,
-} from '../../../src/transport/transport.js';
+} from '../../../src/server/transport/transport.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 
 export const CLUSTER = asClusterId('c'.repeat(32));

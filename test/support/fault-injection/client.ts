@@ -13,8 +13,8 @@ import {
   type Session,
   type Tree,
 } from '../../../src/client/index.js';
-import { ANY_VERSION, type Create, type TreeOperation } from '../../../src/model/command.js';
-import type { NodeKind } from '../../../src/model/node.js';
+import { ANY_VERSION, type Create, type TreeOperation } from '../../../src/common/model/command.js';
+import type { NodeKind } from '../../../src/common/model/node.js';
 import type { RecordedResult } from '../../sim/checkers/history.js';
 import type { ClientRecorder, Recorder } from '../../sim/checkers/recorder.js';
 import { connect } from '../client/connect.js';

@@ -3,8 +3,8 @@
  * other members.
  */
 import { readdirSync } from 'node:fs';
-import { startMember } from '../../../src/server/main.js';
-import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
+import { startMember } from '../../../src/server/member/main.js';
+import { createLevelDatabases } from '../../../src/server/storage/level-state-database.js';
 import type { ProcessCluster, TestMember } from '../clusters/processes.js';
 import { divergeState } from './diverge.js';
 import { until } from './drill.js';

@@ -2,10 +2,10 @@
  * Injects corruption that checksums cannot detect: changes one row of a stored state and updates
  * the stored digest to match. Only a comparison with other members reveals it.
  */
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { decodeRow, writeRowValue } from '../../../src/codec/checkpoint-row.js';
-import { LoadingTree } from '../../../src/server/replica/startup-recovery.js';
-import type { Row, StateDatabase } from '../../../src/storage/state-database.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { decodeRow, writeRowValue } from '../../../src/common/codec/checkpoint-row.js';
+import { LoadingTree } from '../../../src/server/member/replica/startup-recovery.js';
+import type { Row, StateDatabase } from '../../../src/server/storage/state-database.js';
 
 /** Changes the data of one node in the stored state, and returns that node's path. */
 export async function divergeState(database: StateDatabase): Promise<string> {

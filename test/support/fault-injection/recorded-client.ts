@@ -17,14 +17,14 @@ import type {
   SetData,
   Transact,
   TreeOperation,
-} from '../../../src/model/command.js';
-import { ANY_VERSION } from '../../../src/model/command.js';
-import type { Outcome, TransactionOutcome } from '../../../src/model/command-outcome.js';
-import type { ErrorCode, RejectionCode } from '../../../src/model/errors.js';
-import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { TreeNode } from '../../../src/model/node.js';
-import type { Query } from '../../../src/server/read-query-types.js';
+} from '../../../src/common/model/command.js';
+import { ANY_VERSION } from '../../../src/common/model/command.js';
+import type { Outcome, TransactionOutcome } from '../../../src/common/model/command-outcome.js';
+import type { ErrorCode, RejectionCode } from '../../../src/common/model/errors.js';
+import type { EventBatch, TreeEvent } from '../../../src/common/model/event.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../src/common/model/node.js';
+import type { Query } from '../../../src/server/member/read-query-types.js';
 import type { RecordedRequest, RecordedResult } from '../../sim/checkers/history.js';
 import type { ClientRecorder } from '../../sim/checkers/recorder.js';
 

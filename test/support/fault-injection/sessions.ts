@@ -5,7 +5,7 @@
  * later one proves more.
  */
 import type { Client, Session } from '../../../src/client/index.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import type { ClientRecorder, SessionRecorder } from '../../sim/checkers/recorder.js';
 
 const SAMPLE_INTERVAL_MS = 50;

@@ -6,10 +6,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
-import type { EventBatch } from '../../../src/model/event.js';
-import { NO_INDEX } from '../../../src/model/id-types.js';
-import type { TreeNode } from '../../../src/model/node.js';
-import { comparePaths } from '../../../src/model/path.js';
+import type { EventBatch } from '../../../src/common/model/event.js';
+import { NO_INDEX } from '../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../src/common/model/node.js';
+import { comparePaths } from '../../../src/common/model/path.js';
 import type { GroundTruth } from '../../sim/checkers/history.js';
 import { until } from './drill.js';
 import { readAllNodes, toEventBatch } from './recorded-client.js';

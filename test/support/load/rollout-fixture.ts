@@ -5,12 +5,12 @@
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { parseRollout } from '../../../src/catalog/rollout.js';
 import type { Client, Discovery } from '../../../src/client/index.js';
-import { REQUIRE_ROLLOUT_FIELD } from '../../../src/codec/version-fields.js';
-import { isHealthy } from '../../../src/model/instance.js';
-import type { Rollout } from '../../../src/model/rollout.js';
-import { NO_SETTINGS, withFields } from '../../../src/model/settings.js';
+import { parseRollout } from '../../../src/common/catalog/rollout.js';
+import { REQUIRE_ROLLOUT_FIELD } from '../../../src/common/codec/version-fields.js';
+import { isHealthy } from '../../../src/common/model/instance.js';
+import type { Rollout } from '../../../src/common/model/rollout.js';
+import { NO_SETTINGS, withFields } from '../../../src/common/model/settings.js';
 import { AgentProcess } from '../agent/process.js';
 import { connect } from '../client/connect.js';
 import { ProcessCluster } from '../clusters/processes.js';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { Client, Registration } from '../../../src/client/index.js';
-import { WatchScope } from '../../../src/gen/index.js';
+import { WatchScope } from '../../../src/common/gen/index.js';
 import { connect } from '../client/connect.js';
 import { ProcessCluster, type TestClusterOptions } from '../clusters/processes.js';
 import { divergeMember } from '../fault-injection/diverge-member.js';

@@ -70,12 +70,12 @@ const FAULTS = {
     throwOnce(SessionStream.prototype, 'deliver');
   },
   core: async () => {
-    const { Raft } = await importFromBuild('raft/raft.js');
+    const { Raft } = await importFromBuild('server/raft/raft.js');
     throwOnce(Raft.prototype, 'step');
   },
   /** Throws after applying a write whose path contains "poison". */
   apply: async () => {
-    const { Tree } = await importFromBuild('state/state-machine.js');
+    const { Tree } = await importFromBuild('server/state/state-machine.js');
     patchMethod(Tree.prototype, 'apply', (original, command, context) => {
       const result = original(command, context);
       if (String(command.body.path).includes('poison')) throw new Error('afflicted');
@@ -84,7 +84,7 @@ const FAULTS = {
   },
   /** Corrupts one byte of the first checkpoint chunk that is sent to another member. */
   transit: async () => {
-    const { Checkpointer } = await importFromBuild('server/replica/checkpointer.js');
+    const { Checkpointer } = await importFromBuild('server/member/replica/checkpointer.js');
     let isCorrupted = false;
     patchMethod(Checkpointer.prototype, 'serve', async function* (original, request) {
       for await (const chunk of original(request)) {

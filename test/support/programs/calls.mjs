@@ -6,9 +6,9 @@ import http from 'node:http';
 import { text } from 'node:stream/consumers';
 import * as grpc from '@grpc/grpc-js';
 import { connect } from '../../../dist/client/index.js';
-import { installResolver } from '../../../dist/integrations/grpc/index.js';
-import { createAgent } from '../../../dist/integrations/http/agent/index.js';
-import { createDispatcher, createFetch } from '../../../dist/integrations/http/index.js';
+import { installResolver } from '../../../dist/client/integrations/grpc/index.js';
+import { createAgent } from '../../../dist/client/integrations/http/agent/index.js';
+import { createDispatcher, createFetch } from '../../../dist/client/integrations/http/index.js';
 
 const client = connect(process.argv[2]);
 const web = client.discover('web');

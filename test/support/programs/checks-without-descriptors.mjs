@@ -5,7 +5,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CheckMonitor } from '../../../dist/health/local/check-monitor.js';
+import { CheckMonitor } from '../../../dist/common/health/local/check-monitor.js';
 
 const states = [];
 const messages = [];

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Server } from '@grpc/grpc-js';
 import Fastify from 'fastify';
 import { connect } from '../../../dist/client/index.js';
-import { serve } from '../../../dist/integrations/servers/index.js';
+import { serve } from '../../../dist/client/integrations/servers/index.js';
 import { ECHO } from '../../../docs/examples/rolling-grpc/echo.mjs';
 
 const [endpoints, service, kind] = process.argv.slice(2);

@@ -7,9 +7,13 @@
 import { createHash } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Random } from '../../../src/lib/environment.js';
-import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
-import { type Row, StateDamage, type StateDatabase } from '../../../src/storage/state-database.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import { createLevelDatabases } from '../../../src/server/storage/level-state-database.js';
+import {
+  type Row,
+  StateDamage,
+  type StateDatabase,
+} from '../../../src/server/storage/state-database.js';
 import { createMeta } from '../contract/state-database.js';
 import { type Mutation, mutate } from '../storage/mutations.js';
 import { createRandom } from '../storage/wal-support.js';

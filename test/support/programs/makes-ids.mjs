@@ -7,7 +7,7 @@ import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 import { createIdGenerator } from '../../../dist/client/recipes/id-generator.js';
-import { systemTime } from '../../../dist/lib/time/system-clock.js';
+import { systemTime } from '../../../dist/common/lib/time/system-clock.js';
 
 /** Kept short, so that worker numbers are constantly reassigned. */
 const AHEAD_MS = 1_000;

@@ -3,7 +3,7 @@
  * prints the address that the catalog assigned.
  */
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
-import { services } from '../../../dist/rpc/service-definitions.js';
+import { services } from '../../../dist/common/rpc/service-definitions.js';
 
 const [endpoint] = process.argv.slice(2);
 const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;

@@ -6,7 +6,7 @@
  */
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';
-import { serve } from '../../../dist/integrations/servers/index.js';
+import { serve } from '../../../dist/client/integrations/servers/index.js';
 
 const [endpoints, service, slowMs, behavior] = process.argv.slice(2);
 if (behavior !== undefined) setInterval(() => {}, 60_000);

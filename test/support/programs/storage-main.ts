@@ -4,14 +4,14 @@
  */
 
 import { writeSync } from 'node:fs';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/id-types.js';
-import { generateMemberId } from '../../../src/storage/member-identity.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import { generateMemberId } from '../../../src/server/storage/member-identity.js';
 import {
   createCryptoRandom,
   type OpenedLog,
   openStorage,
-} from '../../../src/storage/open-storage.js';
+} from '../../../src/server/storage/open-storage.js';
 import { createMeta, createRow } from '../contract/state-database.js';
 import {
   INITIAL_MEMBERS,

@@ -1,13 +1,13 @@
 /** A fake member with just enough behavior for protocol adapters that only display its status. */
 
 import { onTestFinished } from 'vitest';
-import { createApiContext } from '../../../src/api/api-context.js';
-import type { ProtocolContext } from '../../../src/api/protocol-adapter.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { ConnectionLimiter } from '../../../src/server/connection-limiter.js';
-import type { MemberApi, ServiceStatus } from '../../../src/server/member-api.js';
-import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import { TreeState } from '../../../src/state/state-tables.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { createApiContext } from '../../../src/protocols/api/api-context.js';
+import type { ProtocolContext } from '../../../src/protocols/api/protocol-adapter.js';
+import { ConnectionLimiter } from '../../../src/server/member/connection-limiter.js';
+import type { MemberApi, ServiceStatus } from '../../../src/server/member/member-api.js';
+import { createMetrics } from '../../../src/server/member/metrics/metrics.js';
+import { TreeState } from '../../../src/server/state/state-tables.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 

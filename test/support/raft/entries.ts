@@ -3,9 +3,14 @@
  * tests can compare members' logs.
  */
 
-import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/id-types.js';
-import type { Configuration, EntryBatch, LogBatch, LogWrite } from '../../../src/model/raft-log.js';
-import { lastIndexOfBatch, sliceBatch } from '../../../src/raft/log.js';
+import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/common/model/id-types.js';
+import type {
+  Configuration,
+  EntryBatch,
+  LogBatch,
+  LogWrite,
+} from '../../../src/common/model/raft-log.js';
+import { lastIndexOfBatch, sliceBatch } from '../../../src/server/raft/log.js';
 
 export interface PlainEntry {
   readonly index: number;

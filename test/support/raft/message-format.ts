@@ -1,7 +1,7 @@
 /** Formats Raft messages for traces and for assertions in test scripts. */
-import type { LogBatch } from '../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../src/model/raft-messages.js';
-import { lastIndexOfBatch } from '../../../src/raft/log.js';
+import type { LogBatch } from '../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../src/common/model/raft-messages.js';
+import { lastIndexOfBatch } from '../../../src/server/raft/log.js';
 
 export function describeLogBatch(batch: LogBatch): string {
   const indexRange =

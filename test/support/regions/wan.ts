@@ -1,7 +1,7 @@
 /** A TCP relay between two regions, which a test can cut or point at another cluster. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { parseHostPort } from '../../../src/lib/net/address.js';
+import { parseHostPort } from '../../../src/common/lib/net/address.js';
 
 export type Wan = Awaited<ReturnType<typeof startWan>>;
 

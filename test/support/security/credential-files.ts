@@ -1,5 +1,8 @@
 import { afterAll, expect } from 'vitest';
-import { type CredentialFiles, readCredentials } from '../../../src/security/tls/credentials.js';
+import {
+  type CredentialFiles,
+  readCredentials,
+} from '../../../src/common/security/tls/credentials.js';
 import { errorWith } from '../assertions/errors.js';
 import { redact } from '../assertions/redact.js';
 import { CertificateDir, issueMemberCertificate, mintAuthority } from './credentials.js';

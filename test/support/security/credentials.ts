@@ -11,7 +11,7 @@ import {
   mintClient,
   mintMember,
 } from '../../../src/cli/commands/cert/generate-x509.js';
-import type { CredentialFiles } from '../../../src/security/tls/credentials.js';
+import type { CredentialFiles } from '../../../src/common/security/tls/credentials.js';
 
 export { type CertKeyPair, mintAuthority };
 

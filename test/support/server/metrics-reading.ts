@@ -1,8 +1,8 @@
 /** A complete sample of the values that a member collects for a metrics scrape. */
-import { CallTimes } from '../../../src/lib/latency-histogram.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/id-types.js';
-import type { ScrapeSnapshot } from '../../../src/server/metrics/scrape-snapshot.js';
+import { CallTimes } from '../../../src/common/lib/latency-histogram.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import type { ScrapeSnapshot } from '../../../src/server/member/metrics/scrape-snapshot.js';
 
 const SAMPLE_STATS: ScrapeSnapshot['stats'] = {
   attachments: 6,

@@ -3,23 +3,23 @@
  * passes through the codec, and every entry gets the next revision.
  */
 
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   decodeCommand,
   encodeBody,
   encodeCommand,
   getVersionAfter,
-} from '../../../src/codec/command.js';
-import { encodeInstance } from '../../../src/codec/instance.js';
-import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
+} from '../../../src/common/codec/command.js';
+import { encodeInstance } from '../../../src/common/codec/instance.js';
+import { FIRST_VERSION } from '../../../src/common/model/cluster-version.js';
 import type {
   Command,
   CommandBody,
   Create,
   Register,
   Transact,
-} from '../../../src/model/command.js';
-import type { Outcome } from '../../../src/model/command-outcome.js';
+} from '../../../src/common/model/command.js';
+import type { Outcome } from '../../../src/common/model/command-outcome.js';
 import {
   asMemberId,
   asRevision,
@@ -27,9 +27,9 @@ import {
   asTerm,
   type Revision,
   type SessionId,
-} from '../../../src/model/id-types.js';
-import type { AclEntry, QuotaLimits } from '../../../src/model/node.js';
-import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
+} from '../../../src/common/model/id-types.js';
+import type { AclEntry, QuotaLimits } from '../../../src/common/model/node.js';
+import { type ApplyResult, Tree } from '../../../src/server/state/state-machine.js';
 import { spec } from '../builders/instance.js';
 import { checkTree } from './invariants.js';
 

@@ -1,14 +1,14 @@
 /** A driver for the commands of hosts. Its senders are clients, so access rules apply to them. */
 
-import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
-import { type AgentReport, EMPTY_REPORT } from '../../../src/model/agent-problems.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { DrainHost } from '../../../src/model/host-commands.js';
-import { getHostName } from '../../../src/model/hosts.js';
-import { asTerm, type SessionId } from '../../../src/model/id-types.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import type { HostsRequest } from '../../../src/state/hosts/host-listing.js';
+import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
+import { type AgentReport, EMPTY_REPORT } from '../../../src/common/model/agent-problems.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { DrainHost } from '../../../src/common/model/host-commands.js';
+import { getHostName } from '../../../src/common/model/hosts.js';
+import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
+import type { InstanceSpec } from '../../../src/common/model/instance.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import type { HostsRequest } from '../../../src/server/state/hosts/host-listing.js';
 import { spec } from '../builders/instance.js';
 import { Driver, type EnvelopeOptions, openBody, register, sid } from './driver.js';
 import { AUDIT_INFO, ROOT_USER } from './rbac-driver.js';

@@ -1,18 +1,21 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
-import { decodeLocation, decodeSpec, isServicePath } from '../../../src/codec/instance.js';
-import { assert } from '../../../src/lib/assert.js';
-import { groupBy } from '../../../src/lib/collections/group-by.js';
-import { NO_SESSION } from '../../../src/model/id-types.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/model/limits.js';
-import { extractNamespaceRoot, validateQualifiedPath } from '../../../src/model/namespace.js';
-import { NULL_DATA } from '../../../src/model/node.js';
-import { isWithin, lastPathSegment } from '../../../src/model/path.js';
-import { type AccessList, OPEN_ACCESS } from '../../../src/state/acl.js';
-import { decideClaims } from '../../../src/state/annotations/primary.js';
-import { Digest } from '../../../src/state/dirty-tracking.js';
-import { resolveHost } from '../../../src/state/hosts/host-resolution.js';
-import { isAgentUp } from '../../../src/state/hosts/host-table.js';
+import { decodeLocation, decodeSpec, isServicePath } from '../../../src/common/codec/instance.js';
+import { assert } from '../../../src/common/lib/assert.js';
+import { groupBy } from '../../../src/common/lib/collections/group-by.js';
+import { NO_SESSION } from '../../../src/common/model/id-types.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/common/model/limits.js';
+import {
+  extractNamespaceRoot,
+  validateQualifiedPath,
+} from '../../../src/common/model/namespace.js';
+import { NULL_DATA } from '../../../src/common/model/node.js';
+import { isWithin, lastPathSegment } from '../../../src/common/model/path.js';
+import { type AccessList, OPEN_ACCESS } from '../../../src/server/state/acl.js';
+import { decideClaims } from '../../../src/server/state/annotations/primary.js';
+import { Digest } from '../../../src/server/state/dirty-tracking.js';
+import { resolveHost } from '../../../src/server/state/hosts/host-resolution.js';
+import { isAgentUp } from '../../../src/server/state/hosts/host-table.js';
 import {
   AUDIT_ENTRIES_MAX,
   DEPARTURES_MAX,
@@ -20,20 +23,20 @@ import {
   VALUE_HISTORY_OVERHEAD_BYTES,
   VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
-} from '../../../src/state/limits.js';
-import { bytesInSlab, type Slab } from '../../../src/state/node-row-allocator.js';
+} from '../../../src/server/state/limits.js';
+import { bytesInSlab, type Slab } from '../../../src/server/state/node-row-allocator.js';
 import {
   isCopy,
   isInstance,
   type NodeRecord,
   type NodeTable,
-} from '../../../src/state/node-table.js';
-import type { QuotaRecord } from '../../../src/state/quotas.js';
-import { ServiceIndex } from '../../../src/state/service-index.js';
-import { SessionRecord } from '../../../src/state/sessions.js';
-import type { Tree } from '../../../src/state/state-machine.js';
-import type { TreeState } from '../../../src/state/state-tables.js';
-import type { ValueHistory } from '../../../src/state/value-history.js';
+} from '../../../src/server/state/node-table.js';
+import type { QuotaRecord } from '../../../src/server/state/quotas.js';
+import { ServiceIndex } from '../../../src/server/state/service-index.js';
+import { SessionRecord } from '../../../src/server/state/sessions.js';
+import type { Tree } from '../../../src/server/state/state-machine.js';
+import type { TreeState } from '../../../src/server/state/state-tables.js';
+import type { ValueHistory } from '../../../src/server/state/value-history.js';
 import { checkRegions } from './region-invariants.js';
 
 /** Walks the entire state, so it is expensive. */

@@ -1,6 +1,6 @@
 /** Commands for lock sessions and their keys. */
-import type { Transact, TransactOperation } from '../../../src/model/command.js';
-import type { OpenLockSession } from '../../../src/model/key-locks.js';
+import type { Transact, TransactOperation } from '../../../src/common/model/command.js';
+import type { OpenLockSession } from '../../../src/common/model/key-locks.js';
 
 export function openLockSession(
   uuid: string,

@@ -1,10 +1,10 @@
 /** Commands for managed instances of the service `web`, and a summary of their state. */
-import { decodeInstance, instancePath } from '../../../src/codec/instance.js';
-import type { Register } from '../../../src/model/command.js';
-import type { CheckDefinition, CheckResult } from '../../../src/model/health-check.js';
-import type { ReportCheck } from '../../../src/model/health-commands.js';
-import { NO_INDEX } from '../../../src/model/id-types.js';
-import type { Tree } from '../../../src/state/state-machine.js';
+import { decodeInstance, instancePath } from '../../../src/common/codec/instance.js';
+import type { Register } from '../../../src/common/model/command.js';
+import type { CheckDefinition, CheckResult } from '../../../src/common/model/health-check.js';
+import type { ReportCheck } from '../../../src/common/model/health-commands.js';
+import { NO_INDEX } from '../../../src/common/model/id-types.js';
+import type { Tree } from '../../../src/server/state/state-machine.js';
 import { register } from './driver.js';
 
 export const TTL_MS = 2_000;

@@ -1,18 +1,18 @@
 /** Commands for the checks and the maintenance mode of instances of the service `web`. */
-import type { Row } from '../../../src/codec/checkpoint-row.js';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import type { Register } from '../../../src/model/command.js';
+import type { Row } from '../../../src/common/codec/checkpoint-row.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import type { Register } from '../../../src/common/model/command.js';
 import type {
   CheckDefinition,
   CheckResult,
   CheckSpec,
   CheckStatus,
   Probe,
-} from '../../../src/model/health-check.js';
-import type { ExpireCheck, ReportCheck } from '../../../src/model/health-commands.js';
-import { asTerm, NO_INDEX } from '../../../src/model/id-types.js';
-import type { ExtensionSpec } from '../../../src/model/instance-extension.js';
-import { Tree } from '../../../src/state/state-machine.js';
+} from '../../../src/common/model/health-check.js';
+import type { ExpireCheck, ReportCheck } from '../../../src/common/model/health-commands.js';
+import { asTerm, NO_INDEX } from '../../../src/common/model/id-types.js';
+import type { ExtensionSpec } from '../../../src/common/model/instance-extension.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { type Driver, register } from './driver.js';
 
 export const WEB = '/services/web';

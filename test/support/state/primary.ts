@@ -1,8 +1,8 @@
 /** Drives the instances of the service `db` through the state machine, to test its primary. */
-import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm, type SessionId } from '../../../src/model/id-types.js';
-import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
+import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../../src/common/model/instance.js';
 import { spec } from '../builders/instance.js';
 import { Driver, register, rev } from './driver.js';
 import { checkTree } from './invariants.js';

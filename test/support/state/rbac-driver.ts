@@ -1,6 +1,6 @@
 /** Test driver for a state machine with RBAC enforcement turned on. */
-import type { Rule } from '../../../src/model/access.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import { bytes, create, Driver } from './driver.js';
 
 export const AUDIT_INFO = { actor: 'ann', reason: '' };

@@ -1,12 +1,15 @@
 /** Checks the incrementally derived state of regions against a computation from scratch. */
-import { applyFilter, decodeInstances } from '../../../src/catalog/instance-filter.js';
-import { selectRegion } from '../../../src/catalog/region-selection.js';
-import { assert } from '../../../src/lib/assert.js';
-import { ALL_REGIONS } from '../../../src/model/regions.js';
-import { toTreeNode } from '../../../src/state/instance-nodes.js';
-import { isCopy, iterateChildren, type NodeRecord } from '../../../src/state/node-table.js';
-import { readRegionPolicy, toFailoverAnnotation } from '../../../src/state/regions/failover.js';
-import type { TreeState } from '../../../src/state/state-tables.js';
+import { applyFilter, decodeInstances } from '../../../src/common/catalog/instance-filter.js';
+import { selectRegion } from '../../../src/common/catalog/region-selection.js';
+import { assert } from '../../../src/common/lib/assert.js';
+import { ALL_REGIONS } from '../../../src/common/model/regions.js';
+import { toTreeNode } from '../../../src/server/state/instance-nodes.js';
+import { isCopy, iterateChildren, type NodeRecord } from '../../../src/server/state/node-table.js';
+import {
+  readRegionPolicy,
+  toFailoverAnnotation,
+} from '../../../src/server/state/regions/failover.js';
+import type { TreeState } from '../../../src/server/state/state-tables.js';
 
 export function checkRegions(state: TreeState): void {
   const { regions, nodes } = state;

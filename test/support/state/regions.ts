@@ -1,11 +1,11 @@
 /** Applies the commands of regions to a state machine, as a leader's importer would. */
-import { applyFilter, decodeInstances } from '../../../src/catalog/instance-filter.js';
-import { route } from '../../../src/catalog/routing.js';
-import { encodeInstance } from '../../../src/codec/instance.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
-import type { Copy, ImportUpdate, UpdateImports } from '../../../src/model/regions.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { applyFilter, decodeInstances } from '../../../src/common/catalog/instance-filter.js';
+import { route } from '../../../src/common/catalog/routing.js';
+import { encodeInstance } from '../../../src/common/codec/instance.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import type { InstanceSpec } from '../../../src/common/model/instance.js';
+import type { Copy, ImportUpdate, UpdateImports } from '../../../src/common/model/regions.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { spec } from '../builders/instance.js';
 import { HostDriver } from './hosts.js';
 

@@ -1,6 +1,6 @@
 /** Helpers for tests of atomic file writes. */
 import { join } from 'node:path';
-import { writeFileAtomic } from '../../../src/lib/fs/atomic-write.js';
+import { writeFileAtomic } from '../../../src/common/lib/fs/atomic-write.js';
 import { temporaryDirectory } from '../runner/temporary-directory.js';
 
 export const FILE_MODE = 0o640;

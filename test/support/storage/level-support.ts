@@ -1,5 +1,5 @@
 /** Builds LevelDB manifest records, for testing code that reads manifests. */
-import { crc32c, maskCrc } from '../../../src/storage/level/verify-checksums.js';
+import { crc32c, maskCrc } from '../../../src/server/storage/level/verify-checksums.js';
 
 export const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4] as const;
 const NEW_FILE = 7;

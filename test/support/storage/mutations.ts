@@ -3,8 +3,8 @@
  * bytes and returns changed bytes, or undefined to delete the file.
  */
 
-import type { Random } from '../../../src/lib/environment.js';
-import { SECTOR_BYTES } from '../../../src/storage/log/segment.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import { SECTOR_BYTES } from '../../../src/server/storage/log/segment.js';
 
 export interface Mutation {
   readonly name: string;

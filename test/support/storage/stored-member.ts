@@ -5,26 +5,26 @@
  * so that corruption cannot pass as intact.
  */
 
-import { decodeCommand } from '../../../src/codec/command.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { isRollcallError } from '../../../src/model/errors.js';
+import { decodeCommand } from '../../../src/common/codec/command.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { isRollcallError } from '../../../src/common/model/errors.js';
 import {
   asClusterId,
   asIndex,
   asMemberId,
   asRevision,
   asTerm,
-} from '../../../src/model/id-types.js';
+} from '../../../src/common/model/id-types.js';
 import type {
   Configuration,
   HardState,
   LogBatch,
   SnapshotMeta,
-} from '../../../src/model/raft-log.js';
-import { recoverMember } from '../../../src/server/replica/startup-recovery.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
-import type { Tree } from '../../../src/state/state-machine.js';
-import type { MemberStorage } from '../../../src/storage/open-storage.js';
+} from '../../../src/common/model/raft-log.js';
+import { recoverMember } from '../../../src/server/member/replica/startup-recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import type { Tree } from '../../../src/server/state/state-machine.js';
+import type { MemberStorage } from '../../../src/server/storage/open-storage.js';
 import { create, Driver, encodeEntry } from '../state/driver.js';
 import { makeBatchFromEntries } from './wal-support.js';
 

@@ -1,20 +1,20 @@
 /** Fixtures and builders for write-ahead log (WAL) tests. */
 
-import type { Disk, Random } from '../../../src/lib/environment.js';
-import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
+import type { Disk, Random } from '../../../src/common/lib/environment.js';
+import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
 import type {
   Configuration,
   HardState,
   LogBatch,
   SnapshotMeta,
-} from '../../../src/model/raft-log.js';
-import { MemoryDisk, type MemoryDiskOptions } from '../../../src/storage/memory-disk.js';
+} from '../../../src/common/model/raft-log.js';
+import { MemoryDisk, type MemoryDiskOptions } from '../../../src/server/storage/memory-disk.js';
 import {
   type LogStore,
   openWal,
   type RecoveredLog,
   type WalOptions,
-} from '../../../src/storage/wal.js';
+} from '../../../src/server/storage/wal.js';
 
 export const INITIAL_MEMBERS: Configuration = {
   voters: [{ id: asMemberId('0000000000000001'), name: 'a', peerAddress: 'localhost:1' }],

@@ -19,10 +19,10 @@ interface Layer {
 
 const GRPC = '@grpc/grpc-js @grpc/proto-loader protobufjs node:';
 const WEB = 'hono @hono/node-server node:';
-const SUBSYSTEM = 'model admission codec state raft lib/time server/*';
-/** All that code outside `server` may know about a member. */
+const SUBSYSTEM = 'model admission codec state raft lib/time member/*';
+/** All that code outside `member` may know about a member. */
 const MEMBER_TYPES =
-  'server/member-api.ts server/read-query-types.ts server/connection-limiter.ts server/metrics';
+  'member/member-api.ts member/read-query-types.ts member/connection-limiter.ts member/metrics';
 /** Also applies to a protocol adapter that has no entry in the table. */
 const ADAPTER: Layer = {
   imports: `model admission codec catalog gen rpc security lib/time api health/* protocols/*
@@ -31,9 +31,9 @@ const ADAPTER: Layer = {
   packages: 'node:',
 };
 const SDK = 'model codec catalog gen rpc security lib health/local lifecycle';
-const CLI = `${SDK} health client format cli protocols/* server/diagnostics`;
+const CLI = `${SDK} health client format cli protocols/* member/diagnostics`;
 
-/** The layers by directory under src/. The longest matching directory applies. */
+/** The layers by directory, as `withoutGroup` names it. The longest matching directory applies. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
   lib: { imports: '' },
   'lib/time': { imports: '' },
@@ -60,32 +60,32 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     types: MEMBER_TYPES,
     packages: 'node:',
   },
-  'server/disk': { imports: `${SUBSYSTEM} storage`, packages: 'node:' },
-  'server/watches': { imports: SUBSYSTEM },
-  'server/clients': { imports: `${SUBSYSTEM} catalog format server/watches` },
-  'server/events': { imports: `${SUBSYSTEM} catalog` },
-  'server/writes': { imports: `${SUBSYSTEM} server/clients` },
-  'server/membership': { imports: `${SUBSYSTEM} server/writes` },
-  'server/leader': { imports: `${SUBSYSTEM} catalog server/clients server/writes` },
-  'server/rollouts': { imports: `${SUBSYSTEM} catalog server/clients server/leader` },
-  'server/integrity': { imports: `${SUBSYSTEM} storage server/clients server/writes` },
-  'server/replica': {
-    imports: `${SUBSYSTEM} storage transport server/watches server/clients server/writes server/events`,
+  'member/disk': { imports: `${SUBSYSTEM} storage`, packages: 'node:' },
+  'member/watches': { imports: SUBSYSTEM },
+  'member/clients': { imports: `${SUBSYSTEM} catalog format member/watches` },
+  'member/events': { imports: `${SUBSYSTEM} catalog` },
+  'member/writes': { imports: `${SUBSYSTEM} member/clients` },
+  'member/membership': { imports: `${SUBSYSTEM} member/writes` },
+  'member/leader': { imports: `${SUBSYSTEM} catalog member/clients member/writes` },
+  'member/rollouts': { imports: `${SUBSYSTEM} catalog member/clients member/leader` },
+  'member/integrity': { imports: `${SUBSYSTEM} storage member/clients member/writes` },
+  'member/replica': {
+    imports: `${SUBSYSTEM} storage transport member/watches member/clients member/writes member/events`,
   },
-  'server/disaster-recovery': {
-    imports: `${SUBSYSTEM} storage backup transport security lib/fs server/replica`,
+  'member/disaster-recovery': {
+    imports: `${SUBSYSTEM} storage backup transport security lib/fs member/replica`,
     packages: 'node:',
   },
-  'server/diagnostics': {
-    imports: 'model state storage server/* server/disk server/metrics',
+  'member/diagnostics': {
+    imports: 'model state storage member/* member/disk member/metrics',
     packages: 'node:',
   },
-  'server/probes': {
+  'member/probes': {
     imports: 'model admission api health',
     types: MEMBER_TYPES,
     packages: 'node:',
   },
-  server: {
+  member: {
     types: 'catalog',
     imports: `${SUBSYSTEM} lib storage gen rpc security transport api`,
     packages: 'prom-client node:',
@@ -154,7 +154,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/apis': {
     imports:
-      'model codec catalog gen rpc lib/fs api server/* protocols client/registration agent/catalog agent/*',
+      'model codec catalog gen rpc lib/fs api member/* protocols client/registration agent/catalog agent/*',
     types: 'client agent',
     packages: 'hono prom-client valibot node:',
   },
@@ -164,7 +164,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'prom-client node:',
   },
   testing: {
-    imports: 'model gen lib/time storage transport api server protocols client',
+    imports: 'model gen lib/time storage transport api member protocols client',
     packages: 'node:',
   },
   cli: { imports: CLI, packages: 'commander diff mustache yaml node:' },
@@ -180,7 +180,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'commander node:',
   },
   'cli/member': {
-    imports: `${CLI} backup protocols server regions`,
+    imports: `${CLI} backup protocols member regions`,
     types: 'api',
     packages: 'commander pino valibot yaml node:',
   },
@@ -200,8 +200,17 @@ const IMPURE_IN_LIB = 'lib/fs lib/time lib/system-random.ts';
 
 const toList = (names = ''): string[] => names.split(/\s+/).filter((name) => name !== '');
 
+/** Removes the directory that only groups layers by where they run. `path` is relative to src/. */
+export function withoutGroup(path: string): string {
+  return path.replace(
+    /^(common\/|server\/|protocols\/(?=api\b)|client\/(?=integrations|lifecycle))/,
+    '',
+  );
+}
+
 /** Returns whether the path is one of the files, or in one of the directories. */
-function isIn(path: string, names: string | undefined): boolean {
+function isIn(fullPath: string, names: string | undefined): boolean {
+  const path = withoutGroup(fullPath);
   return toList(names).some((name) =>
     name.endsWith('/*')
       ? posix.dirname(path) === name.slice(0, -'/*'.length)
@@ -212,7 +221,8 @@ function isIn(path: string, names: string | undefined): boolean {
 const isPureLib = (path: string): boolean => isIn(path, 'lib') && !isIn(path, IMPURE_IN_LIB);
 
 /** Returns the directory of a file's layer. `path` is relative to src/. */
-function findLayerDirectory(path: string): string | undefined {
+function findLayerDirectory(fullPath: string): string | undefined {
+  const path = withoutGroup(fullPath);
   const directories = Object.keys(LAYERS).filter((name) => path.startsWith(`${name}/`));
   const [longest] = directories.sort((a, b) => b.length - a.length);
   return longest === 'protocols' ? (/^protocols\/[^/]+(?=\/)/.exec(path)?.[0] ?? longest) : longest;
@@ -230,6 +240,9 @@ function isAllowed(directory: string, path: string, { specifier, typeOnly }: Imp
   const { imports, types, packages } = LAYERS[directory] ?? ADAPTER;
   if (!specifier.startsWith('.')) return toList(packages).some(matchesPackage(specifier));
   const target = posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.ts');
+  const [group = ''] = path.split('/');
+  if (isIn(group, 'common client ui') && !new RegExp(`^(common|${group})/`).test(target))
+    return false;
   // Every layer may use the pure part of lib/; the rest needs an entry in the table.
   if (isPureLib(target)) return true;
   if (directory === 'lib') return false;
@@ -281,7 +294,7 @@ const SYSTEM_CLOCK = /\b(systemTime|ownTimers|performance|hrtime)\b|\bDate\.now\
  * `ProtocolContext` so that tests can control it.
  */
 export function checkClockUsage(path: string, source: string): string[] {
-  if (!/^(protocols|api)\//.test(path)) return [];
+  if (!path.startsWith('protocols/')) return [];
   return stripCommentsAndStrings(source)
     .split('\n')
     .flatMap((line, i) =>
@@ -313,6 +326,6 @@ const MAY_COMPARE_UP = [
  * Reports ad hoc comparisons with UP, which would overlook suspects, weights and traffic splits.
  */
 export function checkStateComparisons(path: string, source: string): string[] {
-  if (MAY_COMPARE_UP.includes(path) || !/[=!]== 'UP'/.test(source)) return [];
+  if (MAY_COMPARE_UP.includes(withoutGroup(path)) || !/[=!]== 'UP'/.test(source)) return [];
   return [`src/${path}: compares a state with UP; use isHealthy or catalog/routing.ts`];
 }

@@ -1,7 +1,7 @@
 /** A clock for tests with a real member: it runs with the system clock and can skip ahead. */
 
-import type { Cancel, Time } from '../../../src/lib/environment.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import type { Cancel, Time } from '../../../src/common/lib/environment.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { hasPendingDiskIo } from './disk-io.js';
 
 /**

@@ -2,8 +2,8 @@
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
 import { onTestFinished, vi } from 'vitest';
-import type { Time } from '../../../src/lib/environment.js';
-import { realTimers } from '../../../src/lib/time/system-clock.js';
+import type { Time } from '../../../src/common/lib/environment.js';
+import { realTimers } from '../../../src/common/lib/time/system-clock.js';
 import { settle } from '../client/test-time.js';
 
 const START = new Date('2026-01-01T00:00:00Z');

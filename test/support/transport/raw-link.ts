@@ -3,8 +3,8 @@
  * and reports how the connection ends.
  */
 import { connect, type Socket } from 'node:net';
-import { encodeHello, PEER_PROTOCOL_VERSION } from '../../../src/codec/peer-messages.js';
-import type { PeerHello, PeerMessage } from '../../../src/model/peer-messages.js';
+import { encodeHello, PEER_PROTOCOL_VERSION } from '../../../src/common/codec/peer-messages.js';
+import type { PeerHello, PeerMessage } from '../../../src/common/model/peer-messages.js';
 import {
   type CloseReason,
   decodeEnd,
@@ -12,8 +12,8 @@ import {
   type FrameKind,
   FrameReader,
   PREFACE,
-} from '../../../src/transport/link/frame.js';
-import { encodePayloads } from '../../../src/transport/transport.js';
+} from '../../../src/server/transport/link/frame.js';
+import { encodePayloads } from '../../../src/server/transport/transport.js';
 
 /** The close reason reported if the connection closes without an `end` frame. */
 export const CLOSED_WITHOUT_REASON: CloseReason = { reason: '', isRefused: false };

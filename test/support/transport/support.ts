@@ -1,13 +1,13 @@
 /** Helpers shared by the peer transport tests. */
 import { expect, onTestFinished } from 'vitest';
-import type { Logger } from '../../../src/lib/environment.js';
-import { Secret } from '../../../src/lib/secret.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import type { SecretMode } from '../../../src/security/auth/join-secret.js';
-import type { CredentialSource, TlsMode } from '../../../src/security/tls/acceptor.js';
-import type { Credentials } from '../../../src/security/tls/credentials.js';
-import { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
-import { createSocketTransport } from '../../../src/transport/socket-transport.js';
+import type { Logger } from '../../../src/common/lib/environment.js';
+import { Secret } from '../../../src/common/lib/secret.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import type { SecretMode } from '../../../src/common/security/auth/join-secret.js';
+import type { CredentialSource, TlsMode } from '../../../src/common/security/tls/acceptor.js';
+import type { Credentials } from '../../../src/common/security/tls/credentials.js';
+import { PeerAuthenticator } from '../../../src/server/transport/peer-auth.js';
+import { createSocketTransport } from '../../../src/server/transport/socket-transport.js';
 import { CLUSTER, memberId, Recorder, until } from '../contract/transport.js';
 import {
   type CertKeyPair,

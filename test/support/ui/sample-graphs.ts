@@ -1,5 +1,5 @@
 /** Sample data for the web UI's graphs. In a degraded scene, a deploy makes calls fail. */
-import type { EventRow, ServiceGraphs, ServiceRow } from '../../../src/model/ui-views.js';
+import type { EventRow, ServiceGraphs, ServiceRow } from '../../../src/common/model/ui-views.js';
 
 const MINUTE = 60_000;
 

@@ -3,7 +3,7 @@
  * healthy cluster, a degraded one, and thousands of services.
  */
 
-import { describeHealthReason } from '../../../src/format/service-health.js';
+import { describeHealthReason } from '../../../src/common/format/service-health.js';
 import type {
   CallStatsSummary,
   EventRow,
@@ -13,7 +13,7 @@ import type {
   ServiceRow,
   ViewMetadata,
   Views,
-} from '../../../src/model/ui-views.js';
+} from '../../../src/common/model/ui-views.js';
 import { makeServiceHealth } from '../builders/summary.js';
 import { makeGraphs, makeTrend } from './sample-graphs.js';
 

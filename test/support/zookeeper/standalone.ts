@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import {
   SESSION_TIMEOUT_MS_MIN,
   ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
-} from '../../../src/model/limits.js';
+} from '../../../src/common/model/limits.js';
 import { until } from '../fault-injection/drill.js';
 import { freePorts } from '../network/ports.js';
 import { sendFourLetterCommand } from './four-letter.js';

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { quotaKey, withinFairShare } from '../../../src/admission/fair-share.js';
+import { quotaKey, withinFairShare } from '../../../src/common/admission/fair-share.js';
 
 const isNotOperator = () => false;
 

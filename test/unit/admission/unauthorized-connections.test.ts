@@ -1,6 +1,6 @@
 /** Tests which unauthorized connection is evicted when a connection limit is reached. */
 import { describe, expect, it } from 'vitest';
-import { UnauthorizedConnections } from '../../../src/admission/unauthorized-connections.js';
+import { UnauthorizedConnections } from '../../../src/common/admission/unauthorized-connections.js';
 
 function connectionsFrom(...addresses: readonly string[]): UnauthorizedConnections<string> {
   const connections = new UnauthorizedConnections<string>();

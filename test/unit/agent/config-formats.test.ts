@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ServiceEntry } from '../../../src/agent/config/config-entry.js';
 import { parseConsulFile } from '../../../src/agent/config/consul-format.js';
 import { parseYamlFile } from '../../../src/agent/config/yaml-format.js';
-import { OWN_HOST } from '../../../src/health/probe-target.js';
+import { OWN_HOST } from '../../../src/common/health/probe-target.js';
 
 const parseYaml = (text: string, address?: string) => parseYamlFile(text, { host: 'h1', address });
 const parseService = (text: string, address?: string) =>

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { Pool } from '../../../src/agent/catalog/pool.js';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 
 test('a full pool evicts a resource without users, and rejects if there is none', () => {
   const pool = new Pool<{ close(): void }>({ time: systemTime, sizeMax: 2, name: 'things' });

@@ -5,7 +5,7 @@ import {
   fromStoredInstance,
   toStoredInstance,
 } from '../../../src/agent/registry/stored-instance.js';
-import { FIELD_DEFAULTS } from '../../../src/model/instance.js';
+import { FIELD_DEFAULTS } from '../../../src/common/model/instance.js';
 
 const definition = { ttlMs: 1_000, deregisterAfterMs: 0, protocolData: '' };
 const service = {

@@ -1,7 +1,7 @@
 /** Tests that a local client submits no write that could outlive its caller (guarantee C8). */
 import { expect, test } from 'vitest';
-import type { CallContext } from '../../../src/api/fault-isolation.js';
-import { withLocalClient } from '../../../src/api/local-client.js';
+import type { CallContext } from '../../../src/protocols/api/fault-isolation.js';
+import { withLocalClient } from '../../../src/protocols/api/local-client.js';
 
 const CLOSE = { kind: 'closeSession' } as const;
 

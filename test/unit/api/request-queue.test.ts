@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { QUEUED_REQUESTS_MAX, RequestQueue } from '../../../src/api/request-queue.js';
+import { QUEUED_REQUESTS_MAX, RequestQueue } from '../../../src/protocols/api/request-queue.js';
 
 /** Returns a queue in which a request with the key "a" runs until `fail` is called. */
 function setUp() {

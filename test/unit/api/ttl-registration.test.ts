@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { CallContext } from '../../../src/api/fault-isolation.js';
-import { QUEUED_REQUESTS_MAX } from '../../../src/api/request-queue.js';
-import { TtlRegistrations } from '../../../src/api/ttl-registration.js';
-import { fromJson } from '../../../src/rpc/proto-json.js';
+import { fromJson } from '../../../src/common/rpc/proto-json.js';
+import type { CallContext } from '../../../src/protocols/api/fault-isolation.js';
+import { QUEUED_REQUESTS_MAX } from '../../../src/protocols/api/request-queue.js';
+import { TtlRegistrations } from '../../../src/protocols/api/ttl-registration.js';
 
 test('differing registrations of one instance count against the limit of its queue', async () => {
   // A member that never responds, on a clock that never advances.

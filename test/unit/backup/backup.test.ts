@@ -6,8 +6,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { verifyBackup, writeBackup } from '../../../src/backup/backup-file.js';
-import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
+import { verifyBackup, writeBackup } from '../../../src/server/backup/backup-file.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { redact } from '../../support/assertions/redact.js';
 import { createSampleState, generateBackupBlocks } from '../../support/builders/backup.js';

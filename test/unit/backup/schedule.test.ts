@@ -6,10 +6,10 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { verifyBackup } from '../../../src/backup/backup-file.js';
-import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
-import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/id-types.js';
+import { type ClusterEpoch, initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import { verifyBackup } from '../../../src/server/backup/backup-file.js';
+import { BackupSchedule, type ScheduleOptions } from '../../../src/server/backup/schedule.js';
 import {
   CLUSTER_ID,
   createSampleState,

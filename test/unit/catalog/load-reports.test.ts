@@ -1,9 +1,9 @@
 /** Tests the conversion of xDS load reports into call reports. */
 import { expect, test } from 'vitest';
-import { toReportBatches, toServiceReports } from '../../../src/catalog/load-reports.js';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import type { Instance } from '../../../src/model/instance.js';
-import { CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
+import { toReportBatches, toServiceReports } from '../../../src/common/catalog/load-reports.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import type { Instance } from '../../../src/common/model/instance.js';
+import { CALL_REPORT_ROWS_MAX } from '../../../src/common/model/limits.js';
 
 const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x', 'split.old': '["7"]' };
 

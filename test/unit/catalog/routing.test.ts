@@ -8,15 +8,15 @@ import {
   getEffectiveInstances,
   needsRouting,
   route,
-} from '../../../src/catalog/routing.js';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+} from '../../../src/common/catalog/routing.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
 import {
   isAssignedToNewVersion,
   isNewVersion,
   toSplitFields,
-} from '../../../src/catalog/traffic-split.js';
-import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
-import type { Split } from '../../../src/model/split.js';
+} from '../../../src/common/catalog/traffic-split.js';
+import { INSTANCE_STATES, type Instance } from '../../../src/common/model/instance.js';
+import type { Split } from '../../../src/common/model/split.js';
 import { instance } from '../../support/builders/instance.js';
 
 const splitAt = (weight: number): Split => ({

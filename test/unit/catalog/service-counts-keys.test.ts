@@ -1,8 +1,8 @@
 /** Tests which instances `ServiceCounts` keeps apart. */
 import { expect, test } from 'vitest';
-import { applySpecDefaults } from '../../../src/catalog/registration-spec.js';
-import { ServiceCounts } from '../../../src/catalog/service-counts.js';
-import { NO_INDEX } from '../../../src/model/id-types.js';
+import { applySpecDefaults } from '../../../src/common/catalog/registration-spec.js';
+import { ServiceCounts } from '../../../src/common/catalog/service-counts.js';
+import { NO_INDEX } from '../../../src/common/model/id-types.js';
 
 // A group has the fields of its first instance, which can be another one after a restart.
 test('a copy from a region named "undefined" is not grouped with local instances', () => {

@@ -2,7 +2,10 @@
  * Tests the single function that decides whether a service is healthy, degraded or down, and why.
  */
 import { expect, test } from 'vitest';
-import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../../src/catalog/service-health.js';
+import {
+  DEPARTURE_WINDOW_MS,
+  type HealthInput,
+} from '../../../src/common/catalog/service-health.js';
 import { makeServiceHealth } from '../../support/builders/summary.js';
 
 const calls = (requests: number, failures: number, windowMs = 60_000) => ({

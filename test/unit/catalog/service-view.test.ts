@@ -4,15 +4,15 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { InstanceChange } from '../../../src/catalog/instance-changes.js';
-import { matchesFilter } from '../../../src/catalog/instance-filter.js';
-import { ServiceView } from '../../../src/catalog/service-view.js';
 import { toInstanceEvents } from '../../../src/client/discovery/catalog-operations.js';
 import type { TreeChange } from '../../../src/client/types.js';
-import type { Cause, EventType } from '../../../src/model/event.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
-import type { TreeNode } from '../../../src/model/node.js';
+import type { InstanceChange } from '../../../src/common/catalog/instance-changes.js';
+import { matchesFilter } from '../../../src/common/catalog/instance-filter.js';
+import { ServiceView } from '../../../src/common/catalog/service-view.js';
+import type { Cause, EventType } from '../../../src/common/model/event.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../../src/common/model/instance.js';
+import type { TreeNode } from '../../../src/common/model/node.js';
 import { instanceNode } from '../../support/builders/instance.js';
 
 interface NodeOptions {

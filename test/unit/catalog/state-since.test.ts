@@ -1,7 +1,7 @@
 /** Tests the time since which an instance is reported to be in its state. */
 import { expect, test } from 'vitest';
-import { getStateSince } from '../../../src/catalog/state-since.js';
-import type { Instance } from '../../../src/model/instance.js';
+import { getStateSince } from '../../../src/common/catalog/state-since.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 
 test('an instance is DOWN since its first critical check, despite later checks and writes', () => {
   const checks = ['passing', 'critical', 'critical', 'warning'].map((status, i) => ({

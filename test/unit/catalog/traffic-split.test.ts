@@ -5,10 +5,10 @@ import {
   isAssignedToNewVersion,
   parseSplit,
   toSplitFields,
-} from '../../../src/catalog/traffic-split.js';
-import { validateSettings } from '../../../src/codec/service-settings.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
-import type { Split } from '../../../src/model/split.js';
+} from '../../../src/common/catalog/traffic-split.js';
+import { validateSettings } from '../../../src/common/codec/service-settings.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
+import type { Split } from '../../../src/common/model/split.js';
 
 const split: Split = { tag: 'version', value: '8', oldValues: ['7'], weight: 5, seed: 'monday' };
 const weights = fc.integer({ min: 0, max: 10_000 }).map((hundredths) => hundredths / 100);

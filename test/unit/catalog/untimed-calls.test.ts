@@ -4,10 +4,10 @@
  */
 
 import { expect, test } from 'vitest';
-import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/canary-analysis.js';
-import { parseRollout } from '../../../src/catalog/rollout.js';
-import { initialBaseline, sumReports } from '../../../src/catalog/rollout-baseline.js';
-import type { CallResults, VersionCallResults } from '../../../src/model/call-stats.js';
+import { DEFAULT_LIMITS, evaluateStep } from '../../../src/common/catalog/canary-analysis.js';
+import { parseRollout } from '../../../src/common/catalog/rollout.js';
+import { initialBaseline, sumReports } from '../../../src/common/catalog/rollout-baseline.js';
+import type { CallResults, VersionCallResults } from '../../../src/common/model/call-stats.js';
 import {
   baseline,
   calls,

@@ -3,9 +3,9 @@
  * good one is promoted, and no single caller among many decides the outcome.
  */
 import { describe, expect, test } from 'vitest';
-import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/canary-analysis.js';
-import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { sumCallResults, type VersionCallResults } from '../../../src/model/call-stats.js';
+import { DEFAULT_LIMITS, evaluateStep } from '../../../src/common/catalog/canary-analysis.js';
+import { updateBaseline } from '../../../src/common/catalog/rollout-baseline.js';
+import { sumCallResults, type VersionCallResults } from '../../../src/common/model/call-stats.js';
 import {
   baseline,
   calls,

@@ -1,16 +1,16 @@
 /** Tests which versions receive traffic, in routing, suspect selection and region selection alike. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { listServedSuspects } from '../../../src/catalog/fallback.js';
-import { selectRegion } from '../../../src/catalog/region-selection.js';
-import { rollBack } from '../../../src/catalog/rollout.js';
-import { route } from '../../../src/catalog/routing.js';
-import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { withSplit } from '../../../src/catalog/version-policy.js';
 import { applySettingsFlags } from '../../../src/cli/commands/services.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
-import type { VersionPolicy } from '../../../src/model/split.js';
+import { listServedSuspects } from '../../../src/common/catalog/fallback.js';
+import { selectRegion } from '../../../src/common/catalog/region-selection.js';
+import { rollBack } from '../../../src/common/catalog/rollout.js';
+import { route } from '../../../src/common/catalog/routing.js';
+import { parseSplit } from '../../../src/common/catalog/traffic-split.js';
+import { withSplit } from '../../../src/common/catalog/version-policy.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
+import type { VersionPolicy } from '../../../src/common/model/split.js';
 import { instance } from '../../support/builders/instance.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { getCommandPath } from '../../../src/cli/help.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { VERSION } from '../../../src/gen/version.js';
+import { VERSION } from '../../../src/common/gen/version.js';
 import { listCommands } from '../../support/cli/command-line-checker.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 

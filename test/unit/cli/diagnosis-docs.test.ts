@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { LOG_EVENTS } from '../../../src/lib/environment.js';
+import { LOG_EVENTS } from '../../../src/common/lib/environment.js';
 
 test('diagnosis.md lists exactly the known log events, each with its meaning', () => {
   const text = readFileSync(

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { describeDuration } from '../../../src/format/units.js';
-import { parseDuration } from '../../../src/lib/duration.js';
+import { describeDuration } from '../../../src/common/format/units.js';
+import { parseDuration } from '../../../src/common/lib/duration.js';
 
 describe('durations', () => {
   it.each([

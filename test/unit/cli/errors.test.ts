@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { describeFailure, EXIT, Exit, UsageError } from '../../../src/cli/errors.js';
-import { ERROR_CODES, RollcallError } from '../../../src/model/errors.js';
+import { ERROR_CODES, RollcallError } from '../../../src/common/model/errors.js';
 
 const ENDPOINT = '127.0.0.1:8655';
 

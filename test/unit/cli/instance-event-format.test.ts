@@ -4,7 +4,7 @@ import {
   describeTags,
   InstanceEventFormatter,
 } from '../../../src/cli/instance-event-format.js';
-import { asRevision } from '../../../src/model/id-types.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
 import { instance } from '../../support/builders/instance.js';
 
 describe('formatting instance events as text lines', () => {

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { callEachMember } from '../../../src/cli/cluster-status.js';
 import type { Client } from '../../../src/client/index.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 
 const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655` }));
 const client = { members: () => Promise.resolve(members) } as unknown as Client;

@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest';
 import { countUp } from '../../../src/cli/cluster-status.js';
 import { describeUnhealthy } from '../../../src/cli/commands/status/member-columns.js';
-import { describeStates, describeUp } from '../../../src/format/instance-counts.js';
+import { describeStates, describeUp } from '../../../src/common/format/instance-counts.js';
 import { instance } from '../../support/builders/instance.js';
 import { makeServiceSummary } from '../../support/builders/summary.js';
 

@@ -4,9 +4,6 @@
  */
 
 import { describe, expect, test, vi } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { parseSplit } from '../../../src/catalog/traffic-split.js';
-import { withSplit } from '../../../src/catalog/version-policy.js';
 import { listInstances, withUsersColumn } from '../../../src/cli/commands/instances.js';
 import {
   applySplitUpdate,
@@ -17,9 +14,12 @@ import {
   setVersionWeight,
 } from '../../../src/cli/service-settings.js';
 import type { Client } from '../../../src/client/index.js';
-import { describeSplit } from '../../../src/format/traffic-split.js';
-import type { Instance } from '../../../src/model/instance.js';
-import type { Split } from '../../../src/model/split.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { parseSplit } from '../../../src/common/catalog/traffic-split.js';
+import { withSplit } from '../../../src/common/catalog/version-policy.js';
+import { describeSplit } from '../../../src/common/format/traffic-split.js';
+import type { Instance } from '../../../src/common/model/instance.js';
+import type { Split } from '../../../src/common/model/split.js';
 import { instance } from '../../support/builders/instance.js';
 
 function makeService(

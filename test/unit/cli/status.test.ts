@@ -10,7 +10,7 @@ import {
   REACHABLE_COLUMN,
 } from '../../../src/cli/commands/status/member-columns.js';
 import { renderTable } from '../../../src/cli/output.js';
-import { findCertificateIssue, type MemberView } from '../../../src/format/member-health.js';
+import { findCertificateIssue, type MemberView } from '../../../src/common/format/member-health.js';
 
 it.each([
   [{ disk: 'ok', diskFreeBytes: 3 * 1024 ** 3 }, '3.0 GiB free'],

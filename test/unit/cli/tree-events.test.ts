@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { createTreeEventFormatter, toTreeEventRows } from '../../../src/cli/commands/tree/watch.js';
 import type { TreeNode, WatchEvent } from '../../../src/client/index.js';
-import { asRevision, NO_SESSION } from '../../../src/model/id-types.js';
+import { asRevision, NO_SESSION } from '../../../src/common/model/id-types.js';
 
 const RECEIVED_AT = { time: new Date(2026, 0, 2, 14, 2, 11).getTime(), revision: 12 };
 

@@ -3,12 +3,12 @@
  * Invalid options in code are rejected by name, and invalid service settings are ignored.
  */
 import { describe, expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import {
   checkBalancingOptions,
   resolveBalancingConfig,
 } from '../../../src/client/discovery/balancing-config.js';
 import type { BalancingOptions, DiscoverOptions } from '../../../src/client/index.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
 import { errorWith } from '../../support/assertions/errors.js';
 
 const resolveConfig = (

@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
-import { POLICY_NAMES } from '../../../src/model/settings.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { POLICY_NAMES } from '../../../src/common/model/settings.js';
 
 const read = (directory: string) =>
   readFileSync(new URL(`../../../docs/${directory}/balancing.md`, import.meta.url), 'utf8');

@@ -3,11 +3,11 @@
  * circuit breakers are half-open.
  */
 import { describe, expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seededRandom } from './balancers/support.js';
 import { MAX_RANDOM, makeInstances } from './health/fixtures.js';

@@ -3,12 +3,12 @@
  * what happens when a version fails.
  */
 import { describe, expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions } from '../../../src/client/index.js';
-import type { Instance } from '../../../src/model/instance.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seededRandom, zScore } from './balancers/support.js';

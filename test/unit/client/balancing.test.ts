@@ -3,11 +3,11 @@
  * and which health events are emitted.
  */
 import { describe, expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions, HealthEvent, PickHandle } from '../../../src/client/index.js';
-import type { Instance } from '../../../src/model/instance.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { collectGarbage } from '../../support/runner/garbage-collection.js';

@@ -3,7 +3,7 @@
  * and do not all reconnect at once.
  */
 import { describe, expect, test } from 'vitest';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import type { FakeCluster } from '../../support/client/fake-cluster.js';
 

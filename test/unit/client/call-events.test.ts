@@ -3,12 +3,12 @@
  * that found no instance.
  */
 import { expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, CallEvent, PickHandle } from '../../../src/client/index.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import { collectUncaught } from '../../support/assertions/uncaught.js';
 import { instance } from '../../support/builders/instance.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';

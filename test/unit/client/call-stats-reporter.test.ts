@@ -4,11 +4,15 @@
  */
 import { expect, test } from 'vitest';
 import { CallStatsReporter } from '../../../src/client/discovery/call-stats-reporter.js';
-import type { CallReport } from '../../../src/gen/index.js';
-import { CallTimes, NO_CALLS, validateCallTimes } from '../../../src/lib/latency-histogram.js';
-import { CALL_REPORT_BYTES_MAX, CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
-import type { Outgoing } from '../../../src/rpc/message-types.js';
-import { codec } from '../../../src/rpc/service-definitions.js';
+import type { CallReport } from '../../../src/common/gen/index.js';
+import {
+  CallTimes,
+  NO_CALLS,
+  validateCallTimes,
+} from '../../../src/common/lib/latency-histogram.js';
+import { CALL_REPORT_BYTES_MAX, CALL_REPORT_ROWS_MAX } from '../../../src/common/model/limits.js';
+import type { Outgoing } from '../../../src/common/rpc/message-types.js';
+import { codec } from '../../../src/common/rpc/service-definitions.js';
 import { TestTime } from '../../support/client/test-time.js';
 
 class ReporterFixture {

@@ -3,11 +3,11 @@
  * descriptors. They must not count against the instance.
  */
 import { describe, expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { MIN_RANDOM, makeInstances } from './health/fixtures.js';
 

@@ -3,11 +3,11 @@
  * current split percentage, and that a failure of the new version is reported to the cluster early.
  */
 import { expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import type { CallStatsEntry } from '../../../src/client/discovery/call-stats-reporter.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seededRandom } from './balancers/support.js';

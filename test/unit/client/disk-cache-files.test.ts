@@ -15,10 +15,10 @@ import {
   encodeCacheFile,
   getCacheFileName,
 } from '../../../src/client/discovery/disk-cache.js';
-import { DISK_CACHE_FILES_MAX } from '../../../src/model/client-limits.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { Instance } from '../../../src/model/instance.js';
-import { toAdapterExtension } from '../../../src/model/instance-extension.js';
+import { DISK_CACHE_FILES_MAX } from '../../../src/common/model/client-limits.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { Instance } from '../../../src/common/model/instance.js';
+import { toAdapterExtension } from '../../../src/common/model/instance-extension.js';
 import {
   CACHE_KEY,
   cachedInstanceList,

@@ -4,12 +4,12 @@
  */
 
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import {
   type CachedInstanceList,
   CacheFileStore,
 } from '../../../src/client/discovery/disk-cache.js';
-import { STALE_LIST_DELAY_MS } from '../../../src/model/client-limits.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { STALE_LIST_DELAY_MS } from '../../../src/common/model/client-limits.js';
 import {
   CACHE_KEY,
   cachedInstanceList,

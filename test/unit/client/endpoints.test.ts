@@ -1,9 +1,9 @@
 /** Tests how a client chooses the member to connect to next. */
 import { describe, expect, test } from 'vitest';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
-import { parseEndpoint } from '../../../src/lib/net/address.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/id-types.js';
+import { parseEndpoint } from '../../../src/common/lib/net/address.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
 
 const minRandom = { below: () => 0 };
 const maxRandom = { below: (bound: number) => bound - 1 };

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { WatchAssembler } from '../../../src/client/core/watch.js';
-import type * as wire from '../../../src/gen/index.js';
+import type * as wire from '../../../src/common/gen/index.js';
 
 function node(path: string, data = ''): wire.Node {
   return { path, data: Buffer.from(data), stat: undefined, nullData: false };

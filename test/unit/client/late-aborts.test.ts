@@ -1,10 +1,10 @@
 /** Tests when the load balancer counts a caller's abort as a timeout. */
 import { expect, onTestFinished, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
-import type { CallTimes } from '../../../src/lib/latency-histogram.js';
+import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import type { CallTimes } from '../../../src/common/lib/latency-histogram.js';
 import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seededRandom } from './balancers/support.js';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import type { Session } from '../../../src/client/index.js';
 import { joinQueue } from '../../../src/client/recipes/lock.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import { captureError, setUp } from '../../support/client/connection-setup.js';
 import { TestTime } from '../../support/client/test-time.js';
 

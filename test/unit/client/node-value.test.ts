@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { NodeValue, type NodeValueDeps } from '../../../src/client/node-value.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import { snapshot } from '../../support/client/service-cache-setup.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import { InstanceNodeWatch } from '../../../src/client/registration/node-watch.js';
-import type { Instance } from '../../../src/model/instance.js';
+import type { Instance } from '../../../src/common/model/instance.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { node, snapshot } from '../../support/client/service-cache-setup.js';
 

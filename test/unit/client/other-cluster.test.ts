@@ -5,9 +5,9 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { WatchEvent } from '../../../src/client/index.js';
-import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../src/model/id-types.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { type ClusterEpoch, initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 import { TestLog } from '../../support/client/service-cache-setup.js';
 

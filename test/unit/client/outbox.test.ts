@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { abortedError } from '../../../src/client/core/errors.js';
 import { Operation } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
-import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
+import { SESSION_WINDOW_SEQS_MAX } from '../../../src/common/model/limits.js';
 
 function makeOperation(isWrite: boolean, bytes = 10): Operation {
   const message = { id: 0, seq: 0, timeoutMs: 0 };

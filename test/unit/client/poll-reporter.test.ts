@@ -1,8 +1,8 @@
 /** Tests when and what an agent reports about its polling clients. */
 import { expect, test } from 'vitest';
 import { PollReporter } from '../../../src/client/discovery/poll-reporter.js';
-import type { PollInterval } from '../../../src/gen/index.js';
-import { POLL_REPORT_ROWS_MAX, POLLER_IDLE_TIMEOUT_MS } from '../../../src/model/limits.js';
+import type { PollInterval } from '../../../src/common/gen/index.js';
+import { POLL_REPORT_ROWS_MAX, POLLER_IDLE_TIMEOUT_MS } from '../../../src/common/model/limits.js';
 import { TestTime } from '../../support/client/test-time.js';
 
 function createReporter() {

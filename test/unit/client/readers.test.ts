@@ -8,9 +8,9 @@ import { createAbortableIterator, ObservableValue } from '../../../src/client/co
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { streamInstanceEvents } from '../../../src/client/discovery/catalog-operations.js';
 import type { InstanceEvent, WatchEvent, WatchOptions } from '../../../src/client/index.js';
-import type * as wire from '../../../src/gen/index.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { asRevision } from '../../../src/model/id-types.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { instanceNode } from '../../support/builders/instance.js';
 import { settle, TestTime } from '../../support/client/test-time.js';

@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SessionConfig } from '../../../src/client/core/session.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
-import type { Random } from '../../../src/lib/environment.js';
+import type { Random } from '../../../src/common/lib/environment.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice } from '../../support/client/test-time.js';
 

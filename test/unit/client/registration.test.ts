@@ -10,10 +10,10 @@ import { DetectedAddress } from '../../../src/client/registration/address/addres
 import { WAITING_CALLS_MAX } from '../../../src/client/registration/limits.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registration-manager.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { asClusterId } from '../../../src/model/id-types.js';
-import { FIELD_DEFAULTS, type InstanceSpec } from '../../../src/model/instance.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { asClusterId } from '../../../src/common/model/id-types.js';
+import { FIELD_DEFAULTS, type InstanceSpec } from '../../../src/common/model/instance.js';
 import { spec } from '../../support/builders/instance.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 import { REJECT_TAG } from '../../support/client/fake-catalog.js';

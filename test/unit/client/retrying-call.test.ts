@@ -10,7 +10,7 @@ import { EventBuffer } from '../../../src/client/core/watch.js';
 import { type CallOutcome, CountedPick } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
-import { RollcallError } from '../../../src/model/errors.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
 import { TestTime } from '../../support/client/test-time.js';
 import {
   advanceUntilSettled,

@@ -5,7 +5,7 @@
  * as suspect.
  */
 import { expect, test } from 'vitest';
-import type * as wire from '../../../src/gen/index.js';
+import type * as wire from '../../../src/common/gen/index.js';
 import {
   events,
   formatCache,

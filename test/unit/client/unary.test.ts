@@ -5,8 +5,8 @@
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { UnaryCallOptions } from '../../../src/client/core/channel.js';
 import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary-calls.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { services } from '../../../src/rpc/service-definitions.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import {
   A,
   B,

@@ -9,9 +9,9 @@ import { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Leader } from '../../../src/client/index.js';
 import { NodeValue } from '../../../src/client/node-value.js';
 import { observeLeaders } from '../../../src/client/recipes/election.js';
-import type * as wire from '../../../src/gen/index.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { NODE_KINDS } from '../../../src/rpc/proto-conversions.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { NODE_KINDS } from '../../../src/common/rpc/proto-conversions.js';
 import { EMPTY_STAT } from '../../support/client/fake-messages.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 

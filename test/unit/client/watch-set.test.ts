@@ -8,7 +8,7 @@ import { StreamActivity } from '../../../src/client/core/session-stream.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
 import type { WatchEvent } from '../../../src/client/index.js';
-import type * as wire from '../../../src/gen/index.js';
+import type * as wire from '../../../src/common/gen/index.js';
 import { FakeCluster } from '../../support/client/fake-cluster.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
 

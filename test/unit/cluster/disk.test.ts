@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { VERSION } from '../../../src/gen/version.js';
+import { VERSION } from '../../../src/common/gen/version.js';
 
 const readManifest = (name: string): string =>
   readFileSync(new URL(`../../../cluster/kubernetes/${name}`, import.meta.url), 'utf8');

@@ -5,7 +5,7 @@ import {
   ByteWriter,
   decodeWith,
   ByteReader as Reader,
-} from '../../../src/codec/byte-buffer.js';
+} from '../../../src/common/codec/byte-buffer.js';
 
 function writeToBytes(write: (writer: ByteWriter) => void): Uint8Array {
   const writer = new ByteWriter(1);

@@ -10,9 +10,9 @@ import {
   decodeRow,
   type Row,
   type StateRow,
-} from '../../../src/codec/checkpoint-row.js';
-import { asMemberId, asRevision, asSessionId } from '../../../src/model/id-types.js';
-import { comparePaths, isWithin } from '../../../src/model/path.js';
+} from '../../../src/common/codec/checkpoint-row.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/common/model/id-types.js';
+import { comparePaths, isWithin } from '../../../src/common/model/path.js';
 import { anyPath } from '../../support/codec/command-arbitraries.js';
 import { anyNodeRow, anyRow, encodeRow } from '../../support/codec/row-arbitraries.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';

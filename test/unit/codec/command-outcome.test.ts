@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodeOutcome } from '../../../src/codec/command-outcome.js';
-import type { Outcome } from '../../../src/model/command-outcome.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { encodeOutcome } from '../../../src/common/codec/command-outcome.js';
+import type { Outcome } from '../../../src/common/model/command-outcome.js';
 import { anyOutcome } from '../../support/codec/command-arbitraries.js';
 import { decodeOutcome } from '../../support/codec/decoders.js';
 

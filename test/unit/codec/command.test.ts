@@ -1,7 +1,7 @@
 /** Tests the command codec: commands round-trip through bytes, and invalid input is rejected. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   decodeCommand,
   encodeBody,
@@ -9,11 +9,11 @@ import {
   getRequiredVersion,
   peekEnvelope,
   validateBody,
-} from '../../../src/codec/command.js';
-import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import type { CommandBody, Envelope } from '../../../src/model/command.js';
-import { asMemberId, asSessionId } from '../../../src/model/id-types.js';
-import { TRANSACTION_OPERATIONS_MAX } from '../../../src/model/limits.js';
+} from '../../../src/common/codec/command.js';
+import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
+import type { CommandBody, Envelope } from '../../../src/common/model/command.js';
+import { asMemberId, asSessionId } from '../../../src/common/model/id-types.js';
+import { TRANSACTION_OPERATIONS_MAX } from '../../../src/common/model/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';

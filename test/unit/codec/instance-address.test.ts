@@ -3,8 +3,8 @@
  * other hosts can use.
  */
 import { describe, expect, test } from 'vitest';
-import { instanceUrl } from '../../../src/codec/instance.js';
-import { validateInstanceUrl } from '../../../src/codec/instance-address.js';
+import { instanceUrl } from '../../../src/common/codec/instance.js';
+import { validateInstanceUrl } from '../../../src/common/codec/instance-address.js';
 
 const BASE_ADDRESS = { address: '10.0.0.1', protocol: 'http', basePath: '' };
 

@@ -1,15 +1,15 @@
 /** Tests the validation of checks and protocol data in commands. */
 import { expect, test } from 'vitest';
-import { validateBody } from '../../../src/codec/command.js';
+import { validateBody } from '../../../src/common/codec/command.js';
 import {
   CHECK_DURATION_MS_MAX,
   CHECK_PROTOCOL_DATA_BYTES_MAX,
   PROBE_BYTES_MAX,
   PROTOCOL_DATA_BYTES_MAX,
-} from '../../../src/codec/limits.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { CheckSpec, Probe } from '../../../src/model/health-check.js';
-import { CHECK_ID_BYTES_MAX, CHECK_OUTPUT_BYTES_MAX } from '../../../src/model/limits.js';
+} from '../../../src/common/codec/limits.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { CheckSpec, Probe } from '../../../src/common/model/health-check.js';
+import { CHECK_ID_BYTES_MAX, CHECK_OUTPUT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { register, toCommand } from '../../support/state/driver.js';
 import { customCheck, managed, report, TCP_PROBE, ttlCheck } from '../../support/state/managed.js';
 

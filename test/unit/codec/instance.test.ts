@@ -6,11 +6,11 @@ import {
   instancePath,
   instanceUrl,
   servicePath,
-} from '../../../src/codec/instance.js';
-import { validateAddress } from '../../../src/codec/instance-address.js';
-import { asRevision } from '../../../src/model/id-types.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
-import type { NodeStat, Override, TreeNode } from '../../../src/model/node.js';
+} from '../../../src/common/codec/instance.js';
+import { validateAddress } from '../../../src/common/codec/instance-address.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import type { InstanceSpec } from '../../../src/common/model/instance.js';
+import type { NodeStat, Override, TreeNode } from '../../../src/common/model/node.js';
 import { anyName, anyStat } from '../../support/codec/command-arbitraries.js';
 
 const key = fc.string({ maxLength: 10 }).filter((text) => text !== '__proto__');

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
+import { ByteReader, ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   decodeConfiguration,
   encodeConfiguration,
   encodeLogBatch,
   encodeLogBatchHeader,
-} from '../../../src/codec/log-batch.js';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import type { LogBatch } from '../../../src/model/raft-log.js';
+} from '../../../src/common/codec/log-batch.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import type { LogBatch } from '../../../src/common/model/raft-log.js';
 import { anyConfiguration, anyLogBatch } from '../../support/codec/arbitraries.js';
 import { decodeLogBatch } from '../../support/codec/decoders.js';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodeMessage } from '../../../src/codec/peer-messages.js';
-import type { RaftMessage } from '../../../src/model/raft-messages.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { encodeMessage } from '../../../src/common/codec/peer-messages.js';
+import type { RaftMessage } from '../../../src/common/model/raft-messages.js';
 import { anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { decodeMessage } from '../../support/codec/decoders.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';

@@ -10,9 +10,9 @@ import {
   decodePeerMessages,
   encodeHello,
   estimateBytes,
-} from '../../../src/codec/peer-messages.js';
-import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
-import type { PeerHello } from '../../../src/model/peer-messages.js';
+} from '../../../src/common/codec/peer-messages.js';
+import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
+import type { PeerHello } from '../../../src/common/model/peer-messages.js';
 import {
   anyForward,
   anyPeerMessage,

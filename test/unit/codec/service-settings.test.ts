@@ -8,12 +8,12 @@ import {
   decodeSettings,
   encodeSettings,
   validateSettings,
-} from '../../../src/codec/service-settings.js';
+} from '../../../src/common/codec/service-settings.js';
 import {
   NO_SETTINGS,
   SERVICE_POLICIES,
   type ServiceSettings,
-} from '../../../src/model/settings.js';
+} from '../../../src/common/model/settings.js';
 import { mentioning } from '../../support/assertions/errors.js';
 
 const toJsonBytes = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));

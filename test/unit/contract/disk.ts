@@ -3,7 +3,7 @@
  * fake.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Disk } from '../../../src/lib/environment.js';
+import type { Disk } from '../../../src/common/lib/environment.js';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 

@@ -1,9 +1,9 @@
 /** Tests how sentences name an actor. */
 import { expect, test } from 'vitest';
 import { describeAuthor } from '../../../src/cli/instance-actions.js';
-import { describeEvent, type TimelineEvent } from '../../../src/format/cluster-events.js';
-import { describeReason } from '../../../src/format/deregistration-reasons.js';
-import { formatActor } from '../../../src/model/access.js';
+import { describeEvent, type TimelineEvent } from '../../../src/common/format/cluster-events.js';
+import { describeReason } from '../../../src/common/format/deregistration-reasons.js';
+import { formatActor } from '../../../src/common/model/access.js';
 import { departure } from '../cli/why/departures.js';
 
 test.each([

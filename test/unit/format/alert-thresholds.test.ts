@@ -10,8 +10,8 @@ import {
   SLOW_BASELINE_FACTOR,
   SLOW_MIN_REQUEST_RATE,
   SLOW_MS,
-} from '../../../src/format/alert-thresholds.js';
-import { HEALTH_REASONS } from '../../../src/model/service-health.js';
+} from '../../../src/common/format/alert-thresholds.js';
+import { HEALTH_REASONS } from '../../../src/common/model/service-health.js';
 
 const RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
 

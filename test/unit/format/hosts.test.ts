@@ -1,6 +1,6 @@
 /** Tests the warning about agents that share a host name. */
 import { expect, test } from 'vitest';
-import { describeSharedName } from '../../../src/format/hosts.js';
+import { describeSharedName } from '../../../src/common/format/hosts.js';
 
 const warn = (...addresses: string[]) =>
   describeSharedName({

@@ -15,7 +15,7 @@ import {
   findMaintenanceBlocker,
   isFollowingLeader,
   type MemberView,
-} from '../../../src/format/member-health.js';
+} from '../../../src/common/format/member-health.js';
 
 const BASE_STATUS = {
   name: 'r1',

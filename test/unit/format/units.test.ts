@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { asSentence } from '../../../src/format/sentence-case.js';
-import { describeLatency } from '../../../src/format/units.js';
+import { asSentence } from '../../../src/common/format/sentence-case.js';
+import { describeLatency } from '../../../src/common/format/units.js';
 
 test('describeLatency rounds, and switches to seconds where it would print 1000 ms', () => {
   const texts = [0, 0.254, 4.26, 42.4, 999.4, 999.5, 1_240].map(describeLatency);

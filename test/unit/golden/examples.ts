@@ -3,18 +3,18 @@
  * by the production code from fixed inputs. The example names are stored in the golden files too.
  */
 
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodeCheckpointMeta } from '../../../src/codec/checkpoint.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { encodeCheckpointMeta } from '../../../src/common/codec/checkpoint.js';
 import {
   type NodeRow,
   type Row,
   type StateRow,
   writeRowKey,
   writeRowValue,
-} from '../../../src/codec/checkpoint-row.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { CheckDefinition, Probe } from '../../../src/model/health-check.js';
+} from '../../../src/common/codec/checkpoint-row.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { CheckDefinition, Probe } from '../../../src/common/model/health-check.js';
 import {
   asClusterId,
   asIndex,
@@ -22,22 +22,22 @@ import {
   asRevision,
   asSessionId,
   asTerm,
-} from '../../../src/model/id-types.js';
-import type { InstanceExtension } from '../../../src/model/instance-extension.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { type NodeStat, NULL_DATA } from '../../../src/model/node.js';
+} from '../../../src/common/model/id-types.js';
+import type { InstanceExtension } from '../../../src/common/model/instance-extension.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { type NodeStat, NULL_DATA } from '../../../src/common/model/node.js';
 import type {
   CheckpointMeta,
   Configuration,
   HardState,
   SnapshotMeta,
-} from '../../../src/model/raft-log.js';
-import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
-import { writeIdentity } from '../../../src/storage/member-identity.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { encodeStoredMeta } from '../../../src/storage/state-database.js';
-import { openWal } from '../../../src/storage/wal.js';
+} from '../../../src/common/model/raft-log.js';
+import { openCheckpointStore } from '../../../src/server/storage/checkpoint-store.js';
+import { writeIdentity } from '../../../src/server/storage/member-identity.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
+import { encodeStoredMeta } from '../../../src/server/storage/state-database.js';
+import { openWal } from '../../../src/server/storage/wal.js';
 import {
   create,
   encodeEntry,

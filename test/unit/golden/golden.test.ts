@@ -9,22 +9,22 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { decodeCheckpointMeta } from '../../../src/codec/checkpoint.js';
-import { decodeRow } from '../../../src/codec/checkpoint-row.js';
-import { decodeCommand } from '../../../src/codec/command.js';
-import { COMMAND_KINDS } from '../../../src/codec/command-schemas.js';
-import { decodeConfiguration, encodeConfiguration } from '../../../src/codec/log-batch.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { decodeCheckpointMeta } from '../../../src/common/codec/checkpoint.js';
+import { decodeRow } from '../../../src/common/codec/checkpoint-row.js';
+import { decodeCommand } from '../../../src/common/codec/command.js';
+import { COMMAND_KINDS } from '../../../src/common/codec/command-schemas.js';
+import { decodeConfiguration, encodeConfiguration } from '../../../src/common/codec/log-batch.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
 import {
   FIRST_VERSION,
   MAX_SUPPORTED_VERSION,
   minVersionForCommand,
-} from '../../../src/model/cluster-version.js';
-import { scanSegment } from '../../../src/storage/log/segment-scan.js';
-import { readIdentity } from '../../../src/storage/member-identity.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { decodeStoredMeta } from '../../../src/storage/state-database.js';
-import { openWal } from '../../../src/storage/wal.js';
+} from '../../../src/common/model/cluster-version.js';
+import { scanSegment } from '../../../src/server/storage/log/segment-scan.js';
+import { readIdentity } from '../../../src/server/storage/member-identity.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { decodeStoredMeta } from '../../../src/server/storage/state-database.js';
+import { openWal } from '../../../src/server/storage/wal.js';
 import { encodeEntry } from '../../support/state/driver.js';
 import { createRandom } from '../../support/storage/wal-support.js';
 import {

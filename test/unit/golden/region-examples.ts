@@ -1,6 +1,6 @@
 /** The examples of the rows and commands of regions. The rows are in key order. */
-import type { StateRow } from '../../../src/codec/checkpoint-row.js';
-import type { RegionCommand } from '../../../src/model/regions.js';
+import type { StateRow } from '../../../src/common/codec/checkpoint-row.js';
+import type { RegionCommand } from '../../../src/common/model/regions.js';
 
 export const REGION_ROWS: Readonly<Record<string, StateRow>> = {
   'the name of the region': { table: 'regionName', region: 'east' },

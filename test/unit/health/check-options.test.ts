@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { toPeriodicChecks } from '../../../src/cli/commands/register/checks.js';
 import { UsageError } from '../../../src/cli/errors.js';
-import { validatePeriodicChecks } from '../../../src/health/local/check-options.js';
-import { CHECKS_PER_INSTANCE_MAX } from '../../../src/model/limits.js';
-import type { PeriodicCheck } from '../../../src/model/periodic-check.js';
+import { validatePeriodicChecks } from '../../../src/common/health/local/check-options.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../../src/common/model/limits.js';
+import type { PeriodicCheck } from '../../../src/common/model/periodic-check.js';
 import { mentioning } from '../../support/assertions/errors.js';
 
 const invalidArgument = (mention: string) =>

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { HealthStateTracker } from '../../../src/health/local/health-state.js';
+import { HealthStateTracker } from '../../../src/common/health/local/health-state.js';
 
 const createTracker = (rise: number, fall: number) =>
   new HealthStateTracker({ successesBeforePassing: rise, failuresBeforeCritical: fall });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createHostLookup } from '../../../src/server/probes/host-lookup.js';
+import { createHostLookup } from '../../../src/server/member/probes/host-lookup.js';
 
 /** `records` has an IPv4 or IPv6 address, or an error code, for each name that DNS knows. */
 function setUp(files: Record<string, string>, records: Record<string, string> = {}) {

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { explainHealth } from '../../../src/cli/explain-health.js';
-import { type ProbeResult, ProbeRunner } from '../../../src/server/probes/probe-runner.js';
+import { type ProbeResult, ProbeRunner } from '../../../src/server/member/probes/probe-runner.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { Driver } from '../../support/state/driver.js';

@@ -3,7 +3,7 @@
  * instance.
  */
 import { expect, it } from 'vitest';
-import { DEFAULT_PROBE_SETTINGS, parseProbeUrl } from '../../../src/health/probe-target.js';
+import { DEFAULT_PROBE_SETTINGS, parseProbeUrl } from '../../../src/common/health/probe-target.js';
 
 const WEB = { address: '10.0.0.5', port: 8080, protocol: 'http' };
 const HTTP = { ...DEFAULT_PROBE_SETTINGS, kind: 'http' };

@@ -1,10 +1,13 @@
 /** Tests the pure rules of health checks: output limits, target validation and the probe TTL. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { truncateOutput } from '../../../src/health/check-output.js';
-import { DEFAULT_PROBE_SETTINGS, validateProbeTarget } from '../../../src/health/probe-target.js';
-import { probeTtlMs } from '../../../src/health/probe-ttl.js';
-import { CHECK_OUTPUT_BYTES_MAX } from '../../../src/model/limits.js';
+import { truncateOutput } from '../../../src/common/health/check-output.js';
+import {
+  DEFAULT_PROBE_SETTINGS,
+  validateProbeTarget,
+} from '../../../src/common/health/probe-target.js';
+import { probeTtlMs } from '../../../src/common/health/probe-ttl.js';
+import { CHECK_OUTPUT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 
 test('output of exactly the maximum size is kept, and one more byte gets a marker', () => {

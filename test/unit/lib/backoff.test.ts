@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { equalJitterDelayMs, exponentialDelayMs } from '../../../src/lib/backoff.js';
+import { equalJitterDelayMs, exponentialDelayMs } from '../../../src/common/lib/backoff.js';
 
 const BACKOFF = { baseMs: 100, maxMs: 1_000 };
 

@@ -4,7 +4,11 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { editDistance, findSimilarNames, formatDidYouMean } from '../../../src/lib/did-you-mean.js';
+import {
+  editDistance,
+  findSimilarNames,
+  formatDidYouMean,
+} from '../../../src/common/lib/did-you-mean.js';
 
 describe('name suggestions', () => {
   it.each([

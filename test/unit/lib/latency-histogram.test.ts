@@ -9,7 +9,7 @@ import {
   type CallTimesRow,
   LAST_STEP,
   validateCallTimes,
-} from '../../../src/lib/latency-histogram.js';
+} from '../../../src/common/lib/latency-histogram.js';
 
 const BUCKET_RATIO = 2 ** (1 / 4);
 /** Durations from 0.05 ms to two minutes, evenly spaced on a logarithmic scale. */

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { memoizeWeakOnReuse } from '../../../src/lib/collections/group-by.js';
+import { memoizeWeakOnReuse } from '../../../src/common/lib/collections/group-by.js';
 
 test('memoizeWeakOnReuse computes a result twice for each key, and then retains it', () => {
   const compute = vi.fn(({ text }: { text: string }) => text);

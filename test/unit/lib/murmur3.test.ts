@@ -3,7 +3,7 @@
  * which combines two hashes, meets the avalanche criterion.
  */
 import { expect, test } from 'vitest';
-import { hash32, mix } from '../../../src/lib/murmur3.js';
+import { hash32, mix } from '../../../src/common/lib/murmur3.js';
 import { seededRandom } from '../client/balancers/support.js';
 
 test.each([

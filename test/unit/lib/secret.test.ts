@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
-import { Secret } from '../../../src/lib/secret.js';
+import { Secret } from '../../../src/common/lib/secret.js';
 
 const REDACTED = '•••';
 const secret = new Secret('swordfish');

@@ -1,6 +1,6 @@
 /** Tests which services a drain or maintenance mode covers on a host without an agent. */
 import { expect, test } from 'vitest';
-import { selectCoveredServices } from '../../../src/model/hosts.js';
+import { selectCoveredServices } from '../../../src/common/model/hosts.js';
 
 test.each([
   [[], [], undefined],

@@ -10,7 +10,7 @@ import {
   classifyValue,
   findResourceLimitHint,
   wasConnectFailure,
-} from '../../../src/model/error-classification.js';
+} from '../../../src/common/model/error-classification.js';
 
 const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
 const timeoutError = { name: 'TimeoutError', code: 23 };

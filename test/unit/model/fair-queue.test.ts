@@ -3,7 +3,7 @@
  * keep their order.
  */
 import { expect, test } from 'vitest';
-import { FairQueue } from '../../../src/admission/fair-share.js';
+import { FairQueue } from '../../../src/common/admission/fair-share.js';
 
 function createFilledQueue(): FairQueue<string> {
   const queue = new FairQueue<string>();

@@ -3,9 +3,9 @@
  * every line on to the real log.
  */
 import { expect, test } from 'vitest';
-import { LOG_BUFFER_LINES_MAX, LOG_LINE_CHARACTERS_MAX } from '../../../src/model/limits.js';
-import { BufferingLogger } from '../../../src/model/log-buffer.js';
-import { createDenialLogger } from '../../../src/server/condition-logger.js';
+import { LOG_BUFFER_LINES_MAX, LOG_LINE_CHARACTERS_MAX } from '../../../src/common/model/limits.js';
+import { BufferingLogger } from '../../../src/common/model/log-buffer.js';
+import { createDenialLogger } from '../../../src/server/member/condition-logger.js';
 
 function setUpLog() {
   const writtenMessages: string[] = [];

@@ -9,7 +9,7 @@ import {
   parentPath,
   validateName,
   validatePath,
-} from '../../../src/model/path.js';
+} from '../../../src/common/model/path.js';
 
 describe('path validation', () => {
   it.each([

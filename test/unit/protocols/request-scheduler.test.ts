@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { CLIENT_WORK_SLICE_MS_MAX } from '../../../src/model/limits.js';
+import { CLIENT_WORK_SLICE_MS_MAX } from '../../../src/common/model/limits.js';
 import { RequestScheduler } from '../../../src/protocols/request-scheduler.js';
 import { useVirtualTimers, virtualTime } from '../../support/time/virtual-timers.js';
 

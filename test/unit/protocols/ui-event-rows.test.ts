@@ -1,6 +1,6 @@
 /** Tests the rows of the web UI's event lists. */
 import { expect, test } from 'vitest';
-import type { Revision } from '../../../src/model/id-types.js';
+import type { Revision } from '../../../src/common/model/id-types.js';
 import { toEventRow } from '../../../src/protocols/http/ui/events-view.js';
 
 test.each([

@@ -1,7 +1,7 @@
 /** Tests how the web UI's call statistics treat calls from xDS load reports. */
 import { expect, test } from 'vitest';
-import { CallTimes } from '../../../src/lib/latency-histogram.js';
-import { type CallResults, summarizeCallTimes } from '../../../src/model/call-stats.js';
+import { CallTimes } from '../../../src/common/lib/latency-histogram.js';
+import { type CallResults, summarizeCallTimes } from '../../../src/common/model/call-stats.js';
 import { findSlowServices, getRecentCallStats } from '../../../src/protocols/http/ui/call-stats.js';
 import type { ViewDataSource } from '../../../src/protocols/http/ui/data-source.js';
 import { calls, untimedCalls } from '../../support/builders/rollouts.js';

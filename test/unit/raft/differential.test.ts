@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import type { LogBatch } from '../../../src/model/raft-log.js';
-import { RaftLog, sliceBatch, takeBatchPrefix } from '../../../src/raft/log.js';
-import { quorumValue, voteResult } from '../../../src/raft/membership.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import type { LogBatch } from '../../../src/common/model/raft-log.js';
+import { RaftLog, sliceBatch, takeBatchPrefix } from '../../../src/server/raft/log.js';
+import { quorumValue, voteResult } from '../../../src/server/raft/membership.js';
 import {
   createLogBatch,
   type PlainEntry,

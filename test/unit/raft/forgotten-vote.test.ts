@@ -3,7 +3,7 @@
  * remember.
  */
 import { expect, test } from 'vitest';
-import { asTerm } from '../../../src/model/id-types.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
 import { RaftCluster } from './support/cluster.js';
 import { send, takeMessagesFrom } from './support/thesis.js';
 

@@ -1,10 +1,10 @@
 /** Tests how an installed snapshot affects the log entries after it and the writes in flight. */
 import { describe, expect, it } from 'vitest';
-import { encodeConfiguration } from '../../../src/codec/log-batch.js';
-import { AssertionError } from '../../../src/lib/assert.js';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
-import type { SnapshotMeta } from '../../../src/model/raft-log.js';
+import { encodeConfiguration } from '../../../src/common/codec/log-batch.js';
+import { AssertionError } from '../../../src/common/lib/assert.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
+import type { SnapshotMeta } from '../../../src/common/model/raft-log.js';
 import { createConfiguration } from '../../support/raft/entries.js';
 import { RaftCluster } from './support/cluster.js';
 import { forge } from './support/forge.js';

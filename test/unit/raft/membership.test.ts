@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import { createConfigurationBatch } from '../../../src/raft/log.js';
-import { ConfigurationHistory, findChangedMember } from '../../../src/raft/membership.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import { createConfigurationBatch } from '../../../src/server/raft/log.js';
+import { ConfigurationHistory, findChangedMember } from '../../../src/server/raft/membership.js';
 import { createConfiguration, toMemberId } from '../../support/raft/entries.js';
 
 describe('finding the changed member between two Raft configurations', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/id-types.js';
-import { Inflights, Progress } from '../../../src/raft/progress.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import { Inflights, Progress } from '../../../src/server/raft/progress.js';
 
 const LIMITS = { inflightAppendsMax: 3, inflightBytesMax: 100 };
 

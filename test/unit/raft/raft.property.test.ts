@@ -9,9 +9,9 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Random } from '../../../src/lib/environment.js';
-import type { RaftMessage } from '../../../src/model/raft-messages.js';
-import { describeConfiguration } from '../../../src/raft/debug-format.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import type { RaftMessage } from '../../../src/common/model/raft-messages.js';
+import { describeConfiguration } from '../../../src/server/raft/debug-format.js';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { RaftCluster } from './support/cluster.js';

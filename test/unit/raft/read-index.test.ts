@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/id-types.js';
-import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../../../src/raft/limits.js';
-import { ForwardedReads, ReadRounds } from '../../../src/raft/read-index.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import {
+  RAFT_FORWARDED_READS_MAX,
+  RAFT_READS_PENDING_MAX,
+} from '../../../src/server/raft/limits.js';
+import { ForwardedReads, ReadRounds } from '../../../src/server/raft/read-index.js';
 
 const ticket = (id: number) => ({ from: undefined, id });
 

@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import type { SnapshotCheck } from '../../../src/client/api/internal.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
-import type * as wire from '../../../src/gen/index.js';
-import { SERVICE_COPIES_MAX } from '../../../src/regions/limits.js';
-import { LinkImporter } from '../../../src/regions/link-importer.js';
-import type { RemoteClient } from '../../../src/regions/remote-region.js';
+import type * as wire from '../../../src/common/gen/index.js';
+import { SERVICE_COPIES_MAX } from '../../../src/server/regions/limits.js';
+import { LinkImporter } from '../../../src/server/regions/link-importer.js';
+import type { RemoteClient } from '../../../src/server/regions/remote-region.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { copy, RegionDriver } from '../../support/state/regions.js';
 

@@ -21,5 +21,8 @@ test('the table of slices in CONTRIBUTING.md names every slice and every directo
   const readColumn = (i: number) => rows.flatMap((row) => row.split('|')[i]!.match(/`.+?`/g) ?? []);
   const quote = (name: string) => `\`${name}\``;
   expect(new Set(readColumn(2))).toEqual(new Set(Object.keys(SLICES).map(quote)));
-  expect(readColumn(1)).toEqual(expect.arrayContaining(list('src').map(quote)));
+  const directories = list('src').flatMap((name) =>
+    ['common', 'server'].includes(name) ? list(`src/${name}`) : name,
+  );
+  expect(readColumn(1)).toEqual(expect.arrayContaining(directories.map(quote)));
 });

@@ -1,7 +1,7 @@
 /** Checks that reference documents list exactly the items that the code defines. */
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { ERROR_CODES, isRetryable } from '../../../src/model/errors.js';
+import { ERROR_CODES, isRetryable } from '../../../src/common/model/errors.js';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 const parseTableRows = (text: string) => [...text.matchAll(/^\| (\w+) \|(.*)\|$/gm)];

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { STATUS_REASONS } from '../../../src/model/instance-status.js';
+import { STATUS_REASONS } from '../../../src/common/model/instance-status.js';
 
 test('the routing rule names every status reason, in at most 900 words', () => {
   const page = readFileSync('docs/reference/routing.md', 'utf8');

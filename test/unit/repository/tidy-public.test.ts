@@ -11,14 +11,14 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const ENTRIES = [
   'src/client/index.ts',
   'src/testing/index.ts',
-  'src/integrations/grpc/index.ts',
-  'src/integrations/http/index.ts',
-  'src/integrations/servers/index.ts',
+  'src/client/integrations/grpc/index.ts',
+  'src/client/integrations/http/index.ts',
+  'src/client/integrations/servers/index.ts',
 ];
 const SMALL_ENTRIES = [
-  'src/integrations/http/agent/index.ts',
-  'src/integrations/metrics/index.ts',
-  'src/integrations/opentelemetry/index.ts',
+  'src/client/integrations/http/agent/index.ts',
+  'src/client/integrations/metrics/index.ts',
+  'src/client/integrations/opentelemetry/index.ts',
 ];
 const read = (path: string): string => readFileSync(`${ROOT}${path}`, 'utf8');
 

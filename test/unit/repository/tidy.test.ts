@@ -15,6 +15,7 @@ import {
   checkPurity,
   checkStateComparisons,
   LAYERS,
+  withoutGroup,
 } from '../../support/tidy/layers.js';
 import {
   checkBannedWords,
@@ -37,11 +38,11 @@ const ENTRY_POINTS = [
   'src/cli/launcher/main.ts',
   'src/client/index.ts',
   'src/testing/index.ts',
-  'src/integrations/servers/index.ts',
-  'src/integrations/grpc/index.ts',
-  'src/integrations/http/index.ts',
-  'src/integrations/metrics/index.ts',
-  'src/integrations/opentelemetry/index.ts',
+  'src/client/integrations/servers/index.ts',
+  'src/client/integrations/grpc/index.ts',
+  'src/client/integrations/http/index.ts',
+  'src/client/integrations/metrics/index.ts',
+  'src/client/integrations/opentelemetry/index.ts',
   'src/cli/demo/web-server.ts',
   'src/ui/main.tsx',
 ];
@@ -63,7 +64,9 @@ function readSources(dir: string): Map<string, string> {
   return new Map(code.map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]));
 }
 
-const src = new Map([...readSources('src')].filter(([path]) => !path.startsWith('src/gen/')));
+const src = new Map(
+  [...readSources('src')].filter(([path]) => !path.startsWith('src/common/gen/')),
+);
 /**
  * Directories of standalone programs (scripts, examples, benchmarks). Their files follow the same
  * size and header rules as `src`.
@@ -108,7 +111,7 @@ describe('the repository', () => {
 
   test('the state machine has no module-level mutable state', () => {
     expect(runCheck(src, relativeToSrc(checkModuleState))).toEqual([]);
-    expect(checkModuleState('state/acl.ts', 'const cache = new WeakMap();')).toHaveLength(1);
+    expect(checkModuleState('server/state/acl.ts', 'const cache = new WeakMap();')).toHaveLength(1);
   });
 
   test('protocol adapters do not use the system clock', () => {
@@ -191,7 +194,7 @@ describe('the repository', () => {
 });
 
 test('every file named in ARCHITECTURE.md or in a comment exists', () => {
-  const paths = [...allSources.keys(), ...listFiles('src/gen')].map((path) => `/${path}`);
+  const paths = [...allSources.keys(), ...listFiles('src/common/gen')].map((path) => `/${path}`);
   const exists = (name: string): boolean => paths.some((path) => path.endsWith(`/${name}`));
   const architectureDoc = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
   const texts = new Map([...src, ...programs, ['ARCHITECTURE.md', architectureDoc]]);
@@ -231,38 +234,41 @@ describe('the convention checks', () => {
   });
 
   test.each([
-    ['state/apply.ts', "import { z } from '../raft/node.js';"],
-    ['model/id-types.ts', "import { z } from '../codec/instance.js';"],
-    ['lib/backoff.ts', "import { z } from '../model/limits.js';"],
-    ['lib/backoff.ts', "import { z } from './time/system-clock.js';"],
-    ['lib/fs/directories.ts', "import { z } from '../../model/errors.js';"],
-    ['state/apply.ts', "import { z } from '../lib/fs/directories.js';"],
-    ['raft/node.ts', "import { z } from '../lib/time/timeout.js';"],
-    ['model/id-types.ts', "import { z } from '../admission/fair-share.js';"],
+    ['server/state/apply.ts', "import { z } from '../raft/node.js';"],
+    ['common/model/id-types.ts', "import { z } from '../codec/instance.js';"],
+    ['common/lib/backoff.ts', "import { z } from '../model/limits.js';"],
+    ['common/lib/backoff.ts', "import { z } from './time/system-clock.js';"],
+    ['common/lib/fs/directories.ts', "import { z } from '../../model/errors.js';"],
+    ['server/state/apply.ts', "import { z } from '../../common/lib/fs/directories.js';"],
+    ['server/raft/node.ts', "import { z } from '../../common/lib/time/timeout.js';"],
+    ['common/model/id-types.ts', "import { z } from '../admission/fair-share.js';"],
     ['raft/node.ts', "import fs from 'node:fs';"],
-    ['server/member.ts', "import { z } from '../protocols/grpc/server.js';"],
-    ['server/member.ts', "import { z } from '../client/index.js';"],
-    ['server/watches/watch-types.ts', "import type { z } from '../clients/connection.js';"],
-    ['server/leader/leader-duties.ts', "import type { z } from '../replica/replica.js';"],
+    ['server/member/member.ts', "import { z } from '../../protocols/grpc/server.js';"],
+    ['server/member/member.ts', "import { z } from '../../client/index.js';"],
+    ['server/member/watches/watch-types.ts', "import type { z } from '../clients/connection.js';"],
+    ['server/member/leader/leader-duties.ts', "import type { z } from '../replica/replica.js';"],
     ['protocols/dns/handler.ts', "import { z } from '../consul/json-entries.js';"],
-    ['format/units.ts', "import type { z } from '../client/index.js';"],
+    ['common/format/units.ts', "import type { z } from '../../client/index.js';"],
     ['protocols/http/server.ts', "import { z } from '../grpc/server.js';"],
     ['protocols/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
-    ['protocols/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
-    ['protocols/http/server.ts', "import type { z } from '../../server/core.js';"],
-    ['client/index.ts', "import type { z } from '../server/service.js';"],
+    ['protocols/http/server.ts', "import { z } from '../../server/member/metrics/metrics.js';"],
+    ['protocols/http/server.ts', "import type { z } from '../../server/member/core.js';"],
+    ['client/index.ts', "import type { z } from '../server/member/service.js';"],
     ['client/index.ts', "import { Level } from 'level';"],
-    ['cli/commands/status/command.ts', "import { z } from '../../../server/main.js';"],
+    ['cli/commands/status/command.ts', "import { z } from '../../../server/member/main.js';"],
     ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
-    ['loose.ts', "import { z } from './model/ids.js';"],
+    ['loose.ts', "import { z } from './common/model/ids.js';"],
   ])('the import layering check rejects this import in %s: %s', (path, source) => {
     expect(checkImports(path, source)).not.toEqual([]);
   });
 
   test.each([
-    ['protocols/http/server.ts', "import type { z } from '../../server/metrics/metrics.js';"],
+    [
+      'protocols/http/server.ts',
+      "import type { z } from '../../server/member/metrics/metrics.js';",
+    ],
     ['protocols/http/server.ts', "import { serve } from '@hono/node-server';"],
-    ['raft/node.ts', "import { z } from '../lib/collections/queue.js';"],
+    ['server/raft/node.ts', "import { z } from '../../common/lib/collections/queue.js';"],
     ['storage/log.ts', "import { open } from 'node:fs/promises';"],
     ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
   ])('the import layering check allows this import in %s: %s', (path, source) => {
@@ -282,8 +288,18 @@ describe('the convention checks', () => {
     expect(findImportCycles(files)).toEqual([]);
   });
 
+  test('src has eight directories', () => {
+    const names = new Set(listFiles('src').map((path: string) => path.split('/')[1]));
+    expect([...names].sort().join(' ')).toBe('agent cli client common protocols server testing ui');
+  });
+
   test('every layer in the layer table has a directory', () => {
-    const missing = Object.keys(LAYERS).filter((name) => !existsSync(join(ROOT, 'src', name)));
+    const paths: string[] = listFiles('src').map((path: string) =>
+      withoutGroup(path.slice('src/'.length)),
+    );
+    const missing = Object.keys(LAYERS).filter(
+      (name) => !paths.some((path) => path.startsWith(`${name}/`)),
+    );
     expect(missing).toEqual([]);
   });
 
@@ -297,9 +313,9 @@ describe('the convention checks', () => {
     'the purity check rejects %s in a source directory that must be free of I/O, clocks and randomness',
     (source) => {
       expect(checkPurity('state/apply.ts', source)).toHaveLength(1);
-      expect(checkPurity('lib/collections/queue.ts', source)).toHaveLength(1);
-      expect(checkPurity('lib/time/timeout.ts', source)).toEqual([]);
-      expect(checkPurity('server/member.ts', source)).toEqual([]);
+      expect(checkPurity('common/lib/collections/queue.ts', source)).toHaveLength(1);
+      expect(checkPurity('common/lib/time/timeout.ts', source)).toEqual([]);
+      expect(checkPurity('server/member/member.ts', source)).toEqual([]);
       expect(checkPurity('state/apply.ts', `// ${source}`)).toEqual([]);
     },
   );
@@ -310,7 +326,7 @@ describe('the convention checks', () => {
     'performance.now()',
   ])('the clock check rejects %s in a protocol adapter', (source) => {
     expect(checkClockUsage('protocols/environment.ts', source)).toHaveLength(1);
-    expect(checkClockUsage('server/main.ts', source)).toEqual([]);
+    expect(checkClockUsage('server/member/main.ts', source)).toEqual([]);
   });
 
   test('the size check measures function length by indentation', () => {
@@ -351,8 +367,8 @@ describe('the convention checks', () => {
   });
 
   test('the checks detect vague file names and missing header comments', () => {
-    expect(checkFileName('src/state/utils.ts')).toHaveLength(1);
-    expect(checkFileName('src/state/apply.ts')).toEqual([]);
+    expect(checkFileName('src/server/state/utils.ts')).toHaveLength(1);
+    expect(checkFileName('src/server/state/apply.ts')).toEqual([]);
     expect(checkFileHeader('a.ts', "import 'b';")).toHaveLength(1);
     expect(checkFileHeader('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
   });
@@ -406,7 +422,7 @@ describe('the convention checks', () => {
   });
 
   test('the file reference check reports a file that a document names but that does not exist', () => {
-    const exists = (name: string) => 'src/catalog/service-view.ts'.endsWith(name);
+    const exists = (name: string) => 'src/common/catalog/service-view.ts'.endsWith(name);
     expect(
       checkFileReferences('a.md', '`catalog/service-view.ts` `view.ts` `gone.ts`', exists),
     ).toEqual(['a.md: names gone.ts, which is not there']);

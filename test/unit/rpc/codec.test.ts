@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
-import { toPlainMessage } from '../../../src/rpc/protobuf-schema.js';
-import { codec, schema, services } from '../../../src/rpc/service-definitions.js';
+import { toPlainMessage } from '../../../src/common/rpc/protobuf-schema.js';
+import { codec, schema, services } from '../../../src/common/rpc/service-definitions.js';
 
 /** The `Long` class, with a proper type. protobufjs declares it only as an untyped constructor. */
 const { Long } = protobuf.util as unknown as { readonly Long: LongClass };

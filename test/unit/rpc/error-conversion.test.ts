@@ -3,7 +3,7 @@
  * detail is a bare path or a complete explanation.
  */
 import { expect, test } from 'vitest';
-import { formatRejection } from '../../../src/rpc/error-conversion.js';
+import { formatRejection } from '../../../src/common/rpc/error-conversion.js';
 
 const formatNotEmpty = (detail: string) =>
   formatRejection({ type: 'refused', code: 'NOT_EMPTY', position: 0, detail });

@@ -2,10 +2,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { generate } from '../../../scripts/proto.mjs';
 
-it('the generated types in src/gen are up to date with the proto files', () => {
+it('the generated types in src/common/gen are up to date with the proto files', () => {
   const files = generate() as Map<string, string>;
-  expect(readdirSync('src/gen').sort()).toEqual([...files.keys()].sort());
+  expect(readdirSync('src/common/gen').sort()).toEqual([...files.keys()].sort());
   for (const [name, text] of files) {
-    expect(readFileSync(`src/gen/${name}`, 'utf8'), `run: node scripts/proto.mjs`).toBe(text);
+    expect(readFileSync(`src/common/gen/${name}`, 'utf8'), `run: node scripts/proto.mjs`).toBe(
+      text,
+    );
   }
 });

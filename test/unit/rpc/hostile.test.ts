@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Messages } from '../../../src/gen/index.js';
-import { listMessageTypes } from '../../../src/rpc/protobuf-schema.js';
-import { codec, schema } from '../../../src/rpc/service-definitions.js';
+import type { Messages } from '../../../src/common/gen/index.js';
+import { listMessageTypes } from '../../../src/common/rpc/protobuf-schema.js';
+import { codec, schema } from '../../../src/common/rpc/service-definitions.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 
 const MESSAGE_NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);

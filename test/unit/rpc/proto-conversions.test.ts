@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { ERROR_CODES, RollcallError } from '../../../src/model/errors.js';
-import type { EventBatch } from '../../../src/model/event.js';
-import { asRevision, asSessionId } from '../../../src/model/id-types.js';
-import type { NodeStat, TreeNode } from '../../../src/model/node.js';
-import { fromErrorDetail, toErrorDetail } from '../../../src/rpc/error-conversion.js';
+import { ERROR_CODES, RollcallError } from '../../../src/common/model/errors.js';
+import type { EventBatch } from '../../../src/common/model/event.js';
+import { asRevision, asSessionId } from '../../../src/common/model/id-types.js';
+import type { NodeStat, TreeNode } from '../../../src/common/model/node.js';
+import { fromErrorDetail, toErrorDetail } from '../../../src/common/rpc/error-conversion.js';
 import {
   fromEventsMessage,
   fromInstanceMessage,
@@ -14,8 +14,8 @@ import {
   toInstanceMessage,
   toNodeMessage,
   toSnapshotNodeMessage,
-} from '../../../src/rpc/proto-conversions.js';
-import { codec } from '../../../src/rpc/service-definitions.js';
+} from '../../../src/common/rpc/proto-conversions.js';
+import { codec } from '../../../src/common/rpc/service-definitions.js';
 import { instance } from '../../support/builders/instance.js';
 
 const stat: NodeStat = {

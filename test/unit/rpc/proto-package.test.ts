@@ -2,9 +2,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
-import { PROTOS } from '../../../src/gen/protos.js';
-import { ProtoPackage } from '../../../src/rpc/proto-package.js';
-import { listMessageTypes } from '../../../src/rpc/protobuf-schema.js';
+import { PROTOS } from '../../../src/common/gen/protos.js';
+import { ProtoPackage } from '../../../src/common/rpc/proto-package.js';
+import { listMessageTypes } from '../../../src/common/rpc/protobuf-schema.js';
 
 const PROTO_DIR = fileURLToPath(new URL('../../../proto/', import.meta.url));
 

@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { X509CertificateGenerator } from '@peculiar/x509';
 import { expect, test } from 'vitest';
-import { identifyTlsClient } from '../../../src/security/tls/client-identity.js';
+import { identifyTlsClient } from '../../../src/common/security/tls/client-identity.js';
 
 async function getIdentitiesForSubject(subject: string): Promise<readonly string[]> {
   const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };

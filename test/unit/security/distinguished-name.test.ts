@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { distinguishedName } from '../../../src/security/tls/client-identity.js';
+import { distinguishedName } from '../../../src/common/security/tls/client-identity.js';
 
 /**
  * A certificate whose subject has every attribute name that Java knows, some that it does not, and

@@ -4,7 +4,7 @@ import {
   FAILURE_DECAY_MS,
   FAILURE_WAIT_MS_MAX,
   FAILURES_BEFORE_BACKOFF,
-} from '../../../src/security/auth/failure-backoff.js';
+} from '../../../src/common/security/auth/failure-backoff.js';
 
 const recordFailures = (backoff: AuthFailureBackoff, count: number, keys: string[], nowMs = 0) =>
   Array.from({ length: count }, () => backoff.recordFailure(keys, nowMs));

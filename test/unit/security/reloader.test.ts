@@ -5,9 +5,9 @@
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
-import { CREDENTIALS_POLL_INTERVAL_MS } from '../../../src/security/limits.js';
-import { CredentialReloader } from '../../../src/security/tls/certificate-reloader.js';
-import type { CredentialFiles, Credentials } from '../../../src/security/tls/credentials.js';
+import { CREDENTIALS_POLL_INTERVAL_MS } from '../../../src/common/security/limits.js';
+import { CredentialReloader } from '../../../src/common/security/tls/certificate-reloader.js';
+import type { CredentialFiles, Credentials } from '../../../src/common/security/tls/credentials.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   CertificateDir,

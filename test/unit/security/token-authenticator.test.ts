@@ -6,10 +6,10 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { SILENCE_MS_MAX } from '../../../src/client/core/silence-detector.js';
-import { formatToken } from '../../../src/codec/api-token.js';
-import type { TokenRule } from '../../../src/model/access.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { TokenAuthenticator } from '../../../src/security/auth/token-authenticator.js';
+import { formatToken } from '../../../src/common/codec/api-token.js';
+import type { TokenRule } from '../../../src/common/model/access.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { TokenAuthenticator } from '../../../src/common/security/auth/token-authenticator.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');

@@ -10,7 +10,7 @@ import {
   memberUri,
   parseClientIdentities,
   parseMemberIdentities,
-} from '../../../src/security/tls/uri-identity.js';
+} from '../../../src/common/security/tls/uri-identity.js';
 import { errorWith } from '../../support/assertions/errors.js';
 
 const r1 = { cluster: 'demo', member: 'r1' };

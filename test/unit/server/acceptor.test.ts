@@ -3,10 +3,10 @@
  * order of their per-member sequence numbers.
  */
 import { describe, expect, it } from 'vitest';
-import type { Forward } from '../../../src/model/peer-messages.js';
-import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/server/limits.js';
-import { ForwardAcceptor } from '../../../src/server/writes/write-forwarding.js';
+import type { Forward } from '../../../src/common/model/peer-messages.js';
+import type { EntryBatch } from '../../../src/common/model/raft-log.js';
+import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/server/member/limits.js';
+import { ForwardAcceptor } from '../../../src/server/member/writes/write-forwarding.js';
 import { OTHER } from './support.js';
 
 /** Builds a forward message whose entries are single bytes equal to their request numbers. */

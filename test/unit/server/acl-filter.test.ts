@@ -4,8 +4,8 @@
  * open (compare ZooKeeper's CVE-2024-23944).
  */
 import { describe, expect, it } from 'vitest';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
-import type { WatchScope } from '../../../src/server/member-api.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
+import type { WatchScope } from '../../../src/server/member/member-api.js';
 import { create, remove, set } from '../../support/state/driver.js';
 import {
   ANN,

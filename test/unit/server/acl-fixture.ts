@@ -3,10 +3,10 @@
  * plus helpers to connect clients with different identities.
  */
 
-import type { AclEntry } from '../../../src/model/node.js';
-import type { Delivery } from '../../../src/server/member-api.js';
-import type { Query } from '../../../src/server/read-query-types.js';
-import { NodeEvent } from '../../../src/state/node-event.js';
+import type { AclEntry } from '../../../src/common/model/node.js';
+import type { Delivery } from '../../../src/server/member/member-api.js';
+import type { Query } from '../../../src/server/member/read-query-types.js';
+import { NodeEvent } from '../../../src/server/state/node-event.js';
 import { eventWith } from '../../support/builders/event-with.js';
 import { bytes, create } from '../../support/state/driver.js';
 import { rev, SingleMemberCluster, TestClient } from './support.js';

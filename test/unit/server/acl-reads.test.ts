@@ -3,7 +3,7 @@
  * unreadable data.
  */
 import { describe, expect, it } from 'vitest';
-import type { Query } from '../../../src/server/read-query-types.js';
+import type { Query } from '../../../src/server/member/read-query-types.js';
 import { create, register } from '../../support/state/driver.js';
 import {
   ANN,

@@ -1,9 +1,9 @@
 /** Tests how a member steps through log batches, and the metadata that it tracks for them. */
 import { expect, test } from 'vitest';
-import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import { Applier, type ApplierDeps } from '../../../src/server/replica/log-applier.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import { FIRST_VERSION } from '../../../src/common/model/cluster-version.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import { Applier, type ApplierDeps } from '../../../src/server/member/replica/log-applier.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { create, encodeEntry } from '../../support/state/driver.js';
 
 test('the timestamp of the applied state does not go backwards when the first entry after an installed snapshot has no timestamp', () => {

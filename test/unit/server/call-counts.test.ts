@@ -2,10 +2,10 @@
  * Checks that every member knows the cluster-wide error rate of a service, using bounded memory.
  */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/id-types.js';
-import type { CallCount, MemberStatus } from '../../../src/model/peer-messages.js';
-import { ClusterCallCounts } from '../../../src/server/clients/cluster-call-counts.js';
-import { CALL_COUNTS_SHARED_MAX } from '../../../src/server/limits.js';
+import { asMemberId } from '../../../src/common/model/id-types.js';
+import type { CallCount, MemberStatus } from '../../../src/common/model/peer-messages.js';
+import { ClusterCallCounts } from '../../../src/server/member/clients/cluster-call-counts.js';
+import { CALL_COUNTS_SHARED_MAX } from '../../../src/server/member/limits.js';
 
 const PEER = asMemberId('00000000000000bb');
 

@@ -1,8 +1,8 @@
 /** Tests the request rates by caller: their value, their expiry and their limit. */
 import { expect, test } from 'vitest';
-import { NO_CALLS } from '../../../src/lib/latency-histogram.js';
-import { CallerRates } from '../../../src/server/clients/caller-rates.js';
-import { CALLER_RATES_MAX } from '../../../src/server/limits.js';
+import { NO_CALLS } from '../../../src/common/lib/latency-histogram.js';
+import { CallerRates } from '../../../src/server/member/clients/caller-rates.js';
+import { CALLER_RATES_MAX } from '../../../src/server/member/limits.js';
 
 const times = { ...NO_CALLS, untimedCalls: 40, connects: 10, failedConnects: 10 };
 const REPORT = { service: 'web', instances: [{ id: 'a', times }] };

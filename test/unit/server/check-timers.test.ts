@@ -1,18 +1,18 @@
 /** Tests the leader's timers for managed health checks against the real state machine (HC1 to HC5). */
 import { describe, expect, it } from 'vitest';
-import { SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
-import { decodeCommand } from '../../../src/codec/command.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { CheckStatus, Probe } from '../../../src/model/health-check.js';
-import { asIndex, asRevision, asTerm } from '../../../src/model/id-types.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { ReadIndexRounds } from '../../../src/server/clients/read-scheduler.js';
-import { LeaderDuties } from '../../../src/server/leader/leader-duties.js';
-import { TimerWheel } from '../../../src/server/leader/timer-wheel.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';
+import { SUSPECT_TIMEOUT_FIELD } from '../../../src/common/codec/balancing-fields.js';
+import { decodeCommand } from '../../../src/common/codec/command.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { CheckStatus, Probe } from '../../../src/common/model/health-check.js';
+import { asIndex, asRevision, asTerm } from '../../../src/common/model/id-types.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
+import type { EntryBatch } from '../../../src/common/model/raft-log.js';
+import { ReadIndexRounds } from '../../../src/server/member/clients/read-scheduler.js';
+import { LeaderDuties } from '../../../src/server/member/leader/leader-duties.js';
+import { TimerWheel } from '../../../src/server/member/leader/timer-wheel.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/member/limits.js';
 import { Driver } from '../../support/state/driver.js';
 import {
   CHECK_ID,

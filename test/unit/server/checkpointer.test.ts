@@ -5,15 +5,15 @@
  */
 
 import { expect, test } from 'vitest';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { asMemberId, NO_INDEX } from '../../../src/model/id-types.js';
-import { Checkpointer } from '../../../src/server/replica/checkpointer.js';
-import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
-import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import type { LogStore } from '../../../src/storage/wal.js';
-import type { CheckpointChunk } from '../../../src/transport/transport.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { asMemberId, NO_INDEX } from '../../../src/common/model/id-types.js';
+import { Checkpointer } from '../../../src/server/member/replica/checkpointer.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/member/tuning-parameters.js';
+import { openCheckpointStore } from '../../../src/server/storage/checkpoint-store.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
+import type { LogStore } from '../../../src/server/storage/wal.js';
+import type { CheckpointChunk } from '../../../src/server/transport/transport.js';
 import { SingleMemberCluster } from './support.js';
 
 const SLOW_MS = 40_000;

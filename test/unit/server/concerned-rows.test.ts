@@ -4,12 +4,12 @@
  */
 
 import { expect, test } from 'vitest';
-import { asRevision, asTerm } from '../../../src/model/id-types.js';
-import { NULL_DATA } from '../../../src/model/node.js';
-import type { CheckpointRow } from '../../../src/model/raft-log.js';
-import { RestoreAffectedRows } from '../../../src/server/disaster-recovery/restore.js';
-import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import { asRevision, asTerm } from '../../../src/common/model/id-types.js';
+import { NULL_DATA } from '../../../src/common/model/node.js';
+import type { CheckpointRow } from '../../../src/common/model/raft-log.js';
+import { RestoreAffectedRows } from '../../../src/server/member/disaster-recovery/restore.js';
+import { replaceDigestPart } from '../../../src/server/state/dirty-tracking.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { createSampleState } from '../../support/builders/backup.js';
 import { create, Driver } from '../../support/state/driver.js';
 import { checkTree } from '../../support/state/invariants.js';

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import {
   type AdmittedConnection,
   ConnectionLimiter,
-} from '../../../src/server/connection-limiter.js';
+} from '../../../src/server/member/connection-limiter.js';
 
 const traffic = () => ({ received: 3, sent: 5 });
 

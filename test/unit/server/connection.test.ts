@@ -3,13 +3,13 @@
  * backpressure (guarantee C5, W10).
  */
 import { describe, expect, it } from 'vitest';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import {
   type ClientConnection,
   notApplied,
   type Slot,
-} from '../../../src/server/clients/connection.js';
-import type { Delivery, ReadRequest } from '../../../src/server/member-api.js';
+} from '../../../src/server/member/clients/connection.js';
+import type { Delivery, ReadRequest } from '../../../src/server/member/member-api.js';
 import { createStandaloneConnection, rev } from './support.js';
 
 const FULL = ATTACHMENT_UNSENT_BYTES_MAX + 1;

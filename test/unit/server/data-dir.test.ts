@@ -3,9 +3,9 @@
  * matches the bootstrapped cluster.
  */
 import { expect, test } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asMemberId } from '../../../src/model/id-types.js';
-import { describeIgnoredInitialMembers } from '../../../src/server/data-dir.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asMemberId } from '../../../src/common/model/id-types.js';
+import { describeIgnoredInitialMembers } from '../../../src/server/member/data-dir.js';
 import { CLUSTER } from '../../support/contract/transport.js';
 
 const MEMBERS = ['r1', 'r2'].map((name) => ({ name, peerAddress: `${name}:1` }));

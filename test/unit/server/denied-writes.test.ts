@@ -3,8 +3,8 @@
  * receive.
  */
 import { expect, it } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import { create, set } from '../../support/state/driver.js';
 import { SingleMemberCluster } from './support.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';

@@ -3,9 +3,9 @@
  * majority agrees, the cluster is reported as diverged.
  */
 import { describe, expect, it } from 'vitest';
-import { asMemberId, asRevision } from '../../../src/model/id-types.js';
-import { DigestComparison } from '../../../src/server/integrity/divergence-detection.js';
-import { DIGEST_MISMATCH_WAIT_MS, DIGESTS_RETAINED } from '../../../src/server/limits.js';
+import { asMemberId, asRevision } from '../../../src/common/model/id-types.js';
+import { DigestComparison } from '../../../src/server/member/integrity/divergence-detection.js';
+import { DIGEST_MISMATCH_WAIT_MS, DIGESTS_RETAINED } from '../../../src/server/member/limits.js';
 
 const [A, B, C, D, E] = ['a', 'b', 'c', 'd', 'e'].map((name) => asMemberId(name.repeat(16)));
 const rev = asRevision;

@@ -3,14 +3,14 @@
  * their state) often enough to detect corruption quickly, but not needlessly.
  */
 import { beforeEach, expect, it } from 'vitest';
-import { decodeCommand } from '../../../src/codec/command.js';
-import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { DigestMarkerScheduler } from '../../../src/server/integrity/divergence-detection.js';
+import { decodeCommand } from '../../../src/common/codec/command.js';
+import type { EntryBatch } from '../../../src/common/model/raft-log.js';
+import { DigestMarkerScheduler } from '../../../src/server/member/integrity/divergence-detection.js';
 import {
   DIGEST_INTERVAL_MS,
   DIGEST_INTERVAL_REVISIONS,
   DIGEST_MIN_INTERVAL_MS,
-} from '../../../src/server/limits.js';
+} from '../../../src/server/member/limits.js';
 import { SELF } from './support.js';
 
 let marks: DigestMarkerScheduler;

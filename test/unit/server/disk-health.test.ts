@@ -3,7 +3,7 @@
  * fast probe writes.
  */
 import { expect, it } from 'vitest';
-import { DiskHealth } from '../../../src/server/disk/log-disk-monitor.js';
+import { DiskHealth } from '../../../src/server/member/disk/log-disk-monitor.js';
 
 const LIMIT_MS = 900;
 const TICK_MS = 15;

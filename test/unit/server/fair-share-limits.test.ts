@@ -3,7 +3,7 @@
  * session is closed to make room for another.
  */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
+import type { Rule } from '../../../src/common/model/access.js';
 import { SingleMemberCluster } from './support.js';
 
 const LIMIT = 100;

@@ -3,11 +3,11 @@
  * only a limited number of times, and that leadership is transferred only to a healthy member.
  */
 import { expect, it } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
-import type { MemberStatus } from '../../../src/model/peer-messages.js';
-import { FencingLimit } from '../../../src/server/integrity/divergence-detection.js';
-import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/server/limits.js';
-import { Peers } from '../../../src/server/peers.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
+import type { MemberStatus } from '../../../src/common/model/peer-messages.js';
+import { FencingLimit } from '../../../src/server/member/integrity/divergence-detection.js';
+import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/server/member/limits.js';
+import { Peers } from '../../../src/server/member/peers.js';
 
 it('a member may restart after detecting corrupt data only a fixed number of times per time window', () => {
   const limit = new FencingLimit();

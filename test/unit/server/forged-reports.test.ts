@@ -4,13 +4,13 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { getStageKey } from '../../../src/catalog/traffic-split.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import type { CallResults } from '../../../src/model/call-stats.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
-import { SessionBinding } from '../../../src/server/clients/connection.js';
-import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
+import { getStageKey } from '../../../src/common/catalog/traffic-split.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import type { CallResults } from '../../../src/common/model/call-stats.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/member/clients/call-stats.js';
+import { SessionBinding } from '../../../src/server/member/clients/connection.js';
+import { ReadAuthorizer } from '../../../src/server/member/clients/read-authorizer.js';
 import {
   calls,
   computeNextState,

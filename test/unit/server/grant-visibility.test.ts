@@ -4,12 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
-import { formatToken } from '../../../src/codec/api-token.js';
-import type { Rule } from '../../../src/model/access.js';
+import { formatToken } from '../../../src/common/codec/api-token.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import { TokenAuthenticator } from '../../../src/common/security/auth/token-authenticator.js';
 import type { GrpcContext } from '../../../src/protocols/grpc/adapter-context.js';
 import { withAuthentication } from '../../../src/protocols/grpc-common/auth-interceptor.js';
-import { TokenAuthenticator } from '../../../src/security/auth/token-authenticator.js';
-import type { Core } from '../../../src/server/member-core.js';
+import type { Core } from '../../../src/server/member/member-core.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 
 const SECRET = 's'.repeat(43);

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Slot } from '../../../src/server/clients/connection.js';
-import { ReadIndexHeap } from '../../../src/server/clients/read-scheduler.js';
+import type { Slot } from '../../../src/server/member/clients/connection.js';
+import { ReadIndexHeap } from '../../../src/server/member/clients/read-scheduler.js';
 
 const slot = (index: number) => ({ index }) as Slot;
 

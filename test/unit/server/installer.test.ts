@@ -1,15 +1,18 @@
 /** Tests how a member receives a snapshot from another member. */
 import { expect, test } from 'vitest';
-import { encodeCheckpointMeta, encodeRows } from '../../../src/codec/checkpoint.js';
-import { RollcallError } from '../../../src/model/errors.js';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import type { CheckpointRow } from '../../../src/model/raft-log.js';
+import { encodeCheckpointMeta, encodeRows } from '../../../src/common/codec/checkpoint.js';
+import { RollcallError } from '../../../src/common/model/errors.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import type { CheckpointRow } from '../../../src/common/model/raft-log.js';
 import {
   CheckpointInstaller,
   type InstallerOptions,
-} from '../../../src/server/replica/startup-recovery.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
-import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
+} from '../../../src/server/member/replica/startup-recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import type {
+  CheckpointChunk,
+  CheckpointRequest,
+} from '../../../src/server/transport/transport.js';
 import { memberId } from '../../support/contract/transport.js';
 
 const SNAPSHOT = {

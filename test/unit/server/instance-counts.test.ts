@@ -3,11 +3,11 @@
  * member's other work.
  */
 import { expect, test, vi } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { CheckStatus } from '../../../src/model/health-check.js';
-import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/server/limits.js';
-import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { CheckStatus } from '../../../src/common/model/health-check.js';
+import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/server/member/limits.js';
+import { countInstances } from '../../../src/server/member/metrics/scrape-snapshot.js';
 import { bytes, Driver, register } from '../../support/state/driver.js';
 
 const OTHER_SERVICE_COUNT = 150;

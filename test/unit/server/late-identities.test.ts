@@ -3,9 +3,9 @@
  * and to open watches.
  */
 import { describe, expect, it } from 'vitest';
-import { validateIdentities } from '../../../src/codec/command.js';
-import { IDENTITIES_MAX } from '../../../src/codec/limits.js';
-import { TEXT_BYTES_MAX } from '../../../src/model/limits.js';
+import { validateIdentities } from '../../../src/common/codec/command.js';
+import { IDENTITIES_MAX } from '../../../src/common/codec/limits.js';
+import { TEXT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { set } from '../../support/state/driver.js';
 import { ANN, connectAs, serializeDeliveries, setUpAclFixture } from './acl-fixture.js';

@@ -1,6 +1,6 @@
 /** Tests guarantee C8: a write whose caller has given up does not overwrite a newer one. */
 import { expect, test } from 'vitest';
-import { encodeBody } from '../../../src/codec/command.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
 import { create } from '../../support/state/driver.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';

@@ -3,7 +3,7 @@
  * if that member becomes the new leader.
  */
 import { expect, test } from 'vitest';
-import type { MembershipResponse } from '../../../src/model/membership.js';
+import type { MembershipResponse } from '../../../src/common/model/membership.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 
 test.each([0, 1])(

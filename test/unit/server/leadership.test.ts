@@ -2,7 +2,7 @@
  * Checks that an unhealthy leader gives up leadership promptly. Uses three members in virtual time.
  */
 import { expect, test } from 'vitest';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 
 const TRANSFER_TIMEOUT_MS = DEFAULT_TUNING.electionTicksMin * DEFAULT_TUNING.raftTickMs;

@@ -3,13 +3,18 @@
  * after the session's deadline (contracts S4 and S5).
  */
 import { describe, expect, it } from 'vitest';
-import { decodeCommand } from '../../../src/codec/command.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { ReadIndexRounds } from '../../../src/server/clients/read-scheduler.js';
-import { LeaderDuties } from '../../../src/server/leader/leader-duties.js';
+import { decodeCommand } from '../../../src/common/codec/command.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import {
+  asIndex,
+  asTerm,
+  type MemberId,
+  type SessionId,
+} from '../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
+import type { EntryBatch } from '../../../src/common/model/raft-log.js';
+import { ReadIndexRounds } from '../../../src/server/member/clients/read-scheduler.js';
+import { LeaderDuties } from '../../../src/server/member/leader/leader-duties.js';
 import { create, Driver } from '../../support/state/driver.js';
 import { OTHER, SELF } from './support.js';
 

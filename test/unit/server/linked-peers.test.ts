@@ -3,8 +3,8 @@
  * that it replaces.
  */
 import { expect, test } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../src/model/id-types.js';
-import { Peers } from '../../../src/server/peers.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';
+import { Peers } from '../../../src/server/member/peers.js';
 
 const member = (id: string, peerAddress: string) => ({ id: asMemberId(id), name: id, peerAddress });
 const [r1, dead, r3] = [member('r1', 'one:1'), member('dead', 'two:1'), member('r3', 'three:1')];

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import type { SnapshotMeta } from '../../../src/model/raft-log.js';
-import { LogRetention } from '../../../src/server/replica/checkpointer.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import type { SnapshotMeta } from '../../../src/common/model/raft-log.js';
+import { LogRetention } from '../../../src/server/member/replica/checkpointer.js';
 
 const RETAINED_BYTES = 1_000;
 

@@ -1,8 +1,8 @@
 /** Tests which changes of the state reach the tasks that observe managed instances. */
 import { expect, test } from 'vitest';
-import type { TreeEvent } from '../../../src/model/event.js';
-import { ManagedInstanceFeed } from '../../../src/server/watches/managed-instance-feed.js';
-import type { Tree } from '../../../src/state/state-machine.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
+import { ManagedInstanceFeed } from '../../../src/server/member/watches/managed-instance-feed.js';
+import type { Tree } from '../../../src/server/state/state-machine.js';
 
 const MANAGED = {
   stat: { createRevision: 1 },

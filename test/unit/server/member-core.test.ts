@@ -3,12 +3,12 @@
  * heartbeats, and STALE notices after quorum loss.
  */
 import { describe, expect, it } from 'vitest';
-import { asTerm } from '../../../src/model/id-types.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   ATTACHMENT_UNSENT_BYTES_MAX,
   PENDING_BYTES_MAX,
-} from '../../../src/model/limits.js';
+} from '../../../src/common/model/limits.js';
 import { create, Driver, remove, set } from '../../support/state/driver.js';
 import { OTHER_VOTER, SELF, SingleMemberCluster, VOTER } from './support.js';
 

@@ -1,8 +1,8 @@
 /** Checks that one client that forwards requests through a member cannot starve other clients. */
 import { expect, test } from 'vitest';
-import { FORWARDED_REQUESTS_MAX } from '../../../src/server/limits.js';
-import type { MemberView } from '../../../src/server/member-api.js';
-import { MemberForwarder } from '../../../src/server/member-forwarding.js';
+import { FORWARDED_REQUESTS_MAX } from '../../../src/server/member/limits.js';
+import type { MemberView } from '../../../src/server/member/member-api.js';
+import { MemberForwarder } from '../../../src/server/member/member-forwarding.js';
 
 const REQUEST = { request: new Uint8Array(), client: '10.0.0.1:1', identities: [], namespace: '' };
 const OPERATOR = 'token:ann';

@@ -3,7 +3,7 @@
  * change, unless its client is unauthorized.
  */
 import { expect, test } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
+import type { Rule } from '../../../src/common/model/access.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 
 const R1 = { type: 'members', addresses: ['r1:2'] };

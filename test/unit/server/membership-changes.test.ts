@@ -3,14 +3,14 @@
  * could not have heard from it. Tests the membership logic alone, with a manual clock.
  */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/id-types.js';
-import type { MembershipRequest } from '../../../src/model/membership.js';
-import type { MembershipReply } from '../../../src/model/peer-messages.js';
-import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
+import { asMemberId } from '../../../src/common/model/id-types.js';
+import type { MembershipRequest } from '../../../src/common/model/membership.js';
+import type { MembershipReply } from '../../../src/common/model/peer-messages.js';
+import type { Configuration, ConfiguredMember } from '../../../src/common/model/raft-log.js';
 import {
   MemberChanges,
   type MembershipChangesDeps,
-} from '../../../src/server/membership/membership-changes.js';
+} from '../../../src/server/member/membership/membership-changes.js';
 
 const member = (name: string, id = name): ConfiguredMember => ({
   id: asMemberId(id),

@@ -1,15 +1,15 @@
 /** Tests the leader's membership decisions, case by case. */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/id-types.js';
-import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
-import { LEARNERS_MAX } from '../../../src/server/limits.js';
+import { asMemberId } from '../../../src/common/model/id-types.js';
+import type { Configuration, ConfiguredMember } from '../../../src/common/model/raft-log.js';
+import { LEARNERS_MAX } from '../../../src/server/member/limits.js';
 import {
   type ClusterView,
   planAutomaticChange,
   planJoin,
   planMemberAction,
   planVoters,
-} from '../../../src/server/membership/membership-planner.js';
+} from '../../../src/server/member/membership/membership-planner.js';
 import { mentioning } from '../../support/assertions/errors.js';
 
 const member = (name: string, incarnation = 1): ConfiguredMember => ({

@@ -3,18 +3,18 @@
  * Tests only the forwarding of requests to the leader.
  */
 import { expect, test } from 'vitest';
-import { asMemberId } from '../../../src/model/id-types.js';
+import { asMemberId } from '../../../src/common/model/id-types.js';
 import {
   type MembershipRequest,
   type MembershipResponse,
   successResponse,
-} from '../../../src/model/membership.js';
+} from '../../../src/common/model/membership.js';
 import {
   MembershipRequestForwarder,
   type MembershipRequestsDeps,
-} from '../../../src/server/membership/membership-changes.js';
-import { Peers } from '../../../src/server/peers.js';
-import { MemberClocks } from '../../../src/server/writes/member-clocks.js';
+} from '../../../src/server/member/membership/membership-changes.js';
+import { Peers } from '../../../src/server/member/peers.js';
+import { MemberClocks } from '../../../src/server/member/writes/member-clocks.js';
 
 const overlongText = 'x'.repeat(600);
 const self = { self: asMemberId('r2'), boot: 1 };

@@ -1,9 +1,9 @@
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { CallTimes, NO_CALLS } from '../../../src/lib/latency-histogram.js';
-import { limitServiceLabels } from '../../../src/server/metrics/metric-definitions.js';
-import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { CallTimes, NO_CALLS } from '../../../src/common/lib/latency-histogram.js';
+import { limitServiceLabels } from '../../../src/server/member/metrics/metric-definitions.js';
+import { createMetrics } from '../../../src/server/member/metrics/metrics.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 import { useVirtualTimers } from '../../support/time/virtual-timers.js';
 

@@ -3,7 +3,7 @@
  * changed.
  */
 import { expect, it } from 'vitest';
-import { MonotonicTimestamps } from '../../../src/server/leader/leader-duties.js';
+import { MonotonicTimestamps } from '../../../src/server/member/leader/leader-duties.js';
 
 function createFixture(applied = 0) {
   const clock = { now: 5_000, wall: 1_000_000, nowMs: () => clock.now, wallMs: () => clock.wall };

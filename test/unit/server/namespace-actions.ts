@@ -3,11 +3,11 @@
  * received, for comparison with another client.
  */
 import fc from 'fast-check';
-import type { CommandBody, TreeOperation } from '../../../src/model/command.js';
-import type { NameList } from '../../../src/model/node.js';
-import type { SessionInfo } from '../../../src/model/session.js';
-import type { WatchScope } from '../../../src/server/member-api.js';
-import type { Query } from '../../../src/server/read-query-types.js';
+import type { CommandBody, TreeOperation } from '../../../src/common/model/command.js';
+import type { NameList } from '../../../src/common/model/node.js';
+import type { SessionInfo } from '../../../src/common/model/session.js';
+import type { WatchScope } from '../../../src/server/member/member-api.js';
+import type { Query } from '../../../src/server/member/read-query-types.js';
 import { bytes, create, register, remove, set, setQuota } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
 

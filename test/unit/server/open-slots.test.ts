@@ -1,7 +1,7 @@
 /** Property test that compares the list of open requests with a plain array as the model. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { PendingSlotList } from '../../../src/server/clients/read-scheduler.js';
+import { PendingSlotList } from '../../../src/server/member/clients/read-scheduler.js';
 import { createStandaloneConnection } from './support.js';
 
 it('the list of pending requests keeps insertion order, even when requests are deleted during iteration', () => {

@@ -4,10 +4,13 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeCommand, encodeBody } from '../../../src/codec/command.js';
-import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
-import { NO_SESSION } from '../../../src/model/id-types.js';
-import { type NumberedBatch, OriginQueue } from '../../../src/server/writes/write-forwarding.js';
+import { decodeCommand, encodeBody } from '../../../src/common/codec/command.js';
+import { FIRST_VERSION } from '../../../src/common/model/cluster-version.js';
+import { NO_SESSION } from '../../../src/common/model/id-types.js';
+import {
+  type NumberedBatch,
+  OriginQueue,
+} from '../../../src/server/member/writes/write-forwarding.js';
 import { create } from '../../support/state/driver.js';
 import { createStandaloneConnection, SELF } from './support.js';
 

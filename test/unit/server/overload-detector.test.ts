@@ -1,6 +1,6 @@
 /** Tests when a member counts as overloaded (S19). */
 import { expect, test } from 'vitest';
-import { OverloadDetector } from '../../../src/server/overload-detector.js';
+import { OverloadDetector } from '../../../src/server/member/overload-detector.js';
 
 const BUSY = { idleMs: 0, lateMs: 5, connections: 0, handshakes: 0, queued: 0, isConfirmed: true };
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { writeOwnerToken } from '../../../src/server/data-dir.js';
+import { writeOwnerToken } from '../../../src/server/member/data-dir.js';
 
 test('writeOwnerToken logs a warning and returns undefined when the data directory is not writable', async () => {
   const logged: object[] = [];

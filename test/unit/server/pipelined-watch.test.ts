@@ -2,7 +2,7 @@
  * Tests a watch that is pipelined with other requests on the same connection (guarantee C5, W10).
  */
 import { expect, it } from 'vitest';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { create } from '../../support/state/driver.js';
 import { formatDelivery, SingleMemberCluster } from './support.js';
 

@@ -1,9 +1,9 @@
 /** Tests the limits on the polls that agents report to a member. */
 import { expect, test } from 'vitest';
-import { POLL_REPORT_ROWS_MAX, POLLER_IDLE_TIMEOUT_MS } from '../../../src/model/limits.js';
-import { ROOT } from '../../../src/model/path.js';
-import { PollReports } from '../../../src/server/clients/poll-reports.js';
-import { POLL_REPORT_BURST } from '../../../src/server/limits.js';
+import { POLL_REPORT_ROWS_MAX, POLLER_IDLE_TIMEOUT_MS } from '../../../src/common/model/limits.js';
+import { ROOT } from '../../../src/common/model/path.js';
+import { PollReports } from '../../../src/server/member/clients/poll-reports.js';
+import { POLL_REPORT_BURST } from '../../../src/server/member/limits.js';
 import { Driver, register } from '../../support/state/driver.js';
 
 const WEB = { service: 'web', intervalMs: 1_000 };

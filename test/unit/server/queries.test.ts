@@ -1,21 +1,24 @@
 /** Tests every query against the state machine, including pagination and empty results. */
 
 import { describe, expect, it } from 'vitest';
-import { encodeInstance } from '../../../src/codec/instance.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm } from '../../../src/model/id-types.js';
+import { encodeInstance } from '../../../src/common/codec/instance.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
 import {
   NODE_DATA_BYTES_MAX,
   PAGE_BYTES_MAX,
   PAGE_NODES_MAX,
   SUSPECT_TIMEOUT_MS_DEFAULT,
   UNPAGED_RESPONSE_BYTES_MAX,
-} from '../../../src/model/limits.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { executeQuery } from '../../../src/server/clients/queries.js';
-import { INSTANCES_COUNTED_PER_PAGE_MAX, POINT_READS_MAX } from '../../../src/server/limits.js';
-import type { Query, QueryResult } from '../../../src/server/read-query-types.js';
+} from '../../../src/common/model/limits.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import { executeQuery } from '../../../src/server/member/clients/queries.js';
+import {
+  INSTANCES_COUNTED_PER_PAGE_MAX,
+  POINT_READS_MAX,
+} from '../../../src/server/member/limits.js';
+import type { Query, QueryResult } from '../../../src/server/member/read-query-types.js';
 import { spec } from '../../support/builders/instance.js';
 import { nameListToArray } from '../../support/builders/names.js';
 import { makeServiceHealth } from '../../support/builders/summary.js';

@@ -1,13 +1,16 @@
 /** Tests reads that wait for a quorum confirmation, including one that never arrives. */
 
 import { expect, test } from 'vitest';
-import { asIndex } from '../../../src/model/id-types.js';
-import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/read-scheduler.js';
-import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
-import type { ReadRequest } from '../../../src/server/member-api.js';
-import { WatchHub } from '../../../src/server/watches/watch-dispatcher.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import {
+  ReadIndexRounds,
+  ReadScheduler,
+} from '../../../src/server/member/clients/read-scheduler.js';
+import { RoutingIndex } from '../../../src/server/member/clients/routing-index.js';
+import type { ReadRequest } from '../../../src/server/member/member-api.js';
+import { WatchHub } from '../../../src/server/member/watches/watch-dispatcher.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { makeServiceHealth } from '../../support/builders/summary.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 import { createStandaloneConnection, rev } from './support.js';

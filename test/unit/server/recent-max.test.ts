@@ -3,7 +3,7 @@
  * forgotten after one to two minutes.
  */
 import { expect, test } from 'vitest';
-import { RecentMax } from '../../../src/server/metrics/custom-collector.js';
+import { RecentMax } from '../../../src/server/member/metrics/custom-collector.js';
 
 const MINUTE = 60_000;
 

@@ -3,8 +3,8 @@
  * whose disk completes operations only when the test allows it.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
 import {
   asClusterId,
   asIndex,
@@ -13,15 +13,15 @@ import {
   type MemberId,
   NO_INDEX,
   NO_TERM,
-} from '../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import { createNoopBatch } from '../../../src/raft/log.js';
-import { assembleMember } from '../../../src/server/member.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning-parameters.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { openMemoryStorage } from '../../../src/storage/open-storage.js';
-import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
+} from '../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
+import { assembleMember } from '../../../src/server/member/member.js';
+import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
+import { createNoopBatch } from '../../../src/server/raft/log.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
+import { openMemoryStorage } from '../../../src/server/storage/open-storage.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/server/transport/memory-network.js';
 import { OTHER, OTHER_VOTER, SELF, VOTER } from './support.js';
 
 const THIRD = asMemberId('3'.repeat(16));

@@ -4,12 +4,15 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/id-types.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
-import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/read-scheduler.js';
-import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
-import type { WatchStart } from '../../../src/server/member-api.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
+import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import {
+  ReadIndexRounds,
+  ReadScheduler,
+} from '../../../src/server/member/clients/read-scheduler.js';
+import { RoutingIndex } from '../../../src/server/member/clients/routing-index.js';
+import type { WatchStart } from '../../../src/server/member/member-api.js';
 import { makeServiceHealth } from '../../support/builders/summary.js';
 import { create } from '../../support/state/driver.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';

@@ -3,8 +3,8 @@
  * requested before it started (rule R8).
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/id-types.js';
-import { ReadIndexRounds } from '../../../src/server/clients/read-scheduler.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import { ReadIndexRounds } from '../../../src/server/member/clients/read-scheduler.js';
 
 class Fixture {
   readonly startedRoundIds: number[] = [];

@@ -3,8 +3,8 @@
  * when a rule changes.
  */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { create, set } from '../../support/state/driver.js';
 import { SingleMemberCluster, type TestClient } from './support.js';

@@ -3,11 +3,11 @@
  * time of their last change without a query per service.
  */
 import { expect, it } from 'vitest';
-import { encodeInstance } from '../../../src/codec/instance.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import { encodeInstance } from '../../../src/common/codec/instance.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
+import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { spec } from '../../support/builders/instance.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 

@@ -4,8 +4,11 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { asRevision, asSessionId } from '../../../src/model/id-types.js';
-import { type DueSession, SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
+import { asRevision, asSessionId } from '../../../src/common/model/id-types.js';
+import {
+  type DueSession,
+  SessionExpiryWheel,
+} from '../../../src/server/member/leader/expiry-timers.js';
 
 const TICK_MS = 100;
 

@@ -3,17 +3,17 @@
  * the leader, and when a heartbeat may be acknowledged to the client (guarantee S2).
  */
 import { describe, expect, it, vi } from 'vitest';
-import { ByteWriter } from '../../../src/codec/byte-buffer.js';
-import { encodePeerMessage } from '../../../src/codec/peer-messages.js';
-import { asIndex, asTerm, type SessionId } from '../../../src/model/id-types.js';
-import type { SessionReport, SessionReportReply } from '../../../src/model/peer-messages.js';
-import { SessionReporter } from '../../../src/server/clients/session-tracking.js';
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
+import { encodePeerMessage } from '../../../src/common/codec/peer-messages.js';
+import { asIndex, asTerm, type SessionId } from '../../../src/common/model/id-types.js';
+import type { SessionReport, SessionReportReply } from '../../../src/common/model/peer-messages.js';
+import { SessionReporter } from '../../../src/server/member/clients/session-tracking.js';
 import {
   CONFIRMATION_AGE_MS_MAX,
   SESSION_REPORT_ATTACHMENTS_MAX,
   TOUCH_AGE_MS_MAX,
-} from '../../../src/server/limits.js';
-import { PEER_FRAME_BYTES_MAX } from '../../../src/transport/limits.js';
+} from '../../../src/server/member/limits.js';
+import { PEER_FRAME_BYTES_MAX } from '../../../src/server/transport/limits.js';
 import { createStandaloneConnection, sid } from './support.js';
 
 function replyTo(

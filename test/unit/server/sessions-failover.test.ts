@@ -1,6 +1,6 @@
 /** Tests sessions across leader changes (guarantee S2, S3, S5, S8, S10, S11). */
 import { describe, expect, it } from 'vitest';
-import type { SessionId } from '../../../src/model/id-types.js';
+import type { SessionId } from '../../../src/common/model/id-types.js';
 import { create } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';

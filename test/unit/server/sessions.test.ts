@@ -3,8 +3,8 @@
  * many unacknowledged write results, and mass expiry.
  */
 import { describe, expect, it } from 'vitest';
-import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/limits.js';
+import { SESSION_WINDOW_SEQS_MAX } from '../../../src/common/model/limits.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/member/limits.js';
 import { create } from '../../support/state/driver.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 

@@ -1,6 +1,6 @@
-import type { MemberId } from '../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import type { Core, Effects } from '../../../src/server/member-core.js';
+import type { MemberId } from '../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
+import type { Core, Effects } from '../../../src/server/member/member-core.js';
 
 /**
  * Runs the settle and apply steps that a member performs before it responds to clients, and returns

@@ -3,8 +3,8 @@
  * that only hung.
  */
 import { expect, test } from 'vitest';
-import type { MemberId } from '../../../src/model/id-types.js';
-import { PeerReachabilityLogger } from '../../../src/server/condition-logger.js';
+import type { MemberId } from '../../../src/common/model/id-types.js';
+import { PeerReachabilityLogger } from '../../../src/server/member/condition-logger.js';
 
 const [R2, R3] = ['2', '3'] as MemberId[] as [MemberId, MemberId];
 

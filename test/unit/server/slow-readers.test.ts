@@ -3,11 +3,11 @@
  * the slowest client that polls for its service, ignoring clients that have stopped polling.
  */
 import { expect, it } from 'vitest';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { ROOT } from '../../../src/model/path.js';
-import type { PollerDelay } from '../../../src/model/peer-messages.js';
-import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/server/limits.js';
-import { SlowReaders } from '../../../src/server/peers.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { ROOT } from '../../../src/common/model/path.js';
+import type { PollerDelay } from '../../../src/common/model/peer-messages.js';
+import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/server/member/limits.js';
+import { SlowReaders } from '../../../src/server/member/peers.js';
 
 function createFixture(others: readonly (readonly PollerDelay[])[] = []) {
   const clock = { ms: 0, nowMs: () => clock.ms, wallMs: () => 0 };

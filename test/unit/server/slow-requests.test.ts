@@ -3,10 +3,13 @@
  * a minute with many slow requests does not evict the entries of other minutes.
  */
 import { expect, test } from 'vitest';
-import { encodeBody } from '../../../src/codec/command.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { SLOW_REQUESTS_PER_MINUTE } from '../../../src/server/limits.js';
-import { type CompletedRequest, SlowRequests } from '../../../src/server/metrics/slow-requests.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { SLOW_REQUESTS_PER_MINUTE } from '../../../src/server/member/limits.js';
+import {
+  type CompletedRequest,
+  SlowRequests,
+} from '../../../src/server/member/metrics/slow-requests.js';
 import { create, register } from '../../support/state/driver.js';
 
 const MINUTE = 60_000;

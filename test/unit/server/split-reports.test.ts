@@ -3,15 +3,18 @@
  * permission, and count each identity once.
  */
 import { expect, test } from 'vitest';
-import { mergeCallPages } from '../../../src/api/call-stats.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { CallTimes, NO_CALLS } from '../../../src/lib/latency-histogram.js';
-import type { Rule } from '../../../src/model/access.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
-import { SessionBinding } from '../../../src/server/clients/connection.js';
-import { type AccessDenial, ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
-import { SPLIT_REPORTERS_MAX } from '../../../src/server/limits.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { CallTimes, NO_CALLS } from '../../../src/common/lib/latency-histogram.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
+import { mergeCallPages } from '../../../src/protocols/api/call-stats.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/member/clients/call-stats.js';
+import { SessionBinding } from '../../../src/server/member/clients/connection.js';
+import {
+  type AccessDenial,
+  ReadAuthorizer,
+} from '../../../src/server/member/clients/read-authorizer.js';
+import { SPLIT_REPORTERS_MAX } from '../../../src/server/member/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { register, set } from '../../support/state/driver.js';
 import {

@@ -1,7 +1,7 @@
 /** Tests the thresholds, summaries and rate limits of the logs about leaders, overload and expiry. */
 import { expect, it } from 'vitest';
-import type { MemberId } from '../../../src/model/id-types.js';
-import { StabilityLogger } from '../../../src/server/stability-logger.js';
+import type { MemberId } from '../../../src/common/model/id-types.js';
+import { StabilityLogger } from '../../../src/server/member/stability-logger.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 
 const TICK_MS = 100;

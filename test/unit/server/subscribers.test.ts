@@ -4,11 +4,11 @@
  */
 
 import { expect, test } from 'vitest';
-import type { ClientConnection } from '../../../src/server/clients/connection.js';
+import type { ClientConnection } from '../../../src/server/member/clients/connection.js';
 import {
   countSubscribers,
   listSubscribers,
-} from '../../../src/server/clients/subscriber-status.js';
+} from '../../../src/server/member/clients/subscriber-status.js';
 import { WatchFixture } from './watch-fixture.js';
 
 function createDeps({ hub, driver }: WatchFixture, connections: readonly ClientConnection[]) {

@@ -2,8 +2,8 @@
  * Test helpers for a single-member cluster that runs in-process, one event-loop iteration at a
  * time: the real core with a manually advanced clock.
  */
-import { encodeBody } from '../../../src/codec/command.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import {
   asMemberId,
   asRevision,
@@ -11,21 +11,21 @@ import {
   NO_INDEX,
   NO_TERM,
   type SessionId,
-} from '../../../src/model/id-types.js';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { ClientConnection } from '../../../src/server/clients/connection.js';
-import type { AccessDenial } from '../../../src/server/clients/read-authorizer.js';
+} from '../../../src/common/model/id-types.js';
+import { ClientConnection } from '../../../src/server/member/clients/connection.js';
+import type { AccessDenial } from '../../../src/server/member/clients/read-authorizer.js';
 import type {
   Attachment,
   AttachOptions,
   Delivery,
   Request,
   WatchScope,
-} from '../../../src/server/member-api.js';
-import { Core, type Effects } from '../../../src/server/member-core.js';
-import type { Query } from '../../../src/server/read-query-types.js';
-import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
-import { Tree } from '../../../src/state/state-machine.js';
+} from '../../../src/server/member/member-api.js';
+import { Core, type Effects } from '../../../src/server/member/member-core.js';
+import type { Query } from '../../../src/server/member/read-query-types.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { secretHash } from '../../support/state/driver.js';
 import { settleAndApply } from './settle-and-apply.js';
 

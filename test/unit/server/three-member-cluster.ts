@@ -3,12 +3,17 @@
  * by links that can be partitioned.
  */
 
-import { asMemberId, type MemberId, NO_INDEX, NO_TERM } from '../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
-import { Core, type Effects } from '../../../src/server/member-core.js';
-import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning-parameters.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import {
+  asMemberId,
+  type MemberId,
+  NO_INDEX,
+  NO_TERM,
+} from '../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
+import { Core, type Effects } from '../../../src/server/member/member-core.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/member/tuning-parameters.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { settleAndApply } from './settle-and-apply.js';
 import { SATURATED_LAG_MS, TestClient } from './support.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { TickScheduler } from '../../../src/server/tick-scheduler.js';
+import { TickScheduler } from '../../../src/server/member/tick-scheduler.js';
 import { TestTime } from '../../support/client/test-time.js';
 
 const TICK_MS = 15;

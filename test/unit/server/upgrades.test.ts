@@ -1,11 +1,11 @@
 /** Tests that each cluster upgrade request receives the result of its own log entry. */
 import { expect, test } from 'vitest';
-import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { asMemberId, asRevision } from '../../../src/model/id-types.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
+import { asMemberId, asRevision } from '../../../src/common/model/id-types.js';
 import {
   ClusterUpgrades,
   type ClusterUpgradesDeps,
-} from '../../../src/server/membership/membership-changes.js';
+} from '../../../src/server/member/membership/membership-changes.js';
 
 test('two concurrent upgrade requests get their responses in order, as their log entries are applied', () => {
   const self = asMemberId('1'.repeat(16));

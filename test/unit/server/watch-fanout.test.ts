@@ -4,10 +4,10 @@
  * still receives every event in order.
  */
 import { expect, test } from 'vitest';
-import { ConnectionFlusher } from '../../../src/server/clients/client-subsystem.js';
-import { ClientConnection } from '../../../src/server/clients/connection.js';
-import { SLICE_MS_MAX, WATCHES_NOTIFIED_AT_ONCE_MAX } from '../../../src/server/limits.js';
-import { WatchHub } from '../../../src/server/watches/watch-dispatcher.js';
+import { ConnectionFlusher } from '../../../src/server/member/clients/client-subsystem.js';
+import { ClientConnection } from '../../../src/server/member/clients/connection.js';
+import { SLICE_MS_MAX, WATCHES_NOTIFIED_AT_ONCE_MAX } from '../../../src/server/member/limits.js';
+import { WatchHub } from '../../../src/server/member/watches/watch-dispatcher.js';
 import { create, Driver, set } from '../../support/state/driver.js';
 
 /** Simulated cost of delivering one event to one watch. */

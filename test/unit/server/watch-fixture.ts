@@ -3,13 +3,13 @@
  * records what each connection receives in each event-loop iteration.
  */
 
-import type { CommandBody } from '../../../src/model/command.js';
-import type { TreeEvent } from '../../../src/model/event.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
-import type { ClientConnection } from '../../../src/server/clients/connection.js';
-import type { Delivery, WatchScope } from '../../../src/server/member-api.js';
-import { WatchHub } from '../../../src/server/watches/watch-dispatcher.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
+import type { ClientConnection } from '../../../src/server/member/clients/connection.js';
+import type { Delivery, WatchScope } from '../../../src/server/member/member-api.js';
+import { WatchHub } from '../../../src/server/member/watches/watch-dispatcher.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { Driver } from '../../support/state/driver.js';
 import { createStandaloneConnection, rev, type TestClient } from './support.js';
 

@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { TreeEvent } from '../../../src/model/event.js';
-import { isWithin, parentPath } from '../../../src/model/path.js';
-import type { Delivery, WatchScope } from '../../../src/server/member-api.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { TreeEvent } from '../../../src/common/model/event.js';
+import { isWithin, parentPath } from '../../../src/common/model/path.js';
+import type { Delivery, WatchScope } from '../../../src/server/member/member-api.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { create, remove, set } from '../../support/state/driver.js';
 import { type EventsDelivery, WatchFixture } from './watch-fixture.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Delivery, WatchScope } from '../../../src/server/member-api.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import type { Delivery, WatchScope } from '../../../src/server/member/member-api.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import {
   create,
   createDeepTree,

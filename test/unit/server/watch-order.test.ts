@@ -5,8 +5,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
-import type { Delivery } from '../../../src/server/member-api.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
+import type { Delivery } from '../../../src/server/member/member-api.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { bytes, create, remove, set } from '../../support/state/driver.js';
 import { formatDelivery, SingleMemberCluster } from './support.js';

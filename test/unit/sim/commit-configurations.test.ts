@@ -3,7 +3,7 @@
  * that has not received its leader's latest configuration.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
 import {
   CheckerFixture,
   fakeRaft,

@@ -4,8 +4,8 @@
  * be inspected after the event.
  */
 import { expect, test } from 'vitest';
-import { encodeBody } from '../../../src/codec/command.js';
-import type { Delivery } from '../../../src/server/member-api.js';
+import { encodeBody } from '../../../src/common/codec/command.js';
+import type { Delivery } from '../../../src/server/member/member-api.js';
 import { WhiteBoxChecker } from '../../sim/checkers/inside/white-box-checker.js';
 import { SimulatedCluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';

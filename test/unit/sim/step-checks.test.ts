@@ -3,12 +3,12 @@
  * the closest allowed one, and the test verifies its violation message.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asSessionId, asTerm } from '../../../src/model/id-types.js';
-import type { LogWrite } from '../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../src/model/raft-messages.js';
-import type { Raft } from '../../../src/raft/raft.js';
-import type { Tree } from '../../../src/state/state-machine.js';
-import { TreeState } from '../../../src/state/state-tables.js';
+import { asIndex, asSessionId, asTerm } from '../../../src/common/model/id-types.js';
+import type { LogWrite } from '../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../src/common/model/raft-messages.js';
+import type { Raft } from '../../../src/server/raft/raft.js';
+import type { Tree } from '../../../src/server/state/state-machine.js';
+import { TreeState } from '../../../src/server/state/state-tables.js';
 import {
   A,
   B,
@@ -288,7 +288,9 @@ describe('state checks', () => {
     const state = new TreeState();
     state.dataBytes++;
     states.validateTree('r1', { state } as unknown as Tree);
-    expect(fixture.violationText).toMatch(/I12: the state of r1 is broken: .*tracked size of paths and data is wrong/);
+    expect(fixture.violationText).toMatch(
+      /I12: the state of r1 is broken: .*tracked size of paths and data is wrong/,
+    );
   });
 });
 

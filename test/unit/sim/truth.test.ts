@@ -4,10 +4,10 @@
  * own invariants. Uses a hand-written log.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from '../../../src/model/id-types.js';
-import type { LogBatch } from '../../../src/model/raft-log.js';
-import { createNoopBatch } from '../../../src/raft/log.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
+import type { LogBatch } from '../../../src/common/model/raft-log.js';
+import { createNoopBatch } from '../../../src/server/raft/log.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import { TruthLog } from '../../sim/checkers/truth.js';
 import { create, encodeEntry, openBody } from '../../support/state/driver.js';
 

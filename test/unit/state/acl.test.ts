@@ -3,11 +3,18 @@
  * setting an ACL behaves.
  */
 import { describe, expect, it } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import type { Revision } from '../../../src/model/id-types.js';
-import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../src/model/node.js';
-import { AccessTable } from '../../../src/state/acl.js';
-import { Tree } from '../../../src/state/state-machine.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import type { Revision } from '../../../src/common/model/id-types.js';
+import {
+  type AclEntry,
+  ADMIN,
+  CREATE,
+  DELETE,
+  READ,
+  WRITE,
+} from '../../../src/common/model/node.js';
+import { AccessTable } from '../../../src/server/state/acl.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
 import {
   create,
   Driver,

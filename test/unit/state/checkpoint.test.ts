@@ -5,14 +5,14 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Row } from '../../../src/codec/checkpoint-row.js';
-import { asRevision, type Revision } from '../../../src/model/id-types.js';
-import { TEXT_BYTES_MAX } from '../../../src/model/limits.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { NULL_DATA } from '../../../src/model/node.js';
-import type { DirtyRows } from '../../../src/state/dirty-tracking.js';
-import { Tree } from '../../../src/state/state-machine.js';
-import { StoredDigest } from '../../../src/state/stored-digest.js';
+import type { Row } from '../../../src/common/codec/checkpoint-row.js';
+import { asRevision, type Revision } from '../../../src/common/model/id-types.js';
+import { TEXT_BYTES_MAX } from '../../../src/common/model/limits.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { NULL_DATA } from '../../../src/common/model/node.js';
+import type { DirtyRows } from '../../../src/server/state/dirty-tracking.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
+import { StoredDigest } from '../../../src/server/state/stored-digest.js';
 import { eventWith } from '../../support/builders/event-with.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import {

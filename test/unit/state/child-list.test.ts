@@ -1,8 +1,8 @@
 /** Compares the ordered child list with a plain sorted array as the reference model. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { NameList } from '../../../src/model/node.js';
-import { ChildList } from '../../../src/state/child-list.js';
+import type { NameList } from '../../../src/common/model/node.js';
+import { ChildList } from '../../../src/server/state/child-list.js';
 import { nameListToArray } from '../../support/builders/names.js';
 
 interface Child {

@@ -3,10 +3,10 @@
  * it in a conflict, and the effect of operator overrides (drains and blocks).
  */
 import { describe, expect, it } from 'vitest';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import type { Register, SetOverride } from '../../../src/model/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/model/id-types.js';
-import { OVERRIDES_MAX } from '../../../src/state/limits.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import type { Register, SetOverride } from '../../../src/common/model/command.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/common/model/id-types.js';
+import { OVERRIDES_MAX } from '../../../src/server/state/limits.js';
 import {
   bytes,
   create,

@@ -1,11 +1,11 @@
 /** Tests the deregistration of managed instances whose check stays critical, and their restore. */
 import { describe, expect, test } from 'vitest';
-import { SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
-import { asTerm } from '../../../src/model/id-types.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { SUSPECT_TIMEOUT_FIELD } from '../../../src/common/codec/balancing-fields.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../../src/common/model/access.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { Driver, register, rev } from '../../support/state/driver.js';
 import {
   A,

@@ -3,9 +3,9 @@
  * saved it.
  */
 import { expect, it } from 'vitest';
-import { asRevision } from '../../../src/model/id-types.js';
-import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
-import { QuotaRecord } from '../../../src/state/quotas.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
+import { DirtyTracker } from '../../../src/server/state/dirty-tracking.js';
+import { QuotaRecord } from '../../../src/server/state/quotas.js';
 import { collectGarbage } from '../../support/runner/garbage-collection.js';
 
 function drain(tracker: DirtyTracker): void {

@@ -1,12 +1,12 @@
 /** Tests the guard against draining the last capacity of a service, and its dry run. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { alwaysReceivesTraffic, route } from '../../../src/catalog/routing.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { NO_INDEX } from '../../../src/model/id-types.js';
-import type { InstanceSpec } from '../../../src/model/instance.js';
-import { toDryRunSender } from '../../../src/server/clients/managed-queries.js';
+import { alwaysReceivesTraffic, route } from '../../../src/common/catalog/routing.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { NO_INDEX } from '../../../src/common/model/id-types.js';
+import type { InstanceSpec } from '../../../src/common/model/instance.js';
+import { toDryRunSender } from '../../../src/server/member/clients/managed-queries.js';
 import { drainHost, HostDriver, override, registration } from '../../support/state/hosts.js';
 import { AUDIT_INFO } from '../../support/state/rbac-driver.js';
 

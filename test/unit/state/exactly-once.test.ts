@@ -4,7 +4,7 @@
  * sequence number.
  */
 import { describe, expect, it } from 'vitest';
-import { asRevision, asTerm } from '../../../src/model/id-types.js';
+import { asRevision, asTerm } from '../../../src/common/model/id-types.js';
 import {
   create,
   Driver,

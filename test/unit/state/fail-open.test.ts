@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { Driver, INSTANCE_A, rev } from '../../support/state/driver.js';
 import {

@@ -1,5 +1,5 @@
 /** Minimal `RowHolder` for row store tests: it references a row and has no other state. */
-import { NO_SLAB, type RowOwner } from '../../../src/state/node-row-allocator.js';
+import { NO_SLAB, type RowOwner } from '../../../src/server/state/node-row-allocator.js';
 
 export class FakeRowHolder implements RowOwner {
   slab = NO_SLAB;

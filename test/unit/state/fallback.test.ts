@@ -1,12 +1,12 @@
 /** Tests the fallback where failed checks meet timeouts, versions and drains. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { route } from '../../../src/catalog/routing.js';
-import { toSplitFields } from '../../../src/catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../../src/catalog/version-policy.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import type { UpdateSuspect } from '../../../src/model/command.js';
-import type { CheckStatus } from '../../../src/model/health-check.js';
+import { route } from '../../../src/common/catalog/routing.js';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../src/common/catalog/version-policy.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import type { UpdateSuspect } from '../../../src/common/model/command.js';
+import type { CheckStatus } from '../../../src/common/model/health-check.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { openBody, sid } from '../../support/state/driver.js';

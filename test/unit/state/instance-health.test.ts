@@ -1,13 +1,13 @@
 /** Tests how the state machine stores and changes the checks and maintenance mode of instances. */
 import { describe, expect, it } from 'vitest';
-import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asTerm } from '../../../src/model/id-types.js';
-import type { ExtensionSpec } from '../../../src/model/instance-extension.js';
-import { CHECKS_PER_INSTANCE_MAX } from '../../../src/model/limits.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { ExtensionTable } from '../../../src/state/instance-extensions.js';
-import { TreeState } from '../../../src/state/state-tables.js';
+import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
+import type { ExtensionSpec } from '../../../src/common/model/instance-extension.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../../src/common/model/limits.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { ExtensionTable } from '../../../src/server/state/instance-extensions.js';
+import { TreeState } from '../../../src/server/state/state-tables.js';
 import { create, Driver, register, remove, rev, set } from '../../support/state/driver.js';
 import { checkTree } from '../../support/state/invariants.js';
 import {

@@ -1,10 +1,10 @@
 /** Tests lock sessions in the state machine: their ties, restarts, restores and rollbacks. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { asRevision, asTerm } from '../../../src/model/id-types.js';
-import { RESTORE_LOCK_DELAY_MS } from '../../../src/model/key-locks.js';
-import { NULL_DATA } from '../../../src/model/node.js';
-import type { Configuration } from '../../../src/model/raft-log.js';
+import { asRevision, asTerm } from '../../../src/common/model/id-types.js';
+import { RESTORE_LOCK_DELAY_MS } from '../../../src/common/model/key-locks.js';
+import { NULL_DATA } from '../../../src/common/model/node.js';
+import type { Configuration } from '../../../src/common/model/raft-log.js';
 import { create, remove, set, sid } from '../../support/state/driver.js';
 import { HostDriver } from '../../support/state/hosts.js';
 import { acquire, openLockSession } from '../../support/state/key-locks.js';

@@ -1,9 +1,9 @@
 /** Tests who may register and change a managed instance, and when its owner loses it. */
 import { describe, expect, it } from 'vitest';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import { LOCAL_MEMBER_IDENTITY, type Rule } from '../../../src/model/access.js';
-import { TOKEN_EXPIRED } from '../../../src/model/audit-records.js';
-import type { CommandBody } from '../../../src/model/command.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import { LOCAL_MEMBER_IDENTITY, type Rule } from '../../../src/common/model/access.js';
+import { TOKEN_EXPIRED } from '../../../src/common/model/audit-records.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { register, START_TIME_MS } from '../../support/state/driver.js';
 import {

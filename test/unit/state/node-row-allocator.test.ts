@@ -9,7 +9,7 @@ import {
   RowStore,
   readRowData,
   type Slab,
-} from '../../../src/state/node-row-allocator.js';
+} from '../../../src/server/state/node-row-allocator.js';
 import { FakeRowHolder, ROW_HEADER } from './fake-row-holder.js';
 
 const ROW_BYTES_WITH_100_DATA = 8 + ROW_HEADER.length + 100;

@@ -2,7 +2,7 @@
  * Tests create, set and delete according to ZooKeeper's data model, with one table row per rule.
  */
 import { describe, expect, it } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
 import { bytes, create, Driver, remove, set } from '../../support/state/driver.js';
 
 /** Creates a small tree: /a with the child /a/b, the ephemeral node /e, and /empty. */

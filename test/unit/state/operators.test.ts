@@ -3,9 +3,9 @@
  * log that records who performed them.
  */
 import { describe, expect, it } from 'vitest';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import type { SetOverride, SetSettings } from '../../../src/model/command.js';
-import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import type { SetOverride, SetSettings } from '../../../src/common/model/command.js';
+import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   bytes,

@@ -3,10 +3,10 @@
  * the last admin cannot be locked out.
  */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
-import type { CommandBody } from '../../../src/model/command.js';
-import { RULES_MAX } from '../../../src/model/limits.js';
-import { TreeState } from '../../../src/state/state-tables.js';
+import type { Rule } from '../../../src/common/model/access.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { RULES_MAX } from '../../../src/common/model/limits.js';
+import { TreeState } from '../../../src/server/state/state-tables.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   bytes,

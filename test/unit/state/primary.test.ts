@@ -1,9 +1,9 @@
 /** Tests how the state machine decides the claims to a service's primary role. */
 import { describe, expect, test } from 'vitest';
-import { mayHavePrimaryTag } from '../../../src/codec/primary-tag.js';
-import { asTerm } from '../../../src/model/id-types.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import { PRIMARY_RECORDS_MAX } from '../../../src/state/limits.js';
+import { mayHavePrimaryTag } from '../../../src/common/codec/primary-tag.js';
+import { asTerm } from '../../../src/common/model/id-types.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import { PRIMARY_RECORDS_MAX } from '../../../src/server/state/limits.js';
 import { bytes, create, register, remove, rev, set } from '../../support/state/driver.js';
 import { checkTree } from '../../support/state/invariants.js';
 import { expireCheck, managed, reload, report, ttlCheck } from '../../support/state/managed.js';

@@ -1,7 +1,7 @@
 /** Tests reaping of empty containers and TTL nodes, recursive deletes, and transaction guards. */
 import { describe, expect, it } from 'vitest';
-import type { CommandBody, Guard } from '../../../src/model/command.js';
-import type { Reapable } from '../../../src/state/state-machine.js';
+import type { CommandBody, Guard } from '../../../src/common/model/command.js';
+import type { Reapable } from '../../../src/server/state/state-machine.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   bytes,

@@ -1,6 +1,6 @@
 /** Types and helpers of the reference model against which the production tree is tested. */
-import type { AdvanceCounters, CommandBody, Guard } from '../../../src/model/command.js';
-import type { AclEntry } from '../../../src/model/node.js';
+import type { AdvanceCounters, CommandBody, Guard } from '../../../src/common/model/command.js';
+import type { AclEntry } from '../../../src/common/model/node.js';
 
 export interface ReferenceNode {
   data: string;

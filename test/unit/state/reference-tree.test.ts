@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../src/model/command.js';
-import { asRevision } from '../../../src/model/id-types.js';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
 import { Driver } from '../../support/state/driver.js';
 import { ReferenceTree } from './reference-tree.js';

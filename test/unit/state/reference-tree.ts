@@ -3,7 +3,11 @@
  * plain nodes in one map, scans the whole map for every lookup, and rolls back a transaction by
  * restoring a full copy. It shares only types with the production tree.
  */
-import type { CommandBody, Envelope, TransactOperation } from '../../../src/model/command.js';
+import type {
+  CommandBody,
+  Envelope,
+  TransactOperation,
+} from '../../../src/common/model/command.js';
 import {
   aclAllows,
   advanceCounters,

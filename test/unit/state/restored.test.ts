@@ -4,8 +4,8 @@
  * not come back is deregistered with the reason "restored".
  */
 import { expect, test } from 'vitest';
-import { decodeInstance } from '../../../src/codec/instance.js';
-import { asRevision, asTerm, NO_SESSION } from '../../../src/model/id-types.js';
+import { decodeInstance } from '../../../src/common/codec/instance.js';
+import { asRevision, asTerm, NO_SESSION } from '../../../src/common/model/id-types.js';
 import { createSampleState } from '../../support/builders/backup.js';
 import { type Driver, openBody, register, secretHash } from '../../support/state/driver.js';
 import { checkTree } from '../../support/state/invariants.js';

@@ -2,7 +2,7 @@
  * Tests what the leader removes when a rule change takes away a client's permission to register.
  */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/model/access.js';
+import type { Rule } from '../../../src/common/model/access.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { bytes, create, openBody, register } from '../../support/state/driver.js';
 import {

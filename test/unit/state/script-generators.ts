@@ -9,10 +9,10 @@ import type {
   Guard,
   TransactOperation,
   TreeOperation,
-} from '../../../src/model/command.js';
-import { CHECK_STATUSES } from '../../../src/model/health-check.js';
-import { asRevision, asSessionId, asTerm, NO_INDEX } from '../../../src/model/id-types.js';
-import type { AclEntry } from '../../../src/model/node.js';
+} from '../../../src/common/model/command.js';
+import { CHECK_STATUSES } from '../../../src/common/model/health-check.js';
+import { asRevision, asSessionId, asTerm, NO_INDEX } from '../../../src/common/model/id-types.js';
+import type { AclEntry } from '../../../src/common/model/node.js';
 import {
   bytes,
   create,

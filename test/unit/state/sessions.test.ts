@@ -3,8 +3,8 @@
  * nodes when it ends.
  */
 import { describe, expect, it } from 'vitest';
-import type { ExpireSession } from '../../../src/model/command.js';
-import { asRevision, asTerm, type SessionId } from '../../../src/model/id-types.js';
+import type { ExpireSession } from '../../../src/common/model/command.js';
+import { asRevision, asTerm, type SessionId } from '../../../src/common/model/id-types.js';
 import { create, Driver, openBody, secretHash } from '../../support/state/driver.js';
 
 const attach = (session: SessionId, secret: number) =>

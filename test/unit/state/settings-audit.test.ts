@@ -1,12 +1,12 @@
 /** Tests the old and new values that the state machine records for changes to settings. */
 import { expect, test } from 'vitest';
-import { promote, rollBack, withRollout } from '../../../src/catalog/rollout.js';
-import { withoutSplit } from '../../../src/catalog/traffic-split.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { NO_INDEX } from '../../../src/model/id-types.js';
-import { AUDIT_CHANGES_BYTES_MAX } from '../../../src/model/limits.js';
-import type { Rollout } from '../../../src/model/rollout.js';
-import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
+import { promote, rollBack, withRollout } from '../../../src/common/catalog/rollout.js';
+import { withoutSplit } from '../../../src/common/catalog/traffic-split.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { NO_INDEX } from '../../../src/common/model/id-types.js';
+import { AUDIT_CHANGES_BYTES_MAX } from '../../../src/common/model/limits.js';
+import type { Rollout } from '../../../src/common/model/rollout.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../src/common/model/settings.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { Driver } from '../../support/state/driver.js';
 import { reload } from '../../support/state/managed.js';

@@ -1,10 +1,10 @@
 /** Tests that a client which has not read a service's settings cannot undo what a rollout decided. */
 import { expect, test } from 'vitest';
-import { rollBack, withRollout } from '../../../src/catalog/rollout.js';
-import { withoutSplit } from '../../../src/catalog/traffic-split.js';
-import { encodeSettings } from '../../../src/codec/service-settings.js';
-import { ANY_VERSION } from '../../../src/model/command.js';
-import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
+import { rollBack, withRollout } from '../../../src/common/catalog/rollout.js';
+import { withoutSplit } from '../../../src/common/catalog/traffic-split.js';
+import { encodeSettings } from '../../../src/common/codec/service-settings.js';
+import { ANY_VERSION } from '../../../src/common/model/command.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../src/common/model/settings.js';
 import { INITIAL_ROLLOUT } from '../../support/builders/rollouts.js';
 import { Driver } from '../../support/state/driver.js';
 

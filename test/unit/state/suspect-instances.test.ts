@@ -4,14 +4,18 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
-import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
-import { visibleEventType } from '../../../src/model/event.js';
-import type { CheckSpec } from '../../../src/model/health-check.js';
-import { asTerm, type SessionId } from '../../../src/model/id-types.js';
-import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
-import { toNamespaceRoot } from '../../../src/model/namespace.js';
-import type { ApplyResult } from '../../../src/state/state-machine.js';
+import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
+import type {
+  CommandBody,
+  ExpireSession,
+  UpdateSuspect,
+} from '../../../src/common/model/command.js';
+import { visibleEventType } from '../../../src/common/model/event.js';
+import type { CheckSpec } from '../../../src/common/model/health-check.js';
+import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
+import { NODE_DATA_BYTES_MAX } from '../../../src/common/model/limits.js';
+import { toNamespaceRoot } from '../../../src/common/model/namespace.js';
+import type { ApplyResult } from '../../../src/server/state/state-machine.js';
 import { spec } from '../../support/builders/instance.js';
 import {
   bytes,

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { validateBody } from '../../../src/codec/command.js';
+import { validateBody } from '../../../src/common/codec/command.js';
 import type {
   AdvanceCounters,
   Check,
@@ -12,7 +12,7 @@ import type {
   Transact,
   TransactOperation,
   TreeOperation,
-} from '../../../src/model/command.js';
+} from '../../../src/common/model/command.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { bytes, create, Driver, remove, rev, set, sid } from '../../support/state/driver.js';
 

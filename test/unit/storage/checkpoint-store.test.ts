@@ -4,10 +4,10 @@ import {
   openCheckpointStore,
   type Row,
   type RowDigest,
-} from '../../../src/storage/checkpoint-store.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { StateDamage } from '../../../src/storage/state-database.js';
+} from '../../../src/server/storage/checkpoint-store.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
+import { StateDamage } from '../../../src/server/storage/state-database.js';
 import { collectRows, createMeta, createRow } from '../../support/contract/state-database.js';
 import {
   createRandom,

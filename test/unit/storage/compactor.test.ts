@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { Compactor } from '../../../src/storage/level/compactor.js';
+import { Compactor } from '../../../src/server/storage/level/compactor.js';
 
 const MIB = 1024 * 1024;
 

@@ -3,8 +3,8 @@
  * truncated, and any other damage is reported so that the member stops serving.
  */
 import { describe, expect, it } from 'vitest';
-import type { Random } from '../../../src/lib/environment.js';
-import type { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import type { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import {
   createRandom,

@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Random } from '../../../src/lib/environment.js';
-import { createFileDisk } from '../../../src/storage/file-disk.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import { createFileDisk } from '../../../src/server/storage/file-disk.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
 import { describeDiskContract } from '../contract/disk.js';
 
 describeDiskContract('the file disk', async () => {

@@ -1,17 +1,20 @@
 import { describe, expect, it } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
-import { firstMessageNumber } from '../../../src/model/peer-messages.js';
-import { readStoredJson, writeStoredJson } from '../../../src/storage/checksummed-json-file.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/common/model/id-types.js';
+import { firstMessageNumber } from '../../../src/common/model/peer-messages.js';
+import {
+  readStoredJson,
+  writeStoredJson,
+} from '../../../src/server/storage/checksummed-json-file.js';
 import {
   advanceBootNumber,
   generateMemberId,
   type Identity,
   readIdentity,
   writeIdentity,
-} from '../../../src/storage/member-identity.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { createCryptoRandom } from '../../../src/storage/open-storage.js';
+} from '../../../src/server/storage/member-identity.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { createCryptoRandom } from '../../../src/server/storage/open-storage.js';
 import {
   createRandom,
   createStoppingDisk,

@@ -3,16 +3,16 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import { asClusterId, asMemberId } from '../../../src/model/id-types.js';
-import type { Identity } from '../../../src/storage/member-identity.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/common/model/id-types.js';
+import type { Identity } from '../../../src/server/storage/member-identity.js';
+import { MemoryDisk } from '../../../src/server/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
 import {
   type MemberStorage,
   openMemoryStorage,
   openStorage,
-} from '../../../src/storage/open-storage.js';
+} from '../../../src/server/storage/open-storage.js';
 import { createMeta, createRow } from '../../support/contract/state-database.js';
 import {
   createRandom,

@@ -2,13 +2,13 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import { createLevelDatabases } from '../../../src/server/storage/level-state-database.js';
+import { MemoryStateDatabases } from '../../../src/server/storage/memory-state-database.js';
 import {
   decodeStoredMeta,
   encodeStoredMeta,
   StateDamage,
-} from '../../../src/storage/state-database.js';
+} from '../../../src/server/storage/state-database.js';
 import {
   collectRows,
   createMeta,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex } from '../../../src/model/id-types.js';
-import { LOG_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
-import type { DiskOperation } from '../../../src/storage/memory-disk.js';
+import { asIndex } from '../../../src/common/model/id-types.js';
+import { LOG_FRAME_BYTES_MAX } from '../../../src/common/model/limits.js';
+import type { DiskOperation } from '../../../src/server/storage/memory-disk.js';
 import {
   expectedEntries,
   filterSegmentNames,

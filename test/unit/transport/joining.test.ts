@@ -4,9 +4,9 @@
  */
 import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
-import type { MembershipRequest } from '../../../src/model/membership.js';
-import { handleJoinRequest } from '../../../src/transport/joining.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
+import type { MembershipRequest } from '../../../src/common/model/membership.js';
+import { handleJoinRequest } from '../../../src/server/transport/joining.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { CLUSTER, Recorder } from '../../support/contract/transport.js';
 

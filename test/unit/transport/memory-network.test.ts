@@ -4,14 +4,14 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import type { Random } from '../../../src/lib/environment.js';
-import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
 import {
   MemoryNetwork,
   type MemoryTransport,
   type NetworkPolicy,
   RELIABLE_POLICY,
-} from '../../../src/transport/memory-network.js';
+} from '../../../src/server/transport/memory-network.js';
 import {
   CLUSTER,
   forward,

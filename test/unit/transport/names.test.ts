@@ -1,6 +1,9 @@
 /** Tests resolving the host names of members while DNS servers do not respond. */
 import { beforeEach, expect, test } from 'vitest';
-import { type NameResolvers, resolveHostName } from '../../../src/transport/address-resolution.js';
+import {
+  type NameResolvers,
+  resolveHostName,
+} from '../../../src/server/transport/address-resolution.js';
 import { advanceUntilSettled, useVirtualTimers } from '../../support/time/virtual-timers.js';
 
 beforeEach(useVirtualTimers);

@@ -5,8 +5,8 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
-import { PEER_CONNECTIONS_MAX } from '../../../src/transport/limits.js';
-import { PeerConnectionLimiter } from '../../../src/transport/peer-server.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/server/transport/limits.js';
+import { PeerConnectionLimiter } from '../../../src/server/transport/peer-server.js';
 
 class FakeSocket extends EventEmitter {
   readonly remoteAddress: string;

@@ -4,21 +4,21 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { encodeHello } from '../../../src/codec/peer-messages.js';
-import type { PeerMessage } from '../../../src/model/peer-messages.js';
+import { encodeHello } from '../../../src/common/codec/peer-messages.js';
+import type { PeerMessage } from '../../../src/common/model/peer-messages.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
   PEER_FRAME_BYTES_MAX,
   PEER_WINDOW_BYTES,
   PEER_WINDOW_UPDATE_BYTES,
-} from '../../../src/transport/limits.js';
+} from '../../../src/server/transport/limits.js';
 import {
   LinkReader,
   type LinkReaderHandler,
   LinkWriter,
   SendQueue,
-} from '../../../src/transport/link/connection.js';
+} from '../../../src/server/transport/link/connection.js';
 import {
   type CloseReason,
   encodeEnd,
@@ -28,8 +28,8 @@ import {
   type FrameKind,
   FrameReader,
   PREFACE,
-} from '../../../src/transport/link/frame.js';
-import { encodePayloads } from '../../../src/transport/transport.js';
+} from '../../../src/server/transport/link/frame.js';
+import { encodePayloads } from '../../../src/server/transport/transport.js';
 import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
 import { collectGarbage } from '../../support/runner/garbage-collection.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';

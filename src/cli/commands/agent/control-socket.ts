@@ -7,8 +7,8 @@ import { rm } from 'node:fs/promises';
 import { createServer, type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { isRollcallError } from '../../../model/errors.js';
-import { messageWithoutCode } from '../../../rpc/error-conversion.js';
+import { isRollcallError } from '../../../common/model/errors.js';
+import { messageWithoutCode } from '../../../common/rpc/error-conversion.js';
 import { Failure, UsageError } from '../../errors.js';
 
 export type ControlAction = 'reload' | 'leave';

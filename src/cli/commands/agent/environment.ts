@@ -3,7 +3,7 @@
  * a member can share an environment. The rules are those of a member's variables.
  */
 import type { Option } from 'commander';
-import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
 import type { Command } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 

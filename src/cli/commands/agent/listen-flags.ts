@@ -3,7 +3,7 @@ import { isIPv4 } from 'node:net';
 import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import type { NetworkOptions } from '../../../agent/network-context.js';
-import { isWildcard, parseHostPort } from '../../../lib/net/address.js';
+import { isWildcard, parseHostPort } from '../../../common/lib/net/address.js';
 import { IP_RANGES_VALIDATION } from '../../../protocols/listener-definitions.js';
 import type { Command } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';

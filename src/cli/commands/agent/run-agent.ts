@@ -1,10 +1,14 @@
 /** Runs the agent for `rollcall agent`: prints one line when it is ready, and handles signals. */
 
 import { Agent, type AgentOptions } from '../../../agent/agent.js';
-import { makeDirectory, PRIVATE_DIR_MODE, restrictToOwner } from '../../../lib/fs/directories.js';
-import { createRepeatSignalDetector, SHUTDOWN_SIGNALS } from '../../../lifecycle/signals.js';
-import { InheritedSockets } from '../../../rpc/inherited-sockets.js';
-import { lockDirectory } from '../../../storage/data-dir-lock.js';
+import { createRepeatSignalDetector, SHUTDOWN_SIGNALS } from '../../../client/lifecycle/signals.js';
+import {
+  makeDirectory,
+  PRIVATE_DIR_MODE,
+  restrictToOwner,
+} from '../../../common/lib/fs/directories.js';
+import { InheritedSockets } from '../../../common/rpc/inherited-sockets.js';
+import { lockDirectory } from '../../../server/storage/data-dir-lock.js';
 import { EXIT, Failure } from '../../errors.js';
 import { keepAliveUntilAbort, onSignals } from '../../exec/signals.js';
 import type { LogLevel } from '../../member/config/settings.js';

@@ -1,19 +1,19 @@
 /** Saves a backup to a file or to standard output, and displays progress. */
 import { stat } from 'node:fs/promises';
 import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { encodeBackupFile, STDIO_PATH, writeBackup } from '../../../backup/backup-file.js';
 import { createSecurityProvider } from '../../../client/core/channel-security.js';
 import { withOutcome } from '../../../client/core/errors.js';
 import { toStreamError } from '../../../client/core/grpc-channel.js';
 import { createSafeLogger } from '../../../client/core/log.js';
 import { addTokenHeader, createTokenSource, TokenGuard } from '../../../client/core/token.js';
 import { findTls } from '../../../client/find-endpoints.js';
-import { type BackupHeader, decodeBackupHeader } from '../../../codec/checkpoint.js';
-import { describeSize } from '../../../format/units.js';
-import { isRollcallError, RollcallError } from '../../../model/errors.js';
-import { BACKUP_BLOCK_BYTES_MAX } from '../../../model/limits.js';
-import { closeClient, openClient } from '../../../rpc/dedicated-channel.js';
-import { services } from '../../../rpc/service-definitions.js';
+import { type BackupHeader, decodeBackupHeader } from '../../../common/codec/checkpoint.js';
+import { describeSize } from '../../../common/format/units.js';
+import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
+import { BACKUP_BLOCK_BYTES_MAX } from '../../../common/model/limits.js';
+import { closeClient, openClient } from '../../../common/rpc/dedicated-channel.js';
+import { services } from '../../../common/rpc/service-definitions.js';
+import { encodeBackupFile, STDIO_PATH, writeBackup } from '../../../server/backup/backup-file.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
 import { diagnoseEndpoints } from '../../hints/connection-failure.js';

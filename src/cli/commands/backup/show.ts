@@ -1,10 +1,11 @@
 /** Commands that show the contents of a backup file and verify its checksums. */
+
+import { count, describeAgo, describeSize } from '../../../common/format/units.js';
+import { isRollcallError } from '../../../common/model/errors.js';
 import {
   type BackupSummary,
   verifyBackup as verifyBackupFile,
-} from '../../../backup/backup-file.js';
-import { count, describeAgo, describeSize } from '../../../format/units.js';
-import { isRollcallError } from '../../../model/errors.js';
+} from '../../../server/backup/backup-file.js';
 import { Failure } from '../../errors.js';
 import { isDataFormat, type Output } from '../../option-parsers.js';
 import { printLine, printObject, printText, renderFields } from '../../output.js';

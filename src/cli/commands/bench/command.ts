@@ -5,9 +5,9 @@
 
 import { readFile } from 'node:fs/promises';
 import type { MemberSummary } from '../../../client/index.js';
-import { count, describeSize } from '../../../format/units.js';
-import { isAbsentRole } from '../../../model/membership.js';
-import { readSystemLimit } from '../../../server/diagnostics/process-limits.js';
+import { count, describeSize } from '../../../common/format/units.js';
+import { isAbsentRole } from '../../../common/model/membership.js';
+import { readSystemLimit } from '../../../server/member/diagnostics/process-limits.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';

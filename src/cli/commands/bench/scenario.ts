@@ -4,9 +4,9 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isJsonObject } from '../../../codec/untrusted-json.js';
-import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
-import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
+import { isJsonObject } from '../../../common/codec/untrusted-json.js';
+import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
+import { NODE_DATA_BYTES_MAX } from '../../../common/model/limits.js';
 import { UsageError } from '../../errors.js';
 
 /**

@@ -11,9 +11,9 @@ import {
   type InstanceEvent,
   type Registration,
 } from '../../../client/index.js';
-import { servicePath } from '../../../codec/instance.js';
-import { parseHostPort } from '../../../lib/net/address.js';
-import { RollcallError } from '../../../model/errors.js';
+import { servicePath } from '../../../common/codec/instance.js';
+import { parseHostPort } from '../../../common/lib/net/address.js';
+import { RollcallError } from '../../../common/model/errors.js';
 import type { OperationName, Scenario } from './scenario.js';
 
 export interface FleetConfig {

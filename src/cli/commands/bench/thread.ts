@@ -6,7 +6,7 @@
 import { createHistogram, performance, type RecordableHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
-import { isRollcallError } from '../../../model/errors.js';
+import { isRollcallError } from '../../../common/model/errors.js';
 import type { LoadResult } from './results.js';
 import { type OperationName, pickOperation, scheduleRequests } from './scenario.js';
 import { Fleet, type FleetConfig } from './simulated-servers.js';

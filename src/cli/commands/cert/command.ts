@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 import { InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
+import { DEFAULT_CLUSTER_NAME } from '../../../common/model/cluster-epoch.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { parseHost, parsePositiveInteger } from '../../option-parsers.js';
 import type { ClientFlags, InitFlags, MemberFlags } from './issue.js';

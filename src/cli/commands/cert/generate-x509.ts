@@ -24,7 +24,7 @@ import {
   clientUri,
   type MemberIdentity,
   memberUri,
-} from '../../../security/tls/uri-identity.js';
+} from '../../../common/security/tls/uri-identity.js';
 
 /** A certificate and its private key, both in PEM format. */
 export interface CertKeyPair {

@@ -5,14 +5,18 @@
 import type { X509Certificate } from 'node:crypto';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeFileAtomic } from '../../../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../../../lib/fs/directories.js';
+import { writeFileAtomic } from '../../../common/lib/fs/atomic-write.js';
+import {
+  makeDirectory,
+  PRIVATE_DIR_MODE,
+  PRIVATE_FILE_MODE,
+} from '../../../common/lib/fs/directories.js';
 import {
   parseCertificates,
   readCredentials,
   readSmallFile,
-} from '../../../security/tls/credentials.js';
-import { ANY_MEMBER, clientUri, memberUri } from '../../../security/tls/uri-identity.js';
+} from '../../../common/security/tls/credentials.js';
+import { ANY_MEMBER, clientUri, memberUri } from '../../../common/security/tls/uri-identity.js';
 import { Failure, UsageError } from '../../errors.js';
 import { note, printLine } from '../../output.js';
 import {

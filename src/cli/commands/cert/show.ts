@@ -8,11 +8,11 @@ import {
   readSmallFile,
   validateKeyUsage,
   validateValidityPeriod,
-} from '../../../security/tls/credentials.js';
+} from '../../../common/security/tls/credentials.js';
 import {
   parseClientIdentities,
   parseMemberIdentities,
-} from '../../../security/tls/uri-identity.js';
+} from '../../../common/security/tls/uri-identity.js';
 import type { Output } from '../../option-parsers.js';
 import { printResult } from '../../output.js';
 

@@ -6,11 +6,11 @@
 import { writeFile } from 'node:fs/promises';
 import { gzipSync } from 'node:zlib';
 import type { AuditView, Client } from '../../../client/index.js';
-import type { MemberView } from '../../../format/member-health.js';
-import { describeSize } from '../../../format/units.js';
-import { VERSION } from '../../../gen/version.js';
-import { PRIVATE_FILE_MODE } from '../../../lib/fs/directories.js';
-import { isRollcallError, toErrorMessage } from '../../../model/errors.js';
+import type { MemberView } from '../../../common/format/member-health.js';
+import { describeSize } from '../../../common/format/units.js';
+import { VERSION } from '../../../common/gen/version.js';
+import { PRIVATE_FILE_MODE } from '../../../common/lib/fs/directories.js';
+import { isRollcallError, toErrorMessage } from '../../../common/model/errors.js';
 import {
   callMember,
   readClusterStatus,

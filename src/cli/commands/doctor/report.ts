@@ -9,8 +9,8 @@ import type {
   MemberStatusView,
   ServiceSummary,
 } from '../../../client/index.js';
-import { formatAddress } from '../../../format/addresses-and-ids.js';
-import { describeRolloutSummary, describeStates } from '../../../format/instance-counts.js';
+import { formatAddress } from '../../../common/format/addresses-and-ids.js';
+import { describeRolloutSummary, describeStates } from '../../../common/format/instance-counts.js';
 import {
   describeFailures,
   describeVersion,
@@ -22,13 +22,13 @@ import {
   isFollowingLeader,
   type MemberView,
   mayBeRestarting,
-} from '../../../format/member-health.js';
-import { findLinkIssues } from '../../../format/regions.js';
-import { describeHealth } from '../../../format/service-health.js';
-import { tokenWarning } from '../../../format/token-expiry-warning.js';
-import { count, describeDuration, describeSize } from '../../../format/units.js';
-import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../model/limits.js';
-import { quorumSize } from '../../../model/membership.js';
+} from '../../../common/format/member-health.js';
+import { findLinkIssues } from '../../../common/format/regions.js';
+import { describeHealth } from '../../../common/format/service-health.js';
+import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
+import { count, describeDuration, describeSize } from '../../../common/format/units.js';
+import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../common/model/limits.js';
+import { quorumSize } from '../../../common/model/membership.js';
 import type { ServicesStatus } from '../../cluster-status.js';
 import { listNames } from '../../explain-host.js';
 import { DESCRIPTORS_RESERVED } from '../../limits.js';

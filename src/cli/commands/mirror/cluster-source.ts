@@ -2,9 +2,9 @@
 
 import { findTls } from '../../../client/find-endpoints.js';
 import { type Client, type ClientOptions, connect } from '../../../client/index.js';
-import { SERVICES_ROOT } from '../../../codec/instance.js';
-import type { Instance } from '../../../model/instance.js';
-import { getDisplayState } from '../../../model/instance.js';
+import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { getDisplayState } from '../../../common/model/instance.js';
 import {
   CatalogReplica,
   type MirrorSource,

@@ -3,8 +3,8 @@
  * for use during a migration.
  */
 import { InvalidArgumentError } from 'commander';
-import { extractHost, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
-import { ROOT } from '../../../model/path.js';
+import { extractHost, isLoopback, parseEndpoint } from '../../../common/lib/net/address.js';
+import { ROOT } from '../../../common/model/path.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';

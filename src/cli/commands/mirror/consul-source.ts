@@ -4,16 +4,20 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { applySpecDefaults } from '../../../catalog/registration-spec.js';
-import { validateCheckReport } from '../../../codec/instance-extension.js';
-import { truncateOutput } from '../../../health/check-output.js';
+import { applySpecDefaults } from '../../../common/catalog/registration-spec.js';
+import { validateCheckReport } from '../../../common/codec/instance-extension.js';
+import { truncateOutput } from '../../../common/health/check-output.js';
 import {
   CONSUL_CONCURRENT_REQUESTS_MAX,
   CONSUL_READ_PAUSE_MS,
-} from '../../../model/client-limits.js';
-import { CHECK_KINDS, CHECK_STATUSES, type CheckReport } from '../../../model/health-check.js';
-import { toCatalogId } from '../../../model/instance-extension.js';
-import { CHECKS_PER_INSTANCE_MAX } from '../../../model/limits.js';
+} from '../../../common/model/client-limits.js';
+import {
+  CHECK_KINDS,
+  CHECK_STATUSES,
+  type CheckReport,
+} from '../../../common/model/health-check.js';
+import { toCatalogId } from '../../../common/model/instance-extension.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../../common/model/limits.js';
 import {
   encodeConsulServiceData,
   fromConsulWeight,

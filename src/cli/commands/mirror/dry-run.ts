@@ -1,5 +1,5 @@
 /** `rollcall mirror --dry-run`: reads the source once, and does not connect to the cluster. */
-import { count } from '../../../format/units.js';
+import { count } from '../../../common/format/units.js';
 import { Failure } from '../../errors.js';
 import type { Output } from '../../option-parsers.js';
 import { printResult } from '../../output.js';

@@ -8,13 +8,13 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
-import { applySpecDefaults } from '../../../catalog/registration-spec.js';
-import { asString, parseObject } from '../../../codec/untrusted-json.js';
+import { applySpecDefaults } from '../../../common/catalog/registration-spec.js';
+import { asString, parseObject } from '../../../common/codec/untrusted-json.js';
 import {
   KUBERNETES_LIST_CHARACTERS_MAX,
   KUBERNETES_PAGES_MAX,
-} from '../../../model/client-limits.js';
-import type { InstanceSpec, InstanceState } from '../../../model/instance.js';
+} from '../../../common/model/client-limits.js';
+import type { InstanceSpec, InstanceState } from '../../../common/model/instance.js';
 import { type DirectRequest, fetchDirectly } from '../../fetch-without-proxy.js';
 import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
 import { toDigest } from './source-identity.js';

@@ -3,14 +3,14 @@
  * I/O.
  */
 
-import { mayLackPort, validateSpec } from '../../../catalog/registration-spec.js';
 import type { InstanceFields } from '../../../client/index.js';
-import { instancePath } from '../../../codec/instance.js';
-import { memoizeWeak } from '../../../lib/collections/group-by.js';
-import { HOSTS_SERVICE } from '../../../model/host-checks.js';
-import { hasPort, type Instance, pickRegistrationFields } from '../../../model/instance.js';
-import { MIRRORED_FROM } from '../../../model/instance-extension.js';
-import { validateName } from '../../../model/path.js';
+import { mayLackPort, validateSpec } from '../../../common/catalog/registration-spec.js';
+import { instancePath } from '../../../common/codec/instance.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
+import { hasPort, type Instance, pickRegistrationFields } from '../../../common/model/instance.js';
+import { MIRRORED_FROM } from '../../../common/model/instance-extension.js';
+import { validateName } from '../../../common/model/path.js';
 import type { SourceInstance, SourceList } from './source-interface.js';
 
 export interface MirrorState {

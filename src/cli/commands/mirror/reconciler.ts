@@ -8,23 +8,23 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, Election, Registration } from '../../../client/index.js';
-import { instancePath, SERVICES_ROOT } from '../../../codec/instance.js';
-import { count, describeDuration } from '../../../format/units.js';
-import { exponentialDelayMs } from '../../../lib/backoff.js';
+import { instancePath, SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { count, describeDuration } from '../../../common/format/units.js';
+import { exponentialDelayMs } from '../../../common/lib/backoff.js';
 import {
   MIRROR_CONCURRENT_WRITES_MAX,
   MIRROR_MASS_LOSS_GRACE_MS,
   MIRROR_SESSION_MS,
-} from '../../../model/client-limits.js';
-import { isRollcallError, toErrorMessage } from '../../../model/errors.js';
-import type { Instance } from '../../../model/instance.js';
-import { MIRRORED_FROM } from '../../../model/instance-extension.js';
+} from '../../../common/model/client-limits.js';
+import { isRollcallError, toErrorMessage } from '../../../common/model/errors.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { MIRRORED_FROM } from '../../../common/model/instance-extension.js';
 import {
   LOG_LINE_CHARACTERS_MAX,
   MASS_DISCONNECT_SESSIONS_MIN,
   MASS_DISCONNECT_SHARE,
-} from '../../../model/limits.js';
-import { isTransient } from '../../../model/registration-errors.js';
+} from '../../../common/model/limits.js';
+import { isTransient } from '../../../common/model/registration-errors.js';
 import { describeFailure, EXIT, Failure } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
 import { note, printable, printFailure, printLine } from '../../output.js';

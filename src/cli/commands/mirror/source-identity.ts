@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Client } from '../../../client/index.js';
-import { isRollcallError } from '../../../model/errors.js';
+import { isRollcallError } from '../../../common/model/errors.js';
 import { Failure } from '../../errors.js';
 import { note, printable, printText } from '../../output.js';
 

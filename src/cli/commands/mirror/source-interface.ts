@@ -4,12 +4,12 @@
  */
 
 import type { Client, WatchEvent } from '../../../client/index.js';
-import { decodeInstance, instancePath, isInstancePath } from '../../../codec/instance.js';
-import { MIRROR_CONCURRENT_WRITES_MAX } from '../../../model/client-limits.js';
-import type { CheckReport } from '../../../model/health-check.js';
-import type { Instance, InstanceSpec } from '../../../model/instance.js';
-import type { ProtocolData } from '../../../model/instance-extension.js';
-import type { TreeNode } from '../../../model/node.js';
+import { decodeInstance, instancePath, isInstancePath } from '../../../common/codec/instance.js';
+import { MIRROR_CONCURRENT_WRITES_MAX } from '../../../common/model/client-limits.js';
+import type { CheckReport } from '../../../common/model/health-check.js';
+import type { Instance, InstanceSpec } from '../../../common/model/instance.js';
+import type { ProtocolData } from '../../../common/model/instance-extension.js';
+import type { TreeNode } from '../../../common/model/node.js';
 
 /** An instance to copy. Its `state` already reflects its checks, which only explain it. */
 export interface SourceInstance extends InstanceSpec {

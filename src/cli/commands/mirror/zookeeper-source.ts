@@ -6,13 +6,18 @@
  */
 
 import { scryptSync } from 'node:crypto';
-import { applySpecDefaults } from '../../../catalog/registration-spec.js';
-import { decodeSpec } from '../../../codec/instance.js';
-import { asObject, asString, parseObject, parseRecord } from '../../../codec/untrusted-json.js';
-import { ZOOKEEPER_CONCURRENT_REQUESTS_MAX } from '../../../model/client-limits.js';
-import type { InstanceSpec } from '../../../model/instance.js';
-import { SESSION_GRACE_MS_DEFAULT } from '../../../model/limits.js';
-import { childPath, lastPathSegment, parentPath } from '../../../model/path.js';
+import { applySpecDefaults } from '../../../common/catalog/registration-spec.js';
+import { decodeSpec } from '../../../common/codec/instance.js';
+import {
+  asObject,
+  asString,
+  parseObject,
+  parseRecord,
+} from '../../../common/codec/untrusted-json.js';
+import { ZOOKEEPER_CONCURRENT_REQUESTS_MAX } from '../../../common/model/client-limits.js';
+import type { InstanceSpec } from '../../../common/model/instance.js';
+import { SESSION_GRACE_MS_DEFAULT } from '../../../common/model/limits.js';
+import { childPath, lastPathSegment, parentPath } from '../../../common/model/path.js';
 import { NO_AUTH, NO_NODE } from '../../../protocols/zookeeper/jute/error-codes.js';
 import { GET_CHILDREN, GET_DATA, SYNC } from '../../../protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../protocols/zookeeper/jute/reader.js';

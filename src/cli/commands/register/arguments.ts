@@ -7,7 +7,7 @@ import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type * as api from '../../../client/index.js';
-import { mapRegistrationFields, type RegistrationFields } from '../../../model/instance.js';
+import { mapRegistrationFields, type RegistrationFields } from '../../../common/model/instance.js';
 import { UsageError } from '../../errors.js';
 import { probeConnection } from '../../hints/connection-failure.js';
 import {

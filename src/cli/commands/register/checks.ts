@@ -1,7 +1,7 @@
 /** Builds the health checks of `rollcall register` from its flags. */
-import { validatePeriodicChecks } from '../../../health/local/check-options.js';
-import { PLACEHOLDER_ENDPOINT, parseProbeUrl } from '../../../health/probe-target.js';
-import type { PeriodicCheck } from '../../../model/periodic-check.js';
+import { validatePeriodicChecks } from '../../../common/health/local/check-options.js';
+import { PLACEHOLDER_ENDPOINT, parseProbeUrl } from '../../../common/health/probe-target.js';
+import type { PeriodicCheck } from '../../../common/model/periodic-check.js';
 import { UsageError } from '../../errors.js';
 
 export interface CheckFlags {

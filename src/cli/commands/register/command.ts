@@ -7,12 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Client, Instance, InstancePatch, Registration } from '../../../client/index.js';
 import { systemHostNetwork } from '../../../client/registration/address/host-network.js';
-import { isLoopback } from '../../../lib/net/address.js';
-import { systemTime } from '../../../lib/time/system-clock.js';
-import { withTimeout } from '../../../lib/time/timeout.js';
-import { isRollcallError } from '../../../model/errors.js';
-import type { PeriodicCheck } from '../../../model/periodic-check.js';
-import { messageWithoutCode } from '../../../rpc/error-conversion.js';
+import { isLoopback } from '../../../common/lib/net/address.js';
+import { systemTime } from '../../../common/lib/time/system-clock.js';
+import { withTimeout } from '../../../common/lib/time/timeout.js';
+import { isRollcallError } from '../../../common/model/errors.js';
+import type { PeriodicCheck } from '../../../common/model/periodic-check.js';
+import { messageWithoutCode } from '../../../common/rpc/error-conversion.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { Exit, Failure } from '../../errors.js';
 import { type ProgramExit, runProgram } from '../../exec/run-program.js';
@@ -177,7 +177,7 @@ async function createCheckReporter(
   registerArgs: RegisterArgs,
 ): Promise<HealthReporter | undefined> {
   if (checks.length === 0) return undefined;
-  const { CheckMonitor } = await import('../../../health/local/check-monitor.js');
+  const { CheckMonitor } = await import('../../../common/health/local/check-monitor.js');
   return async (registration, signal) => {
     const monitor = new CheckMonitor({
       checks,
@@ -465,7 +465,7 @@ async function warnIfSlowToListen(
 ): Promise<void> {
   await sleep(SLOW_START_WARNING_MS, undefined, { signal }).catch(() => {});
   if (signal.aborted) return;
-  const { findConnectError } = await import('../../../health/probes/probe.js');
+  const { findConnectError } = await import('../../../common/health/probes/probe.js');
   const probes = hosts.map(async (host) => {
     const probeError = await findConnectError({ host, port }, SLOW_START_WARNING_MS, signal);
     return `${host}: ${probeError ?? 'connected'}`;

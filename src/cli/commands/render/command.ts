@@ -4,7 +4,10 @@
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { HOOK_MS_DEFAULT, RENDER_DEBOUNCE_MS_DEFAULT } from '../../../model/client-limits.js';
+import {
+  HOOK_MS_DEFAULT,
+  RENDER_DEBOUNCE_MS_DEFAULT,
+} from '../../../common/model/client-limits.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';

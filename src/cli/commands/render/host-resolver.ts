@@ -4,9 +4,9 @@
  * and by a bounded time.
  */
 import type { LookupAddress } from 'node:dns';
-import { validateAddress } from '../../../codec/instance-address.js';
-import type { Time } from '../../../lib/environment.js';
-import { withTimeout } from '../../../lib/time/timeout.js';
+import { validateAddress } from '../../../common/codec/instance-address.js';
+import type { Time } from '../../../common/lib/environment.js';
+import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { PENDING_LOOKUPS_MAX } from '../../limits.js';
 
 /** How long the result of a lookup is used. The system resolver does not report TTLs. */

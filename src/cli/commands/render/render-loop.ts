@@ -7,12 +7,12 @@
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isRoutable } from '../../../catalog/routing.js';
 import type { Client } from '../../../client/index.js';
-import { exponentialDelayMs } from '../../../lib/backoff.js';
-import { ignoreNotFound, writeFileAtomic } from '../../../lib/fs/atomic-write.js';
-import { systemTime } from '../../../lib/time/system-clock.js';
-import { withTimeout } from '../../../lib/time/timeout.js';
+import { isRoutable } from '../../../common/catalog/routing.js';
+import { exponentialDelayMs } from '../../../common/lib/backoff.js';
+import { ignoreNotFound, writeFileAtomic } from '../../../common/lib/fs/atomic-write.js';
+import { systemTime } from '../../../common/lib/time/system-clock.js';
+import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { describeCause, Failure } from '../../errors.js';
 import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';

@@ -6,13 +6,13 @@
 
 import type { TemplateSpans } from 'mustache';
 import Mustache from 'mustache';
-import { effectiveEndpoints } from '../../../catalog/routing.js';
-import { validateInstanceUrl } from '../../../codec/instance-address.js';
-import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
-import { formatHostPort, parseIp } from '../../../lib/net/address.js';
-import type { Instance } from '../../../model/instance.js';
-import { validateName } from '../../../model/path.js';
-import type { VersionPolicy } from '../../../model/split.js';
+import { effectiveEndpoints } from '../../../common/catalog/routing.js';
+import { validateInstanceUrl } from '../../../common/codec/instance-address.js';
+import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
+import { formatHostPort, parseIp } from '../../../common/lib/net/address.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { validateName } from '../../../common/model/path.js';
+import type { VersionPolicy } from '../../../common/model/split.js';
 import type { Resolutions } from './host-resolver.js';
 
 type ServersByService = ReadonlyMap<string, readonly TemplateServer[]>;

@@ -3,7 +3,8 @@
  * service's settings; the leader does the rest. An impossible action throws an `Exit`.
  */
 
-import { DEFAULT_LIMITS } from '../../../catalog/canary-analysis.js';
+import type { Client } from '../../../client/index.js';
+import { DEFAULT_LIMITS } from '../../../common/catalog/canary-analysis.js';
 import {
   isRollbackTarget,
   isRolloutFinished,
@@ -14,16 +15,19 @@ import {
   parseRollout,
   undo,
   withRollout,
-} from '../../../catalog/rollout.js';
-import { initialBaseline } from '../../../catalog/rollout-baseline.js';
-import { isCapacity, route } from '../../../catalog/routing.js';
-import { formatVersionTag, getNamedSide, parseSplit } from '../../../catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
-import type { Client } from '../../../client/index.js';
-import { formatApproval } from '../../../format/version-policy.js';
-import { sleep } from '../../../lib/time/timeout.js';
-import type { Baseline, Rollout, RolloutLimits } from '../../../model/rollout.js';
-import type { Split } from '../../../model/split.js';
+} from '../../../common/catalog/rollout.js';
+import { initialBaseline } from '../../../common/catalog/rollout-baseline.js';
+import { isCapacity, route } from '../../../common/catalog/routing.js';
+import {
+  formatVersionTag,
+  getNamedSide,
+  parseSplit,
+} from '../../../common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { formatApproval } from '../../../common/format/version-policy.js';
+import { sleep } from '../../../common/lib/time/timeout.js';
+import type { Baseline, Rollout, RolloutLimits } from '../../../common/model/rollout.js';
+import type { Split } from '../../../common/model/split.js';
 import { getCommandDeps, wallMs } from '../../command-deps.js';
 import { Failure } from '../../errors.js';
 import { note } from '../../output.js';

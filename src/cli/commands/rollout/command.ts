@@ -4,22 +4,22 @@
  */
 
 import { InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_LIMITS } from '../../../catalog/canary-analysis.js';
-import { getRolloutPhase, isRolloutFinished, withState } from '../../../catalog/rollout.js';
-import { sumReports } from '../../../catalog/rollout-baseline.js';
-import { describeResults } from '../../../catalog/rollout-step.js';
-import { formatVersionTag, getStageKey } from '../../../catalog/traffic-split.js';
 import type { Client } from '../../../client/index.js';
+import { DEFAULT_LIMITS } from '../../../common/catalog/canary-analysis.js';
+import { getRolloutPhase, isRolloutFinished, withState } from '../../../common/catalog/rollout.js';
+import { sumReports } from '../../../common/catalog/rollout-baseline.js';
+import { describeResults } from '../../../common/catalog/rollout-step.js';
+import { formatVersionTag, getStageKey } from '../../../common/catalog/traffic-split.js';
 import {
   OFF,
   SPLIT_FIELD_NAMES,
   SPLIT_WEIGHT_REQUIREMENT,
   validateSettingsField,
-} from '../../../codec/balancing-fields.js';
-import { describeRollout } from '../../../format/instance-counts.js';
-import { describeDuration, describeTime } from '../../../format/units.js';
-import { HOOK_MS_DEFAULT } from '../../../model/client-limits.js';
-import type { Rollout } from '../../../model/rollout.js';
+} from '../../../common/codec/balancing-fields.js';
+import { describeRollout } from '../../../common/format/instance-counts.js';
+import { describeDuration, describeTime } from '../../../common/format/units.js';
+import { HOOK_MS_DEFAULT } from '../../../common/model/client-limits.js';
+import type { Rollout } from '../../../common/model/rollout.js';
 import { getCommandDeps, wallMs } from '../../command-deps.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { Failure } from '../../errors.js';

@@ -1,15 +1,15 @@
 /** Watches a rollout until it ends, and records the results of its `--verify` command. */
 
-import { isRolloutFinished, parseRollout, withRollout } from '../../../catalog/rollout.js';
-import { isCapacity } from '../../../catalog/routing.js';
-import { isNewVersion } from '../../../catalog/traffic-split.js';
 import type { Client, ServiceSettingsView } from '../../../client/index.js';
-import { describeRollout } from '../../../format/instance-counts.js';
-import type { Time } from '../../../lib/environment.js';
-import { sleep } from '../../../lib/time/timeout.js';
-import { isRollcallError } from '../../../model/errors.js';
-import { LOCAL_ONLY } from '../../../model/regions.js';
-import type { Rollout } from '../../../model/rollout.js';
+import { isRolloutFinished, parseRollout, withRollout } from '../../../common/catalog/rollout.js';
+import { isCapacity } from '../../../common/catalog/routing.js';
+import { isNewVersion } from '../../../common/catalog/traffic-split.js';
+import { describeRollout } from '../../../common/format/instance-counts.js';
+import type { Time } from '../../../common/lib/environment.js';
+import { sleep } from '../../../common/lib/time/timeout.js';
+import { isRollcallError } from '../../../common/model/errors.js';
+import { LOCAL_ONLY } from '../../../common/model/regions.js';
+import type { Rollout } from '../../../common/model/rollout.js';
 import { readSettings } from '../../service-settings.js';
 import { StepVerifier, type Verify } from './step-verification.js';
 

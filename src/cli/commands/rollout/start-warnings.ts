@@ -1,6 +1,6 @@
 /** Names, when a rollout starts, what it will not be able to detect or to finish. */
-import { countNeededInstances } from '../../../catalog/rollout-step.js';
-import type { Rollout } from '../../../model/rollout.js';
+import { countNeededInstances } from '../../../common/catalog/rollout-step.js';
+import type { Rollout } from '../../../common/model/rollout.js';
 
 /** The recent calls to a service. `requests` includes the untimed ones, but not the connects. */
 type ReportedCalls = Readonly<Record<'requests' | 'untimed' | 'connects', number>>;

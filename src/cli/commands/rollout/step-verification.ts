@@ -3,11 +3,11 @@
  * line. It is never written to the cluster, not even in the reason for a rollback.
  */
 
-import { formatVersionTag } from '../../../catalog/traffic-split.js';
-import { describeDuration } from '../../../format/units.js';
-import type { Instance } from '../../../model/instance.js';
-import type { Rollout, Verification } from '../../../model/rollout.js';
-import type { Split } from '../../../model/split.js';
+import { formatVersionTag } from '../../../common/catalog/traffic-split.js';
+import { describeDuration } from '../../../common/format/units.js';
+import type { Instance } from '../../../common/model/instance.js';
+import type { Rollout, Verification } from '../../../common/model/rollout.js';
+import type { Split } from '../../../common/model/split.js';
 import { getCommandDeps } from '../../command-deps.js';
 import { EXIT } from '../../errors.js';
 

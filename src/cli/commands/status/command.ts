@@ -21,17 +21,17 @@ import {
   isWithoutQuorum,
   type MemberView,
   PEER_AUTH_HINT,
-} from '../../../format/member-health.js';
+} from '../../../common/format/member-health.js';
 import {
   describeLinkState,
   describeServiceNames,
   findLinkIssues,
   listFailedOver,
-} from '../../../format/regions.js';
-import { tokenWarning } from '../../../format/token-expiry-warning.js';
-import { describeDuration } from '../../../format/units.js';
-import { isRollcallError } from '../../../model/errors.js';
-import { DEFAULT_REGION, type Regions } from '../../../model/regions.js';
+} from '../../../common/format/regions.js';
+import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
+import { describeDuration } from '../../../common/format/units.js';
+import { isRollcallError } from '../../../common/model/errors.js';
+import { DEFAULT_REGION, type Regions } from '../../../common/model/regions.js';
 import {
   queryMembers,
   readClusterStatus,

@@ -1,18 +1,18 @@
 /** Table columns and formatting for members, shared by `status` and `members`. */
 
 import type { ServiceSummary } from '../../../client/index.js';
-import { describeRolloutSummary } from '../../../format/instance-counts.js';
+import { describeRolloutSummary } from '../../../common/format/instance-counts.js';
 import {
   describeLag,
   describeRole,
   isAbsent,
   isDiskHealthy,
   type MemberView,
-} from '../../../format/member-health.js';
-import { describeServiceHealth } from '../../../format/service-health.js';
-import { count, describeDuration, describeSize } from '../../../format/units.js';
-import { describeVersionSummary } from '../../../format/version-policy.js';
-import type { ServiceRollout } from '../../../model/rollout.js';
+} from '../../../common/format/member-health.js';
+import { describeServiceHealth } from '../../../common/format/service-health.js';
+import { count, describeDuration, describeSize } from '../../../common/format/units.js';
+import { describeVersionSummary } from '../../../common/format/version-policy.js';
+import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { DrainedRegistration, ServicesStatus } from '../../cluster-status.js';
 import { type Column, paint, paintRole, printable } from '../../output.js';
 

@@ -5,8 +5,8 @@
 
 import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
-import { count, describeSize, describeTime } from '../../../format/units.js';
-import { isRollcallError } from '../../../model/errors.js';
+import { count, describeSize, describeTime } from '../../../common/format/units.js';
+import { isRollcallError } from '../../../common/model/errors.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { Failure } from '../../errors.js';
 import { nodeNotFoundError } from '../../hints/not-found.js';

@@ -1,9 +1,9 @@
 /** `rollcall tree quota|du`: manages subtree quotas, and shows node and byte usage by subtree. */
 
 import type { Client, QuotaView } from '../../../client/index.js';
-import { describeSize } from '../../../format/units.js';
-import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
-import { isWithin, ROOT } from '../../../model/path.js';
+import { describeSize } from '../../../common/format/units.js';
+import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
+import { isWithin, ROOT } from '../../../common/model/path.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { type Exit, Failure, UsageError } from '../../errors.js';
 import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';

@@ -4,15 +4,15 @@
  */
 
 import type { Client, TreeNode } from '../../../client/index.js';
-import { describeSession } from '../../../format/addresses-and-ids.js';
+import { describeSession } from '../../../common/format/addresses-and-ids.js';
 import {
   describeAgo,
   describeDuration,
   describeSize,
   describeTime,
-} from '../../../format/units.js';
-import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../model/node.js';
-import { lastPathSegment, ROOT } from '../../../model/path.js';
+} from '../../../common/format/units.js';
+import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../common/model/node.js';
+import { lastPathSegment, ROOT } from '../../../common/model/path.js';
 import { type Command, type Flags, withClient } from '../../command-helpers.js';
 import { Failure, UsageError } from '../../errors.js';
 import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';

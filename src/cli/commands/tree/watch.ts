@@ -2,7 +2,7 @@
 
 import { InvalidArgumentError, Option } from 'commander';
 import type * as api from '../../../client/index.js';
-import { count } from '../../../format/units.js';
+import { count } from '../../../common/format/units.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { describeResync, STALE_NOTE } from '../../instance-event-format.js';
 import { toIsoTime } from '../../json-output.js';

@@ -6,12 +6,12 @@
 import { Option } from 'commander';
 import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type * as api from '../../../client/index.js';
-import { isCopyPath, isInServicesTree } from '../../../codec/instance.js';
-import { count, describeSize } from '../../../format/units.js';
-import { ignoreErrorCodes, isRollcallError, toErrorMessage } from '../../../model/errors.js';
-import { PAGE_NODES_MAX } from '../../../model/limits.js';
-import type { AclEntry } from '../../../model/node.js';
-import { parentPath, ROOT, validatePath } from '../../../model/path.js';
+import { isCopyPath, isInServicesTree } from '../../../common/codec/instance.js';
+import { count, describeSize } from '../../../common/format/units.js';
+import { ignoreErrorCodes, isRollcallError, toErrorMessage } from '../../../common/model/errors.js';
+import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import type { AclEntry } from '../../../common/model/node.js';
+import { parentPath, ROOT, validatePath } from '../../../common/model/path.js';
 import { type Command, type Flags, withClient } from '../../command-helpers.js';
 import { Exit, Failure, UsageError } from '../../errors.js';
 import { type ProgramExit, runProgram } from '../../exec/run-program.js';

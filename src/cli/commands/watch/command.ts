@@ -5,7 +5,7 @@
 
 import { Option } from 'commander';
 import type { InstanceEvent } from '../../../client/index.js';
-import { HOOK_MS_DEFAULT } from '../../../model/client-limits.js';
+import { HOOK_MS_DEFAULT } from '../../../common/model/client-limits.js';
 import { type Command, type Flags, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';

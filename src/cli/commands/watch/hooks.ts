@@ -8,13 +8,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { effectiveEndpoints } from '../../../catalog/routing.js';
 import type { Client, Instance } from '../../../client/index.js';
-import { describeDuration } from '../../../format/units.js';
-import { systemTime } from '../../../lib/time/system-clock.js';
-import { withTimeout } from '../../../lib/time/timeout.js';
-import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../../model/client-limits.js';
-import type { VersionPolicy } from '../../../model/split.js';
+import { effectiveEndpoints } from '../../../common/catalog/routing.js';
+import { describeDuration } from '../../../common/format/units.js';
+import { systemTime } from '../../../common/lib/time/system-clock.js';
+import { withTimeout } from '../../../common/lib/time/timeout.js';
+import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../../common/model/client-limits.js';
+import type { VersionPolicy } from '../../../common/model/split.js';
 import { EXIT } from '../../errors.js';
 import { type GuardedCommand, startGuarded } from '../../exec/run-program.js';
 import { waitForAbort } from '../../exec/signals.js';

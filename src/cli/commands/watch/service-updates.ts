@@ -7,11 +7,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import type { InstanceChange } from '../../../catalog/instance-changes.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, InstanceList, InstanceSet } from '../../../client/index.js';
-import type { VersionPolicy } from '../../../model/split.js';
+import type { InstanceChange } from '../../../common/catalog/instance-changes.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import type { VersionPolicy } from '../../../common/model/split.js';
 import { QUEUED_INSTANCES_MAX, QUEUED_UPDATES_MAX } from '../../limits.js';
 import { note } from '../../output.js';
 

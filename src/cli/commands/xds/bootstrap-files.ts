@@ -1,6 +1,6 @@
 /** Builds the bootstrap files of gRPC and Envoy. Has no side effects. */
-import { parseHostPort, parseIp } from '../../../lib/net/address.js';
-import { HASH_KEY_HEADER, HTTP_OPTIONS_KEY, ROUTER_FILTER } from '../../../model/xds.js';
+import { parseHostPort, parseIp } from '../../../common/lib/net/address.js';
+import { HASH_KEY_HEADER, HTTP_OPTIONS_KEY, ROUTER_FILTER } from '../../../common/model/xds.js';
 import { UsageError } from '../../errors.js';
 
 /** Absolute paths, under their keys in gRPC's file. */

@@ -11,7 +11,7 @@ import {
   parseEndpoint,
   parseHostPort,
   parseIp,
-} from '../../../lib/net/address.js';
+} from '../../../common/lib/net/address.js';
 import { LISTENERS } from '../../../protocols/listener-definitions.js';
 import { type Command, resolveEndpoints, withClient } from '../../command-helpers.js';
 import { Failure, UsageError } from '../../errors.js';
@@ -131,7 +131,7 @@ async function findServer(command: Command, { agent }: BootstrapFlags): Promise<
 }
 
 async function warnIfUnreachable(server: string): Promise<void> {
-  const { findConnectError } = await import('../../../health/probes/probe.js');
+  const { findConnectError } = await import('../../../common/health/probes/probe.js');
   const error = await findConnectError(parseHostPort(server)!, PROBE_TIMEOUT_MS);
   if (error === undefined) return;
   note(

@@ -7,9 +7,9 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { Notifier } from '../../../client/core/observable.js';
-import { parseHostPort } from '../../../lib/net/address.js';
-import type { Secret } from '../../../lib/secret.js';
-import { NAMES_BYTES_MAX } from '../../../model/limits.js';
+import { parseHostPort } from '../../../common/lib/net/address.js';
+import type { Secret } from '../../../common/lib/secret.js';
+import { NAMES_BYTES_MAX } from '../../../common/model/limits.js';
 import { AUTH_FAILED, OK } from '../../../protocols/zookeeper/jute/error-codes.js';
 import { FrameDecoder } from '../../../protocols/zookeeper/jute/framing.js';
 import {

@@ -1,7 +1,7 @@
 /** Parses the URL of a ZooKeeper tree: `zk://[USER:PASSWORD@]HOST[:PORT],…[/PATH]`. */
 import { InvalidArgumentError } from 'commander';
-import { Secret } from '../../../lib/secret.js';
-import { ROOT, validatePath } from '../../../model/path.js';
+import { Secret } from '../../../common/lib/secret.js';
+import { ROOT, validatePath } from '../../../common/model/path.js';
 import { parseEndpoints } from '../../option-parsers.js';
 
 export interface ZooKeeperUrl {

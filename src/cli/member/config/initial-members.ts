@@ -6,8 +6,8 @@ import {
   isWildcard,
   parseHostPort,
   parseIp,
-} from '../../../lib/net/address.js';
-import type { InitialMember } from '../../../server/data-dir.js';
+} from '../../../common/lib/net/address.js';
+import type { InitialMember } from '../../../server/member/data-dir.js';
 
 export const MEMBER_NAME = /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/i;
 export const MEMBER_NAME_RULE = 'must be at most 63 letters, digits, dots and dashes';

@@ -3,7 +3,7 @@
  * environment, config file, default. Strings are converted to numbers or booleans where they have
  * that form; validation is left to the settings schema.
  */
-import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
 import {
   getSettingType,
   type ParsedOptions,

@@ -6,14 +6,14 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import type { Logger } from '../../../lib/environment.js';
-import { Secret } from '../../../lib/secret.js';
-import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
-import { SECRET_MODES, type SecretMode } from '../../../security/auth/join-secret.js';
-import { CredentialReloader } from '../../../security/tls/certificate-reloader.js';
-import { type CredentialFiles, readCredentials } from '../../../security/tls/credentials.js';
-import type { PeerAuthConfig } from '../../../server/disaster-recovery/recover.js';
-import type { MemberConfig } from '../../../server/main.js';
+import type { Logger } from '../../../common/lib/environment.js';
+import { Secret } from '../../../common/lib/secret.js';
+import { DEFAULT_CLUSTER_NAME } from '../../../common/model/cluster-epoch.js';
+import { SECRET_MODES, type SecretMode } from '../../../common/security/auth/join-secret.js';
+import { CredentialReloader } from '../../../common/security/tls/certificate-reloader.js';
+import { type CredentialFiles, readCredentials } from '../../../common/security/tls/credentials.js';
+import type { PeerAuthConfig } from '../../../server/member/disaster-recovery/recover.js';
+import type { MemberConfig } from '../../../server/member/main.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../limits.js';
 

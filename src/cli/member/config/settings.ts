@@ -8,21 +8,21 @@
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import * as v from 'valibot';
-import type { ProtocolSettings } from '../../../api/protocol-adapter.js';
-import type { BackupPlan } from '../../../backup/schedule.js';
-import { parseDuration } from '../../../lib/duration.js';
-import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../lib/net/address.js';
-import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
-import { CONNECTIONS_MAX } from '../../../model/limits.js';
-import { validateRegionName } from '../../../model/regions.js';
+import { parseDuration } from '../../../common/lib/duration.js';
+import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../common/lib/net/address.js';
+import { DEFAULT_CLUSTER_NAME } from '../../../common/model/cluster-epoch.js';
+import { CONNECTIONS_MAX } from '../../../common/model/limits.js';
+import { validateRegionName } from '../../../common/model/regions.js';
+import { ANY_MEMBER, validateMemberIdentity } from '../../../common/security/tls/uri-identity.js';
+import type { ProtocolSettings } from '../../../protocols/api/protocol-adapter.js';
 import {
   IP_RANGES_VALIDATION,
   LISTENERS,
   type ListenerDefinition,
   OPTIONAL_LISTENERS,
 } from '../../../protocols/listener-definitions.js';
-import { ANY_MEMBER, validateMemberIdentity } from '../../../security/tls/uri-identity.js';
-import type { InitialMember } from '../../../server/data-dir.js';
+import type { BackupPlan } from '../../../server/backup/schedule.js';
+import type { InitialMember } from '../../../server/member/data-dir.js';
 import {
   isHost,
   MEMBER_NAME,

@@ -6,8 +6,8 @@
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, type Node, type Pair, parseDocument, visit } from 'yaml';
-import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
-import { toErrorMessage } from '../../../model/errors.js';
+import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
+import { toErrorMessage } from '../../../common/model/errors.js';
 import { CONFIG_BYTES_MAX } from '../../limits.js';
 import { type RawSetting, type RawSettings, SETTING_NAMES } from './settings.js';
 

@@ -4,9 +4,14 @@
  * members are considered too.
  */
 
-import type { Cancel, Time } from '../../../lib/environment.js';
-import { extractHost, isLinkLocal, isLoopback, isWildcard } from '../../../lib/net/address.js';
-import { invalidArgument, isRollcallError } from '../../../model/errors.js';
+import type { Cancel, Time } from '../../../common/lib/environment.js';
+import {
+  extractHost,
+  isLinkLocal,
+  isLoopback,
+  isWildcard,
+} from '../../../common/lib/net/address.js';
+import { invalidArgument, isRollcallError } from '../../../common/model/errors.js';
 import type { ObservableValue } from '../../core/observable.js';
 import type { CallOptions, ClientLogger, ClientState } from '../../types.js';
 import type { HostNetwork } from './host-network.js';

@@ -3,8 +3,8 @@
  * behind NAT or a container port mapping. Shared by the SDK and the CLI.
  */
 
-import { validateAddress } from '../../../codec/instance-address.js';
-import { extractHost, isPort, PORT_MAX } from '../../../lib/net/address.js';
+import { validateAddress } from '../../../common/codec/instance-address.js';
+import { extractHost, isPort, PORT_MAX } from '../../../common/lib/net/address.js';
 
 export interface AdvertisedAddress {
   /** The advertised host, or undefined to use the server's own address. */

@@ -7,7 +7,7 @@ import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isLoopback, parseHostPort } from '../../../lib/net/address.js';
+import { isLoopback, parseHostPort } from '../../../common/lib/net/address.js';
 
 /** A network route from this host to a destination address. */
 export interface LocalRoute {

@@ -2,7 +2,7 @@
  * Evaluates the `filter` parameter over response entries, as Consul does. Selectors and values are
  * checked when the request is parsed, so an invalid filter fails even on an empty list. Pure.
  */
-import { invalidArgument } from '../../../model/errors.js';
+import { invalidArgument } from '../../../common/model/errors.js';
 import { type Comparison, createFilterError, type Expression, parseExpression } from './parser.js';
 import type { FieldType, Scalar } from './selectors.js';
 

@@ -8,7 +8,7 @@
  * Meta.a, Meta["a-b"]      SELECTOR [not] contains VALUE
  * ```
  */
-import { invalidArgument, type RollcallError } from '../../../model/errors.js';
+import { invalidArgument, type RollcallError } from '../../../common/model/errors.js';
 import { CONSUL_FILTER_DEPTH_MAX, CONSUL_FILTER_LENGTH_MAX } from '../limits.js';
 
 export interface Comparison {

@@ -3,20 +3,25 @@
  * operations, and commits their effect as one guarded transaction of the tree. After a conflict it
  * starts again.
  */
-import { waitForBarrier } from '../../../api/local-client.js';
-import { expectOutcome, toRejectionError } from '../../../api/operation.js';
-import { encodeBody } from '../../../codec/command.js';
+
+import { encodeBody } from '../../../common/codec/command.js';
 import {
   type ErrorCode,
   isRollcallError,
   overloadedError,
   RollcallError,
-} from '../../../model/errors.js';
-import { REQUEST_BYTES_MAX } from '../../../model/limits.js';
-import { qualifyPath, resolveNamespaceRoot, stripNamespaceRoot } from '../../../model/namespace.js';
-import { DELETE, type TreeNode } from '../../../model/node.js';
-import { parentPath } from '../../../model/path.js';
-import { messageWithoutCode } from '../../../rpc/error-conversion.js';
+} from '../../../common/model/errors.js';
+import { REQUEST_BYTES_MAX } from '../../../common/model/limits.js';
+import {
+  qualifyPath,
+  resolveNamespaceRoot,
+  stripNamespaceRoot,
+} from '../../../common/model/namespace.js';
+import { DELETE, type TreeNode } from '../../../common/model/node.js';
+import { parentPath } from '../../../common/model/path.js';
+import { messageWithoutCode } from '../../../common/rpc/error-conversion.js';
+import { waitForBarrier } from '../../api/local-client.js';
+import { expectOutcome, toRejectionError } from '../../api/operation.js';
 import {
   CONSUL_KV_ATTEMPTS_MAX,
   CONSUL_KV_DELETE_BYTES_MAX,

@@ -4,10 +4,10 @@
  * itself, are percent-encoded. A node with null data is only a parent, not a key.
  */
 
-import { invalidArgument } from '../../../model/errors.js';
-import { KV_ROOT } from '../../../model/key-locks.js';
-import { NULL_DATA, type TreeNode } from '../../../model/node.js';
-import { parentPath, validateName, validatePath } from '../../../model/path.js';
+import { invalidArgument } from '../../../common/model/errors.js';
+import { KV_ROOT } from '../../../common/model/key-locks.js';
+import { NULL_DATA, type TreeNode } from '../../../common/model/node.js';
+import { parentPath, validateName, validatePath } from '../../../common/model/path.js';
 import { CONSUL_KEY_SEGMENTS_MAX } from '../limits.js';
 
 /** The node name of an empty last segment. */

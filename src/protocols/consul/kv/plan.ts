@@ -1,9 +1,9 @@
 /** Translates the effect of a KV transaction into the guards and operations of the tree. Pure. */
 
-import { ANY_VERSION, type Guard, type TransactOperation } from '../../../model/command.js';
-import { KV_ROOT, NO_KEY_METADATA, type SetKey } from '../../../model/key-locks.js';
-import { NULL_DATA, type TreeNode } from '../../../model/node.js';
-import { comparePaths, isWithin, parentPath, ROOT } from '../../../model/path.js';
+import { ANY_VERSION, type Guard, type TransactOperation } from '../../../common/model/command.js';
+import { KV_ROOT, NO_KEY_METADATA, type SetKey } from '../../../common/model/key-locks.js';
+import { NULL_DATA, type TreeNode } from '../../../common/model/node.js';
+import { comparePaths, isWithin, parentPath, ROOT } from '../../../common/model/path.js';
 import { findKeyInScope, holdsValue, keyToPath, listAncestors } from './keys.js';
 import type { KvSnapshot } from './reader.js';
 import { type Evaluation, type KvOperation, PENDING_INDEX, VERBS } from './transaction.js';

@@ -3,10 +3,11 @@
  * the last change to the child list in which a deleted key would have been. That change may concern
  * another key; a blocking query therefore checks the event history before it returns.
  */
-import { getRejection } from '../../../api/operation.js';
-import { RollcallError } from '../../../model/errors.js';
-import type { TreeEvent } from '../../../model/event.js';
-import { asRevision } from '../../../model/id-types.js';
+
+import { RollcallError } from '../../../common/model/errors.js';
+import type { TreeEvent } from '../../../common/model/event.js';
+import { asRevision } from '../../../common/model/id-types.js';
+import { getRejection } from '../../api/operation.js';
 import type { CompatRequest } from '../../http-common/compat-api.js';
 import { CONSUL_KV_READ_BYTES_MAX } from '../limits.js';
 import type { WaitOptions } from '../query-options.js';

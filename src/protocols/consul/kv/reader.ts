@@ -1,19 +1,23 @@
 /** Reads the nodes of keys and prefixes at one revision, with the client's permissions. */
 
-import type { LocalClient } from '../../../api/local-client.js';
-import type { Principal } from '../../../api/member-fanout.js';
-import { expectQueryResult, type SuccessDelivery } from '../../../api/operation.js';
-import { LOCAL_MEMBER_IDENTITY, type Verb } from '../../../model/access.js';
-import { RollcallError } from '../../../model/errors.js';
-import type { TreeEvent } from '../../../model/event.js';
-import { asRevision } from '../../../model/id-types.js';
-import type { LockRefusal } from '../../../model/key-locks.js';
-import { PAGE_NODES_MAX } from '../../../model/limits.js';
-import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../../model/namespace.js';
-import { type KeyNode, type NodeStat, READ, type TreeNode } from '../../../model/node.js';
-import { pathByteLength } from '../../../model/path.js';
-import type { WatchStart } from '../../../server/member-api.js';
-import type { Query } from '../../../server/read-query-types.js';
+import { LOCAL_MEMBER_IDENTITY, type Verb } from '../../../common/model/access.js';
+import { RollcallError } from '../../../common/model/errors.js';
+import type { TreeEvent } from '../../../common/model/event.js';
+import { asRevision } from '../../../common/model/id-types.js';
+import type { LockRefusal } from '../../../common/model/key-locks.js';
+import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import {
+  qualifyPath,
+  resolveNamespaceRoot,
+  toNamespaceName,
+} from '../../../common/model/namespace.js';
+import { type KeyNode, type NodeStat, READ, type TreeNode } from '../../../common/model/node.js';
+import { pathByteLength } from '../../../common/model/path.js';
+import type { WatchStart } from '../../../server/member/member-api.js';
+import type { Query } from '../../../server/member/read-query-types.js';
+import type { LocalClient } from '../../api/local-client.js';
+import type { Principal } from '../../api/member-fanout.js';
+import { expectQueryResult, type SuccessDelivery } from '../../api/operation.js';
 import type { CompatDeps } from '../../http-common/compat-api.js';
 import { CONSUL_KV_NODE_OVERHEAD_BYTES } from '../limits.js';
 import { findKeyInScope, holdsValue, keyToPath, type Scope, toPathRange } from './keys.js';

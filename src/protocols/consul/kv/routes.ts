@@ -1,5 +1,5 @@
 /** Consul's `/v1/kv` and `/v1/txn` endpoints. As in Consul, an option counts by its presence. */
-import { invalidArgument, isRollcallError, RollcallError } from '../../../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../../common/model/errors.js';
 import type {
   CompatDeps,
   CompatRequest,

@@ -1,14 +1,14 @@
 /** Evaluates Consul's KV operations against a snapshot of the keys. Pure. */
 
-import { unreachable } from '../../../lib/assert.js';
+import { unreachable } from '../../../common/lib/assert.js';
 import {
   type KeyLock,
   type KeyMetadata,
   type LockRefusal,
   NO_KEY_METADATA,
-} from '../../../model/key-locks.js';
-import type { KeyNode } from '../../../model/node.js';
-import { compareNames } from '../../../model/path.js';
+} from '../../../common/model/key-locks.js';
+import type { KeyNode } from '../../../common/model/node.js';
+import { compareNames } from '../../../common/model/path.js';
 import { holdsValue, type Key, keyToText, pathToKey } from './keys.js';
 
 /** The properties of each supported verb. A blind verb does not depend on the key's state. */

@@ -1,5 +1,5 @@
 /** Parses and validates the body of `PUT /v1/txn`. Field names are case-insensitive, as in Go. */
-import { invalidArgument, RollcallError } from '../../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../../common/model/errors.js';
 import { CONSUL_TXN_OPERATIONS_MAX } from '../limits.js';
 import { normalizeDeletePrefix, normalizeKey, textToKey } from './keys.js';
 import { type KvOperation, VERBS } from './transaction.js';

@@ -4,7 +4,7 @@
  * as a pointer to the question. Targets are not compressed, because Go's resolver rejects such
  * responses.
  */
-import type { IpAddress } from '../../../lib/net/address.js';
+import type { IpAddress } from '../../../common/lib/net/address.js';
 import { CLASS, HEADER_BYTES, LABEL_BYTES_MAX, OPT_BYTES, type Rcode, TYPE } from './codes.js';
 
 /** The part of a response that follows the question section. */

@@ -1,18 +1,21 @@
 /** REST handlers that discover the instances of a service: list, long poll and pick. */
 
 import { createHash } from 'node:crypto';
-import type { ServiceState } from '../../../catalog/catalog-reader.js';
-import { matchesFilter, toFilterKey } from '../../../catalog/instance-filter.js';
-import { endpointsForKey, getEffectiveInstances } from '../../../catalog/routing.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
-import { invalidArgument, RollcallError } from '../../../model/errors.js';
+import type { ServiceState } from '../../../common/catalog/catalog-reader.js';
+import { matchesFilter, toFilterKey } from '../../../common/catalog/instance-filter.js';
+import { endpointsForKey, getEffectiveInstances } from '../../../common/catalog/routing.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { invalidArgument, RollcallError } from '../../../common/model/errors.js';
 import {
   INSTANCE_STATES,
   type Instance,
   type InstanceFilter,
   type InstanceState,
-} from '../../../model/instance.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_WAIT_MS_MAX } from '../../../model/limits.js';
+} from '../../../common/model/instance.js';
+import {
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_WAIT_MS_MAX,
+} from '../../../common/model/limits.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
 import { getAgeHeader, getHttpChannel, send, sendJson } from '../response-writer.js';
 import { serializeInstance } from './instance-json.js';

@@ -1,5 +1,5 @@
 /** The routes that read only the catalog. Members and agents both serve them. */
-import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
+import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
 import { pickInstance, readService } from './discovery-handlers.js';
 import {
   EVENT_STREAM_MEDIA,

@@ -2,12 +2,13 @@
  * REST handlers for the registration of instances, with a TTL that repeated requests renew, and for
  * their departures.
  */
-import { CATALOG_OPERATIONS } from '../../../api/catalog-operations.js';
-import type { TtlCaller } from '../../../api/ttl-registration.js';
-import { describeReason, getDepartureHint } from '../../../format/deregistration-reasons.js';
-import { invalidArgument } from '../../../model/errors.js';
-import { toInstanceMessage } from '../../../rpc/proto-conversions.js';
-import { fromJson, toJson } from '../../../rpc/proto-json.js';
+
+import { describeReason, getDepartureHint } from '../../../common/format/deregistration-reasons.js';
+import { invalidArgument } from '../../../common/model/errors.js';
+import { toInstanceMessage } from '../../../common/rpc/proto-conversions.js';
+import { fromJson, toJson } from '../../../common/rpc/proto-json.js';
+import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
+import type { TtlCaller } from '../../api/ttl-registration.js';
 import { sendJson } from '../response-writer.js';
 import {
   getPrincipal,

@@ -4,11 +4,11 @@
  * run in between.
  */
 
-import { memoizeWeakOnReuse } from '../../../lib/collections/group-by.js';
-import type { HealthCheck } from '../../../model/health-check.js';
-import type { Instance } from '../../../model/instance.js';
-import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
-import { fieldNames } from '../../../rpc/proto-json.js';
+import { memoizeWeakOnReuse } from '../../../common/lib/collections/group-by.js';
+import type { HealthCheck } from '../../../common/model/health-check.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../common/model/limits.js';
+import { fieldNames } from '../../../common/rpc/proto-json.js';
 
 /** The JSON values of fields that an instance may lack. */
 const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {

@@ -3,20 +3,20 @@
  * change. It encodes the updates of an `InstanceFeed`.
  */
 
-import type { ServiceState } from '../../../catalog/catalog-reader.js';
-import type { InstanceChange } from '../../../catalog/instance-changes.js';
+import type { ServiceState } from '../../../common/catalog/catalog-reader.js';
+import type { InstanceChange } from '../../../common/catalog/instance-changes.js';
 import type {
   ChangesUpdate,
   InstanceUpdate,
   SnapshotUpdate,
-} from '../../../catalog/instance-cursor.js';
-import { truncateOutput } from '../../../health/check-output.js';
-import { memoizeWeak } from '../../../lib/collections/group-by.js';
-import { isRollcallError } from '../../../model/errors.js';
-import type { Instance, InstanceFilter } from '../../../model/instance.js';
-import { HTTP_INSTANCES_AT_ONCE_MAX, USER_AGENT_BYTES_MAX } from '../../../model/limits.js';
-import { toSettingsMessage } from '../../../rpc/proto-conversions.js';
-import { toJson } from '../../../rpc/proto-json.js';
+} from '../../../common/catalog/instance-cursor.js';
+import { truncateOutput } from '../../../common/health/check-output.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { isRollcallError } from '../../../common/model/errors.js';
+import type { Instance, InstanceFilter } from '../../../common/model/instance.js';
+import { HTTP_INSTANCES_AT_ONCE_MAX, USER_AGENT_BYTES_MAX } from '../../../common/model/limits.js';
+import { toSettingsMessage } from '../../../common/rpc/proto-conversions.js';
+import { toJson } from '../../../common/rpc/proto-json.js';
 import { getAgeHeader } from '../response-writer.js';
 import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
 import { serializeInstance, serializeInstances } from './instance-json.js';

@@ -2,13 +2,14 @@
  * Lists the locks under /locks, where `rollcall lock` creates them: each lock's holder, since when,
  * and the number of waiters.
  */
-import type { LocalClient } from '../../../api/local-client.js';
-import { TREE_OPERATIONS } from '../../../api/tree-operations.js';
-import { isRollcallError } from '../../../model/errors.js';
-import { compareNodesByCreation, type TreeNode } from '../../../model/node.js';
-import { lastPathSegment } from '../../../model/path.js';
-import { fromNodeMessage } from '../../../rpc/proto-conversions.js';
-import { fromJson, type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
+
+import { isRollcallError } from '../../../common/model/errors.js';
+import { compareNodesByCreation, type TreeNode } from '../../../common/model/node.js';
+import { lastPathSegment } from '../../../common/model/path.js';
+import { fromNodeMessage } from '../../../common/rpc/proto-conversions.js';
+import { fromJson, type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
+import type { LocalClient } from '../../api/local-client.js';
+import { TREE_OPERATIONS } from '../../api/tree-operations.js';
 import { sendJson } from '../response-writer.js';
 import type { Request, RequestParams } from './request-params.js';
 import { type RouteDeps, withRequestClient } from './route-builders.js';

@@ -3,21 +3,21 @@
  * so that a client can make a write conditional on the value it has read.
  */
 import { isUtf8 } from 'node:buffer';
-import type { LocalClient } from '../../../api/local-client.js';
-import { TREE_OPERATIONS } from '../../../api/tree-operations.js';
-import type * as wire from '../../../gen/index.js';
-import type { ChangeAuthor } from '../../../model/audit-records.js';
+import type * as wire from '../../../common/gen/index.js';
+import type { ChangeAuthor } from '../../../common/model/audit-records.js';
 import {
   ignoreErrorCodes,
   invalidArgument,
   isRollcallError,
   RollcallError,
-} from '../../../model/errors.js';
-import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
-import { parentPath, ROOT, validatePath } from '../../../model/path.js';
-import type { Outgoing } from '../../../rpc/message-types.js';
-import { fromJson, toJson } from '../../../rpc/proto-json.js';
-import { codec } from '../../../rpc/service-definitions.js';
+} from '../../../common/model/errors.js';
+import { NODE_DATA_BYTES_MAX } from '../../../common/model/limits.js';
+import { parentPath, ROOT, validatePath } from '../../../common/model/path.js';
+import type { Outgoing } from '../../../common/rpc/message-types.js';
+import { fromJson, toJson } from '../../../common/rpc/proto-json.js';
+import { codec } from '../../../common/rpc/service-definitions.js';
+import type { LocalClient } from '../../api/local-client.js';
+import { TREE_OPERATIONS } from '../../api/tree-operations.js';
 import { send, sendJson } from '../response-writer.js';
 import { streamValue } from './node-stream.js';
 import {

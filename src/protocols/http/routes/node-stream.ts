@@ -2,20 +2,21 @@
  * Streams a node or its subtree to one client as server-sent events: a snapshot first, then every
  * change without coalescing.
  */
-import { attachIsolated, type CallSink } from '../../../api/fault-isolation.js';
-import { getRejection } from '../../../api/operation.js';
-import type { ResumePoint } from '../../../catalog/instance-cursor.js';
-import { formatEpochToken } from '../../../model/cluster-epoch.js';
-import type { RollcallError } from '../../../model/errors.js';
-import type { EventBatch } from '../../../model/event.js';
-import { asRevision } from '../../../model/id-types.js';
+
+import type { ResumePoint } from '../../../common/catalog/instance-cursor.js';
+import { formatEpochToken } from '../../../common/model/cluster-epoch.js';
+import type { RollcallError } from '../../../common/model/errors.js';
+import type { EventBatch } from '../../../common/model/event.js';
+import { asRevision } from '../../../common/model/id-types.js';
 import {
   toEventsMessage,
   toSnapshotNodeMessage,
   toWireMs,
-} from '../../../rpc/proto-conversions.js';
-import { toJson } from '../../../rpc/proto-json.js';
-import type { Attachment, Delivery, WatchStart } from '../../../server/member-api.js';
+} from '../../../common/rpc/proto-conversions.js';
+import { toJson } from '../../../common/rpc/proto-json.js';
+import type { Attachment, Delivery, WatchStart } from '../../../server/member/member-api.js';
+import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
+import { getRejection } from '../../api/operation.js';
 import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
 import { getPrincipal, type Request } from './request-params.js';
 import type { RouteDeps } from './route-builders.js';

@@ -1,15 +1,15 @@
 /** Generates an OpenAPI document from the route table, for client generators and API tools. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { VERSION } from '../../../gen/version.js';
+import { VERSION } from '../../../common/gen/version.js';
 import {
   extractProtoComments,
   fieldSchema,
   type JsonSchema,
   messageSchemas,
   type ProtoComments,
-} from '../../../rpc/proto-json.js';
-import { NAMESPACE_HEADER } from '../../../rpc/service-definitions.js';
+} from '../../../common/rpc/proto-json.js';
+import { NAMESPACE_HEADER } from '../../../common/rpc/service-definitions.js';
 import { PACKAGE_DIR } from '../ui/static-files.js';
 import type { Parameters } from './request-params.js';
 import type { Route } from './route-builders.js';

@@ -1,5 +1,5 @@
 /** Schemas of the parameters and headers that several routes share. */
-import type { JsonSchema } from '../../../rpc/proto-json.js';
+import type { JsonSchema } from '../../../common/rpc/proto-json.js';
 
 export const stringParam = (description: string): JsonSchema => ({ type: 'string', description });
 export const booleanParam = (description: string): JsonSchema => ({ type: 'boolean', description });

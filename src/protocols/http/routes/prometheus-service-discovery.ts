@@ -4,13 +4,13 @@
  * one label value is not a string or one field is unknown.
  */
 
-import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
-import type { Time } from '../../../lib/environment.js';
-import { formatHostPort } from '../../../lib/net/address.js';
-import { hasPort, type Instance } from '../../../model/instance.js';
-import type { VersionPolicy } from '../../../model/split.js';
-import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
+import { effectiveInstances, receivesTraffic } from '../../../common/catalog/routing.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import type { Time } from '../../../common/lib/environment.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
+import { hasPort, type Instance } from '../../../common/model/instance.js';
+import type { VersionPolicy } from '../../../common/model/split.js';
+import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
 import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
 import { getAgeHeader, send } from '../response-writer.js';
 import { getPrincipal, type Request, type RequestParams } from './request-params.js';

@@ -4,16 +4,16 @@
  */
 
 import type { Context } from 'hono';
-import type { Principal } from '../../../api/member-fanout.js';
-import type { InRegion } from '../../../catalog/catalog-reader.js';
-import { isJsonObject } from '../../../codec/untrusted-json.js';
-import type { Messages } from '../../../gen/index.js';
-import { parseDuration } from '../../../lib/duration.js';
-import { invalidArgument } from '../../../model/errors.js';
-import { HTTP_BODY_BYTES_MAX, HTTP_BODY_DEPTH_MAX } from '../../../model/limits.js';
-import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../../model/namespace.js';
-import { fieldSchema, type JsonSchema } from '../../../rpc/proto-json.js';
-import { NAMESPACE_HEADER } from '../../../rpc/service-definitions.js';
+import type { InRegion } from '../../../common/catalog/catalog-reader.js';
+import { isJsonObject } from '../../../common/codec/untrusted-json.js';
+import type { Messages } from '../../../common/gen/index.js';
+import { parseDuration } from '../../../common/lib/duration.js';
+import { invalidArgument } from '../../../common/model/errors.js';
+import { HTTP_BODY_BYTES_MAX, HTTP_BODY_DEPTH_MAX } from '../../../common/model/limits.js';
+import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../../common/model/namespace.js';
+import { fieldSchema, type JsonSchema } from '../../../common/rpc/proto-json.js';
+import { NAMESPACE_HEADER } from '../../../common/rpc/service-definitions.js';
+import type { Principal } from '../../api/member-fanout.js';
 import { readBody } from '../../http-common/request-limits.js';
 import type { HttpEnv } from '../auth.js';
 

@@ -3,21 +3,21 @@
  * request fields come from the path, query and body, under the names used in the request message.
  */
 
-import { quotaKey } from '../../../admission/fair-share.js';
-import type { CatalogCache } from '../../../api/cache/catalog-cache.js';
-import type { CallContext } from '../../../api/fault-isolation.js';
-import { type LocalClient, withLocalClient } from '../../../api/local-client.js';
+import { quotaKey } from '../../../common/admission/fair-share.js';
+import type { Messages } from '../../../common/gen/index.js';
+import { RollcallError } from '../../../common/model/errors.js';
+import type { Outgoing } from '../../../common/rpc/message-types.js';
+import { fieldSchema, fromJson, type JsonSchema, toJson } from '../../../common/rpc/proto-json.js';
+import type { CatalogCache } from '../../api/cache/catalog-cache.js';
+import type { CallContext } from '../../api/fault-isolation.js';
+import { type LocalClient, withLocalClient } from '../../api/local-client.js';
 import {
   authorize,
   type MemberContext,
   type MemberOperation,
-} from '../../../api/member-operations.js';
-import type { Operation } from '../../../api/operation.js';
-import type { TtlRegistrations } from '../../../api/ttl-registration.js';
-import type { Messages } from '../../../gen/index.js';
-import { RollcallError } from '../../../model/errors.js';
-import type { Outgoing } from '../../../rpc/message-types.js';
-import { fieldSchema, fromJson, type JsonSchema, toJson } from '../../../rpc/proto-json.js';
+} from '../../api/member-operations.js';
+import type { Operation } from '../../api/operation.js';
+import type { TtlRegistrations } from '../../api/ttl-registration.js';
 import { sendJson } from '../response-writer.js';
 import type { EventStreamDeps } from '../sse-stream.js';
 import {

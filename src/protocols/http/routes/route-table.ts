@@ -3,12 +3,12 @@
  * derived from it.
  */
 
-import { CATALOG_OPERATIONS } from '../../../api/catalog-operations.js';
-import { CLUSTER_OPERATIONS } from '../../../api/cluster-operations.js';
-import { MEMBER_OPERATIONS } from '../../../api/member-operations.js';
-import { SESSION_OPERATIONS } from '../../../api/session-operations.js';
-import { invalidArgument } from '../../../model/errors.js';
-import { type JsonSchema, objectSchema } from '../../../rpc/proto-json.js';
+import { invalidArgument } from '../../../common/model/errors.js';
+import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
+import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
+import { CLUSTER_OPERATIONS } from '../../api/cluster-operations.js';
+import { MEMBER_OPERATIONS } from '../../api/member-operations.js';
+import { SESSION_OPERATIONS } from '../../api/session-operations.js';
 import { INSTANCE_ROUTES, PROMETHEUS_ROUTES } from './discovery-routes.js';
 import { explainDepartures, registerInstance, removeInstance } from './instance-handlers.js';
 import { LOCKS_SCHEMA, listLocks } from './lock-handlers.js';

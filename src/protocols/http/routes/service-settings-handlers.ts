@@ -2,12 +2,13 @@
  * REST handlers for service settings, which are read and replaced as a whole. Their ETag is the
  * revision that wrote them.
  */
-import { CATALOG_OPERATIONS } from '../../../api/catalog-operations.js';
-import type { LocalClient } from '../../../api/local-client.js';
-import type { ServiceSettings } from '../../../gen/index.js';
-import { invalidArgument, RollcallError } from '../../../model/errors.js';
-import type { Outgoing } from '../../../rpc/message-types.js';
-import { fromJson, toJson } from '../../../rpc/proto-json.js';
+
+import type { ServiceSettings } from '../../../common/gen/index.js';
+import { invalidArgument, RollcallError } from '../../../common/model/errors.js';
+import type { Outgoing } from '../../../common/rpc/message-types.js';
+import { fromJson, toJson } from '../../../common/rpc/proto-json.js';
+import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
+import type { LocalClient } from '../../api/local-client.js';
 import { sendJson } from '../response-writer.js';
 import {
   parseWriteCondition,

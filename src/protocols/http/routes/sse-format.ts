@@ -3,9 +3,9 @@
  * reconnecting client can resume from the last one it received.
  */
 
-import type { ResumePoint } from '../../../catalog/instance-cursor.js';
-import { parseEpochToken } from '../../../model/cluster-epoch.js';
-import { invalidArgument } from '../../../model/errors.js';
+import type { ResumePoint } from '../../../common/catalog/instance-cursor.js';
+import { parseEpochToken } from '../../../common/model/cluster-epoch.js';
+import { invalidArgument } from '../../../common/model/errors.js';
 import type { Request } from './request-params.js';
 
 /** Formats one server-sent event. `data` must be JSON without line breaks. */

@@ -3,14 +3,18 @@
  * current minute and the one before it.
  */
 
-import { areCallsFailing } from '../../../catalog/service-health.js';
-import { isSlow, type LatencyStats, SLOW_MS } from '../../../format/alert-thresholds.js';
-import { describeLatency } from '../../../format/units.js';
-import type { CallsResponse, CallsRow } from '../../../gen/index.js';
-import { CallTimes } from '../../../lib/latency-histogram.js';
-import { type CallCounts, type CallTrend, summarizeCallTimes } from '../../../model/call-stats.js';
-import { CALLS_MINUTES } from '../../../model/limits.js';
-import type { CallStatsSummary, HealthIssue, StatsGap } from '../../../model/ui-views.js';
+import { areCallsFailing } from '../../../common/catalog/service-health.js';
+import { isSlow, type LatencyStats, SLOW_MS } from '../../../common/format/alert-thresholds.js';
+import { describeLatency } from '../../../common/format/units.js';
+import type { CallsResponse, CallsRow } from '../../../common/gen/index.js';
+import { CallTimes } from '../../../common/lib/latency-histogram.js';
+import {
+  type CallCounts,
+  type CallTrend,
+  summarizeCallTimes,
+} from '../../../common/model/call-stats.js';
+import { CALLS_MINUTES } from '../../../common/model/limits.js';
+import type { CallStatsSummary, HealthIssue, StatsGap } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
 const MINUTE_MS = 60_000;

@@ -4,12 +4,16 @@
  * that its label names.
  */
 
-import { groupBy } from '../../../lib/collections/group-by.js';
-import { NO_SESSION } from '../../../model/id-types.js';
-import { PAGE_NODES_MAX } from '../../../model/limits.js';
-import { parseAgentLabel } from '../../../model/session.js';
-import { CALLER_SERVICES_MAX, type Caller, type CallerRate } from '../../../model/subscribers.js';
-import type { CallerRow, DependencyRow, ServicePageView } from '../../../model/ui-views.js';
+import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { NO_SESSION } from '../../../common/model/id-types.js';
+import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import { parseAgentLabel } from '../../../common/model/session.js';
+import {
+  CALLER_SERVICES_MAX,
+  type Caller,
+  type CallerRate,
+} from '../../../common/model/subscribers.js';
+import type { CallerRow, DependencyRow, ServicePageView } from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { listOwnedInstances, listSessions } from './instance-owners.js';

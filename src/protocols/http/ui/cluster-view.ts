@@ -3,7 +3,7 @@
  * knowledge of it.
  */
 
-import { describeSession } from '../../../format/addresses-and-ids.js';
+import { describeSession } from '../../../common/format/addresses-and-ids.js';
 import {
   type ClusterStatus,
   describeCertificateExpiry,
@@ -19,12 +19,12 @@ import {
   type MemberView,
   mayBeRestarting,
   toleratesFailure,
-} from '../../../format/member-health.js';
-import { asSentence } from '../../../format/sentence-case.js';
-import { tokenWarning } from '../../../format/token-expiry-warning.js';
-import { NO_SESSION } from '../../../model/id-types.js';
-import { isAbsentRole, quorumSize } from '../../../model/membership.js';
-import type { ClusterView, HealthIssue, MemberRow } from '../../../model/ui-views.js';
+} from '../../../common/format/member-health.js';
+import { asSentence } from '../../../common/format/sentence-case.js';
+import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
+import { NO_SESSION } from '../../../common/model/id-types.js';
+import { isAbsentRole, quorumSize } from '../../../common/model/membership.js';
+import type { ClusterView, HealthIssue, MemberRow } from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
 import { buildRegionsPanel } from './region-views.js';

@@ -3,27 +3,27 @@
  * member's local state, available even without a leader, and the responses of the other members.
  */
 
-import { LocalClient } from '../../../api/local-client.js';
+import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
+import { LruCache } from '../../../common/lib/collections/lru-cache.js';
+import type { Clock } from '../../../common/lib/environment.js';
+import { ignoreErrorCodes, RollcallError } from '../../../common/model/errors.js';
+import { NO_INDEX } from '../../../common/model/id-types.js';
+import { LOCAL_REGION } from '../../../common/model/regions.js';
+import type { Method, Outgoing } from '../../../common/rpc/message-types.js';
+import { toPlainMessage } from '../../../common/rpc/protobuf-schema.js';
+import { services } from '../../../common/rpc/service-definitions.js';
+import type { MemberApi } from '../../../server/member/member-api.js';
+import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
+import { LocalClient } from '../../api/local-client.js';
 import {
   type FanOutResult,
   fanOutToMembers,
   type Principal,
   type RequestOf,
   type ResponseOf,
-} from '../../../api/member-fanout.js';
-import { checkPermission, MEMBER_OPERATIONS } from '../../../api/member-operations.js';
-import { createMemberNameLookup, expectQueryResult } from '../../../api/operation.js';
-import type { CatalogState, ServiceState } from '../../../catalog/catalog-reader.js';
-import { LruCache } from '../../../lib/collections/lru-cache.js';
-import type { Clock } from '../../../lib/environment.js';
-import { ignoreErrorCodes, RollcallError } from '../../../model/errors.js';
-import { NO_INDEX } from '../../../model/id-types.js';
-import { LOCAL_REGION } from '../../../model/regions.js';
-import type { Method, Outgoing } from '../../../rpc/message-types.js';
-import { toPlainMessage } from '../../../rpc/protobuf-schema.js';
-import { services } from '../../../rpc/service-definitions.js';
-import type { MemberApi } from '../../../server/member-api.js';
-import type { Query, QueryResult } from '../../../server/read-query-types.js';
+} from '../../api/member-fanout.js';
+import { checkPermission, MEMBER_OPERATIONS } from '../../api/member-operations.js';
+import { createMemberNameLookup, expectQueryResult } from '../../api/operation.js';
 import { UI_CACHED_RESPONSES_MAX } from '../limits.js';
 import type { RouteDeps } from '../routes/route-builders.js';
 

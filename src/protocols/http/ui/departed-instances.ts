@@ -3,11 +3,11 @@
  * have registered again.
  */
 
-import { describeReason, getDepartureHint } from '../../../format/deregistration-reasons.js';
-import { asSentence } from '../../../format/sentence-case.js';
-import type { Departure } from '../../../model/audit-records.js';
-import { isLoss } from '../../../model/cluster-events.js';
-import type { DepartedInstanceRow } from '../../../model/ui-views.js';
+import { describeReason, getDepartureHint } from '../../../common/format/deregistration-reasons.js';
+import { asSentence } from '../../../common/format/sentence-case.js';
+import type { Departure } from '../../../common/model/audit-records.js';
+import { isLoss } from '../../../common/model/cluster-events.js';
+import type { DepartedInstanceRow } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
 /**

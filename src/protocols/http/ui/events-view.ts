@@ -9,13 +9,13 @@ import {
   mergeEvents,
   type TimelineEvent,
   withChanges,
-} from '../../../format/cluster-events.js';
-import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
-import { HOST_AUDIT_ACTIONS } from '../../../model/audit-records.js';
-import { getHealthEventKey } from '../../../model/cluster-events.js';
-import { NO_INDEX } from '../../../model/id-types.js';
-import type { EventRow, EventsView } from '../../../model/ui-views.js';
-import { decodeClusterEvent } from '../../../rpc/cluster-events.js';
+} from '../../../common/format/cluster-events.js';
+import type { DisplayedAuditEntry } from '../../../common/model/audit-records.js';
+import { HOST_AUDIT_ACTIONS } from '../../../common/model/audit-records.js';
+import { getHealthEventKey } from '../../../common/model/cluster-events.js';
+import { NO_INDEX } from '../../../common/model/id-types.js';
+import type { EventRow, EventsView } from '../../../common/model/ui-views.js';
+import { decodeClusterEvent } from '../../../common/rpc/cluster-events.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseChoice, parseCount, type Query, toServiceRoute } from './query-params.js';

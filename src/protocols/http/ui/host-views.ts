@@ -3,9 +3,9 @@
  * so that they are not decoded again for each refresh.
  */
 
-import { shorten, summarizeHealth, toOneLine } from '../../../format/instance-health.js';
-import { groupBy } from '../../../lib/collections/group-by.js';
-import { RollcallError } from '../../../model/errors.js';
+import { shorten, summarizeHealth, toOneLine } from '../../../common/format/instance-health.js';
+import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { RollcallError } from '../../../common/model/errors.js';
 import {
   getHostName,
   getHostState,
@@ -13,9 +13,14 @@ import {
   type HostState,
   listAgentProblems,
   toHostKey,
-} from '../../../model/hosts.js';
-import { getDisplayState, type Instance, isHealthy } from '../../../model/instance.js';
-import type { HostInstanceRow, HostRow, HostsView, HostView } from '../../../model/ui-views.js';
+} from '../../../common/model/hosts.js';
+import { getDisplayState, type Instance, isHealthy } from '../../../common/model/instance.js';
+import type {
+  HostInstanceRow,
+  HostRow,
+  HostsView,
+  HostView,
+} from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query } from './query-params.js';

@@ -1,10 +1,10 @@
 /** Reads the whole catalog with the owner of each instance, and all sessions. */
 
-import { instancePath } from '../../../codec/instance.js';
-import { NO_SESSION, type SessionId } from '../../../model/id-types.js';
-import type { Instance } from '../../../model/instance.js';
-import { PAGE_NODES_MAX } from '../../../model/limits.js';
-import type { SessionInfo } from '../../../model/session.js';
+import { instancePath } from '../../../common/codec/instance.js';
+import { NO_SESSION, type SessionId } from '../../../common/model/id-types.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import type { SessionInfo } from '../../../common/model/session.js';
 import type { ViewDataSource } from './data-source.js';
 
 export interface OwnedInstance {

@@ -1,7 +1,7 @@
 /** Sign-in and sign-out of the web UI: a token is exchanged for a session at this member. */
 import type { Hono } from 'hono';
-import { quotaKey } from '../../../admission/fair-share.js';
-import { invalidArgument, RollcallError } from '../../../model/errors.js';
+import { quotaKey } from '../../../common/admission/fair-share.js';
+import { invalidArgument, RollcallError } from '../../../common/model/errors.js';
 import { type HttpAuthenticator, type HttpEnv, isSameOrigin } from '../auth.js';
 import { UI_SESSION_MS_MAX } from '../limits.js';
 import { problemResponse } from '../problem-details.js';

@@ -1,7 +1,7 @@
 /** Builds the web UI's overview: current problems, when they began, and recent changes. */
 
-import { compareHealth } from '../../../model/service-health.js';
-import type { HealthIssue, OverviewView, ServiceRow } from '../../../model/ui-views.js';
+import { compareHealth } from '../../../common/model/service-health.js';
+import type { HealthIssue, OverviewView, ServiceRow } from '../../../common/model/ui-views.js';
 import {
   findSlowServices,
   getFailingSince,

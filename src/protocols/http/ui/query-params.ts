@@ -1,5 +1,5 @@
 /** The query parameters of a web UI view. */
-import { invalidArgument } from '../../../model/errors.js';
+import { invalidArgument } from '../../../common/model/errors.js';
 
 export type Query = Readonly<Record<string, string>>;
 

@@ -1,16 +1,16 @@
 /** Builds what the web UI shows of other regions. */
-import { selectRegion } from '../../../catalog/region-selection.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
-import { getFailoverPolicy } from '../../../codec/balancing-fields.js';
+import { selectRegion } from '../../../common/catalog/region-selection.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { getFailoverPolicy } from '../../../common/codec/balancing-fields.js';
 import {
   countCopies,
   describeSelection,
   findLinkIssues,
   listFailedOver,
-} from '../../../format/regions.js';
-import { asSentence } from '../../../format/sentence-case.js';
-import { ALL_REGIONS, getLinkState, type RegionLink } from '../../../model/regions.js';
-import type { HealthIssue, RegionsPanel } from '../../../model/ui-views.js';
+} from '../../../common/format/regions.js';
+import { asSentence } from '../../../common/format/sentence-case.js';
+import { ALL_REGIONS, getLinkState, type RegionLink } from '../../../common/model/regions.js';
+import type { HealthIssue, RegionsPanel } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
 async function readLinks(source: ViewDataSource): Promise<readonly RegionLink[]> {

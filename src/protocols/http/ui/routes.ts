@@ -1,9 +1,9 @@
 /** The routes that serve the web UI's views, each as JSON or as an event stream. */
 
 import type { Context, Hono } from 'hono';
-import { quotaKey } from '../../../admission/fair-share.js';
-import { memoizeWeak } from '../../../lib/collections/group-by.js';
-import { isRollcallError, RollcallError } from '../../../model/errors.js';
+import { quotaKey } from '../../../common/admission/fair-share.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
 import type { HttpClient, HttpEnv } from '../auth.js';
 import { sendJson } from '../response-writer.js';
 import { getPrincipal } from '../routes/request-params.js';

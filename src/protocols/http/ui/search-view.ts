@@ -2,9 +2,9 @@
  * The web UI's global search. It includes departed instances, because a user looking for a missing
  * server types its name.
  */
-import { SERVICES_ROOT } from '../../../codec/instance.js';
-import { ROOT } from '../../../model/path.js';
-import type { SearchView } from '../../../model/ui-views.js';
+import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { ROOT } from '../../../common/model/path.js';
+import type { SearchView } from '../../../common/model/ui-views.js';
 import { UI_SEARCH_RESULTS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { toDepartureRow } from './departed-instances.js';

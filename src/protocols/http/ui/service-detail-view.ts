@@ -1,21 +1,21 @@
 /** Builds the web UI's view of one service: its instances, recent departures and callers. */
 
-import { validateServiceName } from '../../../api/catalog-operations.js';
-import { getExpectedCount } from '../../../codec/balancing-fields.js';
-import { instancePath } from '../../../codec/instance.js';
+import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
+import { instancePath } from '../../../common/codec/instance.js';
 import {
   describeHealthFailures,
   shorten,
   summarizeHealth,
-} from '../../../format/instance-health.js';
-import { toTrafficSentences } from '../../../format/traffic-reasons.js';
-import { formatHostPort } from '../../../lib/net/address.js';
-import { RollcallError } from '../../../model/errors.js';
-import { getHostName } from '../../../model/hosts.js';
-import type { Instance } from '../../../model/instance.js';
-import { getDisplayState } from '../../../model/instance.js';
-import { ALL_REGIONS } from '../../../model/regions.js';
-import type { InstanceRow, ServicePageView } from '../../../model/ui-views.js';
+} from '../../../common/format/instance-health.js';
+import { toTrafficSentences } from '../../../common/format/traffic-reasons.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
+import { RollcallError } from '../../../common/model/errors.js';
+import { getHostName } from '../../../common/model/hosts.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { getDisplayState } from '../../../common/model/instance.js';
+import { ALL_REGIONS } from '../../../common/model/regions.js';
+import type { InstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
+import { validateServiceName } from '../../api/catalog-operations.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import { buildCallers } from './callers-view.js';

@@ -1,13 +1,18 @@
 /** Builds the web UI's graphs of one service for the last hour, and the events that they mark. */
 
-import type { TimelineEvent } from '../../../format/cluster-events.js';
-import { describeRollout } from '../../../format/instance-counts.js';
-import { count } from '../../../format/units.js';
-import type { CallsRow } from '../../../gen/index.js';
-import type { Instance } from '../../../model/instance.js';
-import { CALLS_MINUTES } from '../../../model/limits.js';
-import type { ServiceHistory, ServiceMinute } from '../../../model/service-history.js';
-import type { EventRow, GraphPoint, ServiceGraphs, ServiceRow } from '../../../model/ui-views.js';
+import type { TimelineEvent } from '../../../common/format/cluster-events.js';
+import { describeRollout } from '../../../common/format/instance-counts.js';
+import { count } from '../../../common/format/units.js';
+import type { CallsRow } from '../../../common/gen/index.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { CALLS_MINUTES } from '../../../common/model/limits.js';
+import type { ServiceHistory, ServiceMinute } from '../../../common/model/service-history.js';
+import type {
+  EventRow,
+  GraphPoint,
+  ServiceGraphs,
+  ServiceRow,
+} from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getLastHour, toStatsGap } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';

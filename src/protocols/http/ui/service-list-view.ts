@@ -3,17 +3,20 @@
  * call statistics.
  */
 
-import { withMissingCount } from '../../../api/catalog-operations.js';
-import { describeHealthReason, describeServiceHealth } from '../../../format/service-health.js';
-import { findSimilarNames } from '../../../lib/did-you-mean.js';
-import { compareHealth, type HealthReason } from '../../../model/service-health.js';
+import {
+  describeHealthReason,
+  describeServiceHealth,
+} from '../../../common/format/service-health.js';
+import { findSimilarNames } from '../../../common/lib/did-you-mean.js';
+import { compareHealth, type HealthReason } from '../../../common/model/service-health.js';
 import type {
   HealthIssue,
   InstanceStateCounts,
   ServiceRow,
   ServicesView,
-} from '../../../model/ui-views.js';
-import type { QueryResult } from '../../../server/read-query-types.js';
+} from '../../../common/model/ui-views.js';
+import type { QueryResult } from '../../../server/member/read-query-types.js';
+import { withMissingCount } from '../../api/catalog-operations.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getCallTrends, getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';

@@ -1,38 +1,38 @@
 /** Builds the web UI's view of a traffic split and its rollout. */
 
-import { getNextOldValues } from '../../../catalog/old-version.js';
+import { getNextOldValues } from '../../../common/catalog/old-version.js';
 import {
   isRollbackTarget,
   listOldVersions,
   listRollbackValues,
   parseRollout,
   summarizeRollout,
-} from '../../../catalog/rollout.js';
-import { sumReports } from '../../../catalog/rollout-baseline.js';
-import { isCapacity, route } from '../../../catalog/routing.js';
-import { readSettingsView } from '../../../catalog/service-view.js';
+} from '../../../common/catalog/rollout.js';
+import { sumReports } from '../../../common/catalog/rollout-baseline.js';
+import { isCapacity, route } from '../../../common/catalog/routing.js';
+import { readSettingsView } from '../../../common/catalog/service-view.js';
 import {
   formatVersionTag,
   getNamedSide,
   getStageKey,
   type Side,
-} from '../../../catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../../catalog/version-policy.js';
-import { servicePath } from '../../../codec/instance.js';
-import { describeRollout } from '../../../format/instance-counts.js';
+} from '../../../common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { servicePath } from '../../../common/codec/instance.js';
+import { describeRollout } from '../../../common/format/instance-counts.js';
 import {
   describeSplit,
   describeSuspectRisk,
   type ServiceInstances,
-} from '../../../format/traffic-split.js';
-import { describeVersionNames } from '../../../format/version-policy.js';
-import type { SplitReport } from '../../../model/call-stats.js';
-import type { Instance, RememberedSuspect } from '../../../model/instance.js';
-import type { ServiceSettings } from '../../../model/settings.js';
-import type { Split, VersionPolicy } from '../../../model/split.js';
-import type { SplitSideView, SplitView } from '../../../model/ui-split-view.js';
-import type { ServiceRow } from '../../../model/ui-views.js';
-import { fromSplitCallsMessage } from '../../../rpc/proto-conversions.js';
+} from '../../../common/format/traffic-split.js';
+import { describeVersionNames } from '../../../common/format/version-policy.js';
+import type { SplitReport } from '../../../common/model/call-stats.js';
+import type { Instance, RememberedSuspect } from '../../../common/model/instance.js';
+import type { ServiceSettings } from '../../../common/model/settings.js';
+import type { Split, VersionPolicy } from '../../../common/model/split.js';
+import type { SplitSideView, SplitView } from '../../../common/model/ui-split-view.js';
+import type { ServiceRow } from '../../../common/model/ui-views.js';
+import { fromSplitCallsMessage } from '../../../common/rpc/proto-conversions.js';
 import type { ViewDataSource } from './data-source.js';
 
 /** How long the outcome of a rollout is shown, unless its split is still in force. */

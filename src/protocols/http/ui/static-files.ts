@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Context, Hono } from 'hono';
-import { RollcallError } from '../../../model/errors.js';
+import { RollcallError } from '../../../common/model/errors.js';
 import type { HttpEnv } from '../auth.js';
 import { problemResponse } from '../problem-details.js';
 

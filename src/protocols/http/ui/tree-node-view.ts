@@ -3,12 +3,12 @@
  * implements search within the node's subtree.
  */
 import { isUtf8 } from 'node:buffer';
-import { SERVICES_ROOT } from '../../../codec/instance.js';
-import type { NodeVersion } from '../../../model/audit-records.js';
-import { invalidArgument } from '../../../model/errors.js';
-import type { TreeNode } from '../../../model/node.js';
-import { lastPathSegment, ROOT, validatePath } from '../../../model/path.js';
-import type { TreeView, ValueVersion } from '../../../model/ui-views.js';
+import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import type { NodeVersion } from '../../../common/model/audit-records.js';
+import { invalidArgument } from '../../../common/model/errors.js';
+import type { TreeNode } from '../../../common/model/node.js';
+import { lastPathSegment, ROOT, validatePath } from '../../../common/model/path.js';
+import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
 import { localOnlyError } from '../auth.js';
 import { UI_ROWS_MAX, UI_SEARCH_NODES_MAX, UI_VALUE_BYTES_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';

@@ -4,12 +4,12 @@
  * enough that all builds together use a small share of one CPU.
  */
 import { createHash } from 'node:crypto';
-import { UsageCounter, withinFairShare } from '../../../admission/fair-share.js';
-import { SERVICES_ROOT, servicePath } from '../../../codec/instance.js';
-import type { Cancel } from '../../../lib/environment.js';
-import { overloadedError } from '../../../model/errors.js';
-import { ROOT } from '../../../model/path.js';
-import type { ViewMetadata, Views } from '../../../model/ui-views.js';
+import { UsageCounter, withinFairShare } from '../../../common/admission/fair-share.js';
+import { SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
+import type { Cancel } from '../../../common/lib/environment.js';
+import { overloadedError } from '../../../common/model/errors.js';
+import { ROOT } from '../../../common/model/path.js';
+import type { ViewMetadata, Views } from '../../../common/model/ui-views.js';
 import {
   UI_CACHED_VIEWS_MAX,
   UI_CPU_SHARE_MAX,

@@ -2,8 +2,12 @@
  * Builds the metadata sent with every web UI view: the user, the member serving it, and the user's
  * permissions.
  */
-import { DEFAULT_NAMESPACE, qualifyPath, resolveNamespaceRoot } from '../../../model/namespace.js';
-import type { ViewMetadata } from '../../../model/ui-views.js';
+import {
+  DEFAULT_NAMESPACE,
+  qualifyPath,
+  resolveNamespaceRoot,
+} from '../../../common/model/namespace.js';
+import type { ViewMetadata } from '../../../common/model/ui-views.js';
 import { getLeaderlessSince } from './cluster-view.js';
 import type { ViewDataSource } from './data-source.js';
 

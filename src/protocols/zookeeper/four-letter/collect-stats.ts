@@ -4,13 +4,13 @@
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { arch, hostname, release, type as system } from 'node:os';
-import type { CallContext } from '../../../api/fault-isolation.js';
-import { type RequestWithoutId, withLocalClient } from '../../../api/local-client.js';
-import type { SuccessDelivery } from '../../../api/operation.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../../model/access.js';
-import { NO_INDEX, NO_SESSION } from '../../../model/id-types.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX, PAGE_NODES_MAX } from '../../../model/limits.js';
-import type { Request, ServiceStatus } from '../../../server/member-api.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
+import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import type { Request, ServiceStatus } from '../../../server/member/member-api.js';
+import type { CallContext } from '../../api/fault-isolation.js';
+import { type RequestWithoutId, withLocalClient } from '../../api/local-client.js';
+import type { SuccessDelivery } from '../../api/operation.js';
 import type { ProtocolEnvironment } from '../../environment.js';
 import type { ZooKeeperContext } from '../adapter-context.js';
 import type {

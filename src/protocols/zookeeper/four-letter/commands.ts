@@ -4,7 +4,7 @@
  * reads them. Words that reset counters only return a confirmation here; the connection does the
  * reset.
  */
-import { SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
+import { SESSION_TIMEOUT_MS_MIN } from '../../../common/model/limits.js';
 import type { ConnectionStats, FourLetterStats } from './stats.js';
 
 /** The ZooKeeper version that the adapter reports. Clients use it to detect server features. */

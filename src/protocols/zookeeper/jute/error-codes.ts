@@ -1,5 +1,5 @@
 /** ZooKeeper's error codes, and the mapping from Rollcall's error codes to them. */
-import type { ErrorCode } from '../../../model/errors.js';
+import type { ErrorCode } from '../../../common/model/errors.js';
 
 export const OK = 0;
 export const MARSHALLING_ERROR = -5;

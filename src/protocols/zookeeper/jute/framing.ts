@@ -3,7 +3,7 @@
  * one chunk is returned as a view of it; a frame that spans chunks is reassembled. An invalid or
  * excessive length stops decoding.
  */
-import { assert } from '../../../lib/assert.js';
+import { assert } from '../../../common/lib/assert.js';
 
 const EMPTY = new Uint8Array(0);
 const LENGTH_BYTES = 4;

@@ -3,7 +3,7 @@
  * exactly are clamped to the largest safe integer. This cluster never issues such IDs or zxids, so
  * they match nothing.
  */
-import type { NodeKind } from '../../../model/node.js';
+import type { NodeKind } from '../../../common/model/node.js';
 
 /** The first message of a connection; it has no header. */
 export interface ConnectRequest {

@@ -3,7 +3,7 @@
  * frame is begun, filled field by field in record order and ended, and the output of one event-loop
  * iteration is taken as a whole.
  */
-import type { AclEntry, NameChunk, NameList, NodeStat } from '../../../model/node.js';
+import type { AclEntry, NameChunk, NameList, NodeStat } from '../../../common/model/node.js';
 import { OK } from './error-codes.js';
 import { EVENT_TYPES, EVENT_XID, type EventType, FAILED } from './opcodes.js';
 import { JuteWriter } from './writer.js';

@@ -4,7 +4,7 @@
  * because newer clients may send more fields.
  */
 
-import { type NodeKind, NULL_DATA } from '../../../model/node.js';
+import { type NodeKind, NULL_DATA } from '../../../common/model/node.js';
 import { BAD_ARGUMENTS, MARSHALLING_ERROR, UNIMPLEMENTED } from './error-codes.js';
 import type {
   ConnectRequest,

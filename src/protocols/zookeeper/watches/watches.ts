@@ -6,17 +6,17 @@
  *
  * Invariant: a feed is running for every ZooKeeper watch that is set or pending on a path.
  */
-import { isInstanceOrCopyPath } from '../../../codec/instance.js';
+import { isInstanceOrCopyPath } from '../../../common/codec/instance.js';
 import {
   type EventBatch,
   type TreeEvent,
   type EventType as TreeEventType,
   visibleEventType,
-} from '../../../model/event.js';
-import type { Revision } from '../../../model/id-types.js';
-import { parentPath } from '../../../model/path.js';
-import type { Request, WatchScope, WatchStart } from '../../../server/member-api.js';
-import type { Query, QueryResult } from '../../../server/read-query-types.js';
+} from '../../../common/model/event.js';
+import type { Revision } from '../../../common/model/id-types.js';
+import { parentPath } from '../../../common/model/path.js';
+import type { Request, WatchScope, WatchStart } from '../../../server/member/member-api.js';
+import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
 import type { EventType } from '../jute/opcodes.js';
 import type { WatchEvent } from '../jute/reply-writer.js';

@@ -1,7 +1,7 @@
 /** The dialogs that drain, undrain and remove a host. */
-import { DRAIN_LIMITS } from '../../../format/hosts.js';
-import type { DrainImpact, DrainPreview } from '../../../model/hosts.js';
-import type { HostRow } from '../../../model/ui-views.js';
+import { DRAIN_LIMITS } from '../../../common/format/hosts.js';
+import type { DrainImpact, DrainPreview } from '../../../common/model/hosts.js';
+import type { HostRow } from '../../../common/model/ui-views.js';
 import {
   clusterName,
   DrainWarnings,

@@ -1,6 +1,6 @@
 /** Displays the state of a host and of its agent. */
-import type { HostState } from '../../../model/hosts.js';
-import type { HostRow } from '../../../model/ui-views.js';
+import type { HostState } from '../../../common/model/hosts.js';
+import type { HostRow } from '../../../common/model/ui-views.js';
 import { Icon, type IconName } from '../../components/status-icons.js';
 import { Age } from '../../components/time-display.js';
 import { formatInteger } from '../../format/number-format.js';

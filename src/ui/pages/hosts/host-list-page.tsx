@@ -1,6 +1,6 @@
 /** The Hosts page, which lists unhealthy hosts first. The member filters, sorts and pages it. */
 import { useRef } from 'preact/hooks';
-import type { HostRow, HostsView } from '../../../model/ui-views.js';
+import type { HostRow, HostsView } from '../../../common/model/ui-views.js';
 import { Filter, Pager } from '../../components/list-filter.js';
 import { type StableRow, useStableList } from '../../components/stable-list.js';
 import { type Listing, useView } from '../../data/view-feed.js';

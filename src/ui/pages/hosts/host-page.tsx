@@ -4,9 +4,9 @@ import {
   describeAgentProblems,
   describeDrainScope,
   describeSharedName,
-} from '../../../format/hosts.js';
-import { formatHostPort } from '../../../lib/net/address.js';
-import type { HostInstanceRow, HostRow } from '../../../model/ui-views.js';
+} from '../../../common/format/hosts.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
+import type { HostInstanceRow, HostRow } from '../../../common/model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
 import { Icon } from '../../components/status-icons.js';

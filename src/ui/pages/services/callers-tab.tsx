@@ -1,6 +1,6 @@
 /** The Callers tab of a service: the calls to and from it, and the clients that watch it. */
-import type { CallerProtocol } from '../../../model/subscribers.js';
-import type { CallerRow, DependencyRow, ServicePageView } from '../../../model/ui-views.js';
+import type { CallerProtocol } from '../../../common/model/subscribers.js';
+import type { CallerRow, DependencyRow, ServicePageView } from '../../../common/model/ui-views.js';
 import { Icon } from '../../components/status-icons.js';
 import { formatPercent, formatRate } from '../../format/number-format.js';
 import { buildHref, routeToHref } from '../../router.js';

@@ -2,15 +2,15 @@
 
 import { signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
-import { describePrimaryStatus } from '../../../format/primary-status.js';
-import { describeLatency } from '../../../format/units.js';
-import { formatHostPort } from '../../../lib/net/address.js';
+import { describePrimaryStatus } from '../../../common/format/primary-status.js';
+import { describeLatency } from '../../../common/format/units.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
 import type {
   DepartedInstanceRow,
   InstanceRow,
   ServicePageView,
   ServiceRow,
-} from '../../../model/ui-views.js';
+} from '../../../common/model/ui-views.js';
 import {
   confirmDeregister,
   confirmDrain,

@@ -1,6 +1,10 @@
 /** The page of one service: its instances, recent departures, callers and settings. */
-import { formatHostPort } from '../../../lib/net/address.js';
-import type { DepartedInstanceRow, InstanceRow, ServicePageView } from '../../../model/ui-views.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
+import type {
+  DepartedInstanceRow,
+  InstanceRow,
+  ServicePageView,
+} from '../../../common/model/ui-views.js';
 import { confirmDrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';

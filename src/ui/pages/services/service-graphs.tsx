@@ -1,6 +1,6 @@
 /** The Graphs tab of a service: its calls and instances in the last hour, and what changed. */
-import { describeLatency } from '../../../format/units.js';
-import type { GraphPoint, ServiceGraphs } from '../../../model/ui-views.js';
+import { describeLatency } from '../../../common/format/units.js';
+import type { GraphPoint, ServiceGraphs } from '../../../common/model/ui-views.js';
 import { EventList } from '../../components/event-list.js';
 import { QuerySelect } from '../../components/list-filter.js';
 import { formatInteger, formatPercent, formatRate } from '../../format/number-format.js';

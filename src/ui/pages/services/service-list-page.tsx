@@ -4,8 +4,8 @@
  */
 
 import { useRef } from 'preact/hooks';
-import { describeLatency } from '../../../format/units.js';
-import type { ServiceRow, ServicesView } from '../../../model/ui-views.js';
+import { describeLatency } from '../../../common/format/units.js';
+import type { ServiceRow, ServicesView } from '../../../common/model/ui-views.js';
 import {
   ERROR_RATE_THRESHOLD,
   formatHealth,

@@ -4,10 +4,13 @@
  */
 import './settings-form.css';
 import { type Signal, useSignal } from '@preact/signals';
-import { listEditableFields, validateSettingsField } from '../../../codec/balancing-fields.js';
-import { validateSettings } from '../../../codec/service-settings.js';
-import { SERVICE_POLICIES, type ServiceSettings } from '../../../model/settings.js';
-import type { ServicePageView } from '../../../model/ui-views.js';
+import {
+  listEditableFields,
+  validateSettingsField,
+} from '../../../common/codec/balancing-fields.js';
+import { validateSettings } from '../../../common/codec/service-settings.js';
+import { SERVICE_POLICIES, type ServiceSettings } from '../../../common/model/settings.js';
+import type { ServicePageView } from '../../../common/model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';

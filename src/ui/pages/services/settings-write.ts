@@ -1,6 +1,6 @@
 /** Writes a service's settings, which also hold its traffic split and its rollout. */
-import type { ServiceSettings } from '../../../model/settings.js';
-import type { ServicePageView } from '../../../model/ui-views.js';
+import type { ServiceSettings } from '../../../common/model/settings.js';
+import type { ServicePageView } from '../../../common/model/ui-views.js';
 import { ApiError, apiPath, request, sendJson } from '../../data/api-client.js';
 
 /** The leader writes at most once per second, so a second conflict is already rare. */

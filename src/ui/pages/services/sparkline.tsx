@@ -1,5 +1,5 @@
 /** A small inline chart of a service's recent requests and failures. */
-import type { CallTrend } from '../../../model/call-stats.js';
+import type { CallTrend } from '../../../common/model/call-stats.js';
 import { formatInteger } from '../../format/number-format.js';
 
 const WIDTH = 120;

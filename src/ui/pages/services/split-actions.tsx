@@ -7,12 +7,12 @@ import {
   undo,
   withRollout,
   withState,
-} from '../../../catalog/rollout.js';
-import { formatVersionTag, parseSplit } from '../../../catalog/traffic-split.js';
-import { withSplit } from '../../../catalog/version-policy.js';
-import type { ServiceSettings } from '../../../model/settings.js';
-import type { RolloutView, SplitSideView, SplitView } from '../../../model/ui-split-view.js';
-import type { ServicePageView } from '../../../model/ui-views.js';
+} from '../../../common/catalog/rollout.js';
+import { formatVersionTag, parseSplit } from '../../../common/catalog/traffic-split.js';
+import { withSplit } from '../../../common/catalog/version-policy.js';
+import type { ServiceSettings } from '../../../common/model/settings.js';
+import type { RolloutView, SplitSideView, SplitView } from '../../../common/model/ui-split-view.js';
+import type { ServicePageView } from '../../../common/model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';

@@ -1,5 +1,5 @@
 /** Says that call statistics are incomplete, because members have lost their earlier ones. */
-import type { StatsGap } from '../../../model/ui-views.js';
+import type { StatsGap } from '../../../common/model/ui-views.js';
 import { formatMomentToMinute, memberClock } from '../../format/time-format.js';
 
 export function StatsGapNotice({ gap: { members, until } }: { readonly gap: StatsGap }) {

@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import type { GraphPoint, ServiceGraphs } from '../../../model/ui-views.js';
+import type { GraphPoint, ServiceGraphs } from '../../../common/model/ui-views.js';
 import { formatTimeOfDay, zone } from '../../format/time-format.js';
 
 interface SeriesSpec {

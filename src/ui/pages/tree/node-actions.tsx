@@ -2,8 +2,8 @@
  * The web UI's actions on a node. Each previews its effect, and writes only if the node is still at
  * the version that the user saw.
  */
-import { describeSize } from '../../../format/units.js';
-import type { TreeView, ValueVersion } from '../../../model/ui-views.js';
+import { describeSize } from '../../../common/format/units.js';
+import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { type DialogInputs, showConfirmDialog } from '../../components/confirm-dialog.js';
 import { UI_ACTOR } from '../../data/actor-name.js';

@@ -1,8 +1,8 @@
 /** The Tree page, which browses nodes and their values. */
 
 import { useSignal } from '@preact/signals';
-import { describeSize } from '../../../format/units.js';
-import type { TreeView } from '../../../model/ui-views.js';
+import { describeSize } from '../../../common/format/units.js';
+import type { TreeView } from '../../../common/model/ui-views.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { Filter } from '../../components/list-filter.js';

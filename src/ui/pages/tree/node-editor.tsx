@@ -3,7 +3,7 @@
  * the node first, its change is shown as a conflict and is never overwritten.
  */
 import { signal } from '@preact/signals';
-import type { TreeView } from '../../../model/ui-views.js';
+import type { TreeView } from '../../../common/model/ui-views.js';
 import { Icon } from '../../components/status-icons.js';
 import { formatActor } from '../../data/actor-name.js';
 import { canAct } from '../../data/view-feed.js';

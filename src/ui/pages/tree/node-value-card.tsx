@@ -2,8 +2,8 @@
 
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { describeSize } from '../../../format/units.js';
-import type { TreeView, ValueVersion } from '../../../model/ui-views.js';
+import { describeSize } from '../../../common/format/units.js';
+import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { CopyButton } from '../../components/copy-button.js';

@@ -2,7 +2,7 @@
  * Lab contender: the undici Dispatcher of `rollcall/http`, with its default load-balancing policy.
  */
 import { request } from 'undici';
-import { createDispatcher } from '../../../../dist/integrations/http/index.js';
+import { createDispatcher } from '../../../../dist/client/integrations/http/index.js';
 import { countAttempts, readServerIndex } from './http.mjs';
 import { ATTEMPT_MS, ATTEMPTS_MAX } from './names.mjs';
 import { openView } from './view.mjs';

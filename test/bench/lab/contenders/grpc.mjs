@@ -6,7 +6,7 @@
 import { promisify } from 'node:util';
 import { credentials, makeGenericClientConstructor } from '@grpc/grpc-js';
 import { connect } from '../../../../dist/client/index.js';
-import { installResolver } from '../../../../dist/integrations/grpc/index.js';
+import { installResolver } from '../../../../dist/client/integrations/grpc/index.js';
 import { LAB } from '../grpc-service.mjs';
 import { ATTEMPTS_MAX, TIMEOUT_MS } from './names.mjs';
 

@@ -2,7 +2,7 @@
  * Random valid requests to `/v1/agent`, `/v1/catalog` and `/v1/health`, on few IDs, so that they
  * often collide. All checks have TTLs that outlast a sequence, so no result depends on time.
  */
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import { get, put, type Request, type Response, type Workload } from './request.js';
 
 const PORTLESS_NAME = 'job';

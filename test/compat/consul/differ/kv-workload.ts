@@ -2,7 +2,7 @@
  * Random valid requests to `/v1/kv` and `/v1/txn`, on few keys, so that they often collide. The
  * workload is not exhaustive: Consul 1.7.3 was seen to panic under a broader one.
  */
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import { indexAt, type Request, type Response, type Workload } from './request.js';
 
 const COMMON_SEGMENTS = ['a', 'ab', 'a-b', 'b'];

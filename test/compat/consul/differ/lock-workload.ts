@@ -1,5 +1,5 @@
 /** Random requests with sessions, locks and flags. No timer expires during a sequence. */
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import { get, put, type Request, type Response, type Workload } from './request.js';
 
 const FLAGS = ['0', '0', '42', '3304740253564472344', '18446744073709551615'];

@@ -1,5 +1,5 @@
 /** The requests of the differential test, and the interface of their generators. */
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 
 export interface Request {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';

@@ -1,5 +1,5 @@
 /** One of the two servers under comparison. It translates between its own indexes and steps. */
-import { countBefore } from '../../../../src/lib/collections/binary-search.js';
+import { countBefore } from '../../../../src/common/lib/collections/binary-search.js';
 import { KvClient } from '../../../support/protocols/consul/kv.js';
 import { CatalogNormalizer } from './catalog-response.js';
 import { INDEX_PLACEHOLDER, type Request, type Response } from './request.js';

@@ -3,7 +3,7 @@
  * It avoids the requests after which the two registries differ: `differences.ts` has an example of
  * each.
  */
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import type { Element, EurekaRequest } from './client.js';
 
 const APPS = ['WEB', 'ORDERS-V2', 'HELLO.V1'];

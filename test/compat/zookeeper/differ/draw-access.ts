@@ -1,6 +1,6 @@
 /** Users and ACLs for the differential test. */
 import { createHash } from 'node:crypto';
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/requests.js';
 import { credentialOf, OPEN_ACL } from './janitor.js';
 

@@ -3,7 +3,7 @@
  * on them, and mostly valid requests with some of every invalid kind. It avoids requests that two
  * runs against the same server could respond to differently.
  */
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import type { ZkRead, ZkRequest, ZkWrite } from '../../../support/zookeeper/requests.js';
 import { isRestrictedPath, randomAcl, randomAuthRequest } from './draw-access.js';
 import { OPEN_ACL } from './janitor.js';

@@ -4,7 +4,7 @@ import { lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { writeBackup } from '../../../../src/backup/backup-file.js';
+import { writeBackup } from '../../../../src/server/backup/backup-file.js';
 import { createSampleState, generateBackupBlocks } from '../../../support/builders/backup.js';
 import { SmallDisk, tmpfsMissing } from '../../../support/fault-injection/small-disk.js';
 import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';

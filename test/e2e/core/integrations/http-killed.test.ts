@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { createDispatcher, createFetch } from '../../../../src/integrations/http/index.js';
+import { createDispatcher, createFetch } from '../../../../src/client/integrations/http/index.js';
 import { HttpFixture } from '../../../support/integrations/http/support.js';
 
 const PROGRAM = `

@@ -39,11 +39,11 @@ test('a program exits after closing its client and gRPC channel, even if other i
 });
 
 test.each([
-  ['integrations/grpc', /\/node_modules\/(undici|express|fastify)\//],
-  ['integrations/http/agent', /\/node_modules\//],
-  ['integrations/http', /\/node_modules\/(?!undici\/)/],
-  ['integrations/metrics', /\/node_modules\//],
-  ['integrations/opentelemetry', /\/node_modules\/(?!@opentelemetry\/api\/)/],
+  ['client/integrations/grpc', /\/node_modules\/(undici|express|fastify)\//],
+  ['client/integrations/http/agent', /\/node_modules\//],
+  ['client/integrations/http', /\/node_modules\/(?!undici\/)/],
+  ['client/integrations/metrics', /\/node_modules\//],
+  ['client/integrations/opentelemetry', /\/node_modules\/(?!@opentelemetry\/api\/)/],
 ])(
   'importing %s loads no unneeded library and no client or server code',
   async (entry, unneededPattern) => {

@@ -78,7 +78,7 @@ test('an application started with serve() exits within 10 s of SIGTERM when the 
 
 test('importing integrations/servers loads no framework and no client code other than its log and context helpers', async () => {
   const path = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));
-  const child = spawn(process.execPath, [path, 'integrations/servers']);
+  const child = spawn(process.execPath, [path, 'client/integrations/servers']);
   onTestFinished(() => void child.kill('SIGKILL'));
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -86,7 +86,9 @@ test('importing integrations/servers loads no framework and no client code other
   });
   await once(child, 'close');
   const loaded = output.split('\n');
-  expect(loaded.some((url) => url.includes('/dist/integrations/servers/serve.js'))).toBe(true);
+  expect(loaded.some((url) => url.includes('/dist/client/integrations/servers/serve.js'))).toBe(
+    true,
+  );
   const unneededPattern = /\/node_modules\/|\/dist\/client\/(?!core\/(log|async-context)\.js)/;
   expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
 });

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { credentials, Client as GrpcClient, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
-import { encodeFrame } from '../../../../src/transport/link/frame.js';
+import { encodeFrame } from '../../../../src/server/transport/link/frame.js';
 import { logEvents } from '../../../support/assertions/process-output.js';
 import { connect } from '../../../support/client/connect.js';
 import { ProcessCluster } from '../../../support/clusters/processes.js';

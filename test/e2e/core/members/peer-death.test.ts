@@ -7,13 +7,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { initialEpoch } from '../../../../src/model/cluster-epoch.js';
-import { PREFACE } from '../../../../src/transport/link/frame.js';
+import { initialEpoch } from '../../../../src/common/model/cluster-epoch.js';
+import { PREFACE } from '../../../../src/server/transport/link/frame.js';
 import {
   PeerLivenessProbe,
   type PeerProbeResult,
-} from '../../../../src/transport/link/peer-link.js';
-import { createSocketTransport } from '../../../../src/transport/socket-transport.js';
+} from '../../../../src/server/transport/link/peer-link.js';
+import { createSocketTransport } from '../../../../src/server/transport/socket-transport.js';
 import { CLUSTER, memberId, Recorder, until } from '../../../support/contract/transport.js';
 import { createBlackholePort } from '../../../support/fault-injection/blackhole-port.js';
 import { helloFrame } from '../../../support/transport/raw-link.js';

@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
-import { WatchScope } from '../../../../src/gen/index.js';
-import { HISTORY_BYTES_MAX } from '../../../../src/model/limits.js';
+import { WatchScope } from '../../../../src/common/gen/index.js';
+import { HISTORY_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import { connect } from '../../../support/client/connect.js';
 import { ProcessCluster, type TestMember } from '../../../support/clusters/processes.js';
 import {

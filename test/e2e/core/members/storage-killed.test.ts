@@ -5,7 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openStorage } from '../../../../src/storage/open-storage.js';
+import { openStorage } from '../../../../src/server/storage/open-storage.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
 import { expectedEntries, formatEntries } from '../../../support/storage/wal-support.js';

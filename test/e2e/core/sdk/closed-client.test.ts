@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, credentials, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { closeClient, openClient } from '../../../../src/rpc/dedicated-channel.js';
+import { closeClient, openClient } from '../../../../src/common/rpc/dedicated-channel.js';
 import { createBlackholePort } from '../../../support/fault-injection/blackhole-port.js';
 import { freePorts } from '../../../support/network/ports.js';
 import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';

@@ -13,7 +13,7 @@ test('a test cluster starts without loading LevelDB, metrics, the logger or the 
   const run = promisify(execFile);
   const { stdout } = await run(process.execPath, [PROGRAM, 'testing', 'start']);
   const loaded = stdout.split('\n');
-  expect(loaded.some((url) => url.includes('/dist/server/member-core.js'))).toBe(true);
+  expect(loaded.some((url) => url.includes('/dist/server/member/member-core.js'))).toBe(true);
   expect(loaded.filter((url) => UNNEEDED_PACKAGES.test(url) || url.includes('/dist/cli/'))).toEqual(
     [],
   );

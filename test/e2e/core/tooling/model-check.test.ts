@@ -36,7 +36,7 @@ function search(world: string, patch?: Patch): SearchResult {
   const build = copyBuild(compiled, `rollcall-worlds-test-${builds.length}`);
   builds.push(build);
   if (patch !== undefined) applyPatch(build, patch);
-  exposePrivateFields(build, 'src/raft');
+  exposePrivateFields(build, 'src/server/raft');
   const searchOptions = JSON.stringify({ world, json: true });
   const { stdout } = spawnSync(process.execPath, [programPath(build, 'worlds.js'), searchOptions]);
   return JSON.parse(String(stdout));
@@ -54,7 +54,7 @@ describe('the Raft model checker', () => {
   it('the model checker finds the shortest trace for a leader that counts entries before they are durable', () => {
     const { problems, trace } = search('slow leader', {
       name: 'the leader counts its memory',
-      file: 'src/raft/leader.js',
+      file: 'src/server/raft/leader.js',
       find: 'leaderValue: unstable.durableIndex,',
       replace: 'leaderValue: log.lastIndex,',
     });
@@ -73,7 +73,7 @@ describe('the Raft model checker', () => {
   it('the model checker finds a stale append that truncates newer entries', () => {
     const { problems, trace } = search('slow leader', {
       name: 'an append cuts without a conflict',
-      file: 'src/raft/follower.js',
+      file: 'src/server/raft/follower.js',
       find: 'const from = state.log.findFirstConflict(runs);',
       // Truncating below the commit index would fail an assertion before any invariant is checked.
       replace: 'const from = runs[0]?.first > state.commitIndex ? runs[0].first : undefined;',

@@ -4,7 +4,6 @@
  */
 
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
 import { ClusterSource } from '../../../../src/cli/commands/mirror/cluster-source.js';
 import { Mirror } from '../../../../src/cli/commands/mirror/reconciler.js';
 import { confirmIdentity } from '../../../../src/cli/commands/mirror/source-identity.js';
@@ -14,9 +13,10 @@ import type {
 } from '../../../../src/cli/commands/mirror/source-interface.js';
 import { ZooKeeperSource } from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 import type { Client } from '../../../../src/client/index.js';
-import { encodeInstance, instancePath } from '../../../../src/codec/instance.js';
-import { Secret } from '../../../../src/lib/secret.js';
-import type { InstanceSpec } from '../../../../src/model/instance.js';
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { encodeInstance, instancePath } from '../../../../src/common/codec/instance.js';
+import { Secret } from '../../../../src/common/lib/secret.js';
+import type { InstanceSpec } from '../../../../src/common/model/instance.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 

@@ -6,8 +6,8 @@ import { fromConsulEntry } from '../../../../src/cli/commands/mirror/consul-sour
 import { Mirror } from '../../../../src/cli/commands/mirror/reconciler.js';
 import type { MirrorSource } from '../../../../src/cli/commands/mirror/source-interface.js';
 import type { Client } from '../../../../src/client/index.js';
-import { decodeInstance } from '../../../../src/codec/instance.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { decodeInstance } from '../../../../src/common/codec/instance.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../../src/protocols/eureka/server.js';
 import { errorWith } from '../../../support/assertions/errors.js';

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { Relay, startUiServer, type UiServer } from '../../../../src/cli/commands/ui.js';
-import { UI_RELAY_HEADER } from '../../../../src/model/ui-headers.js';
+import { UI_RELAY_HEADER } from '../../../../src/common/model/ui-headers.js';
 import { sendRaw } from '../../../support/protocols/http/raw-request.js';
 
 interface ReceivedRequest {

@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import type { BalancerName } from '../../../../src/client/api/balancing.js';
 import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
-import { POLICY_NAMES } from '../../../../src/model/settings.js';
+import { POLICY_NAMES } from '../../../../src/common/model/settings.js';
 import {
   countPicks,
   equalWeightPicks,

@@ -11,8 +11,8 @@ import {
 } from '../../../../src/client/balancers/candidate-selection.js';
 import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
 import { selectSubset } from '../../../../src/client/balancers/subset.js';
-import { hash32 } from '../../../../src/lib/murmur3.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { hash32 } from '../../../../src/common/lib/murmur3.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 
 const CALLER = 7;

@@ -5,8 +5,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { getMaxEjected } from '../../../../src/client/health/outlier-detection.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 import {
   BREAKER_OPTIONS,

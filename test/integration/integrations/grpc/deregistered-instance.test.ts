@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { installResolver } from '../../../../src/integrations/grpc/index.js';
+import { installResolver } from '../../../../src/client/integrations/grpc/index.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
-import { installResolver } from '../../../../src/integrations/grpc/index.js';
+import { installResolver } from '../../../../src/client/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {

@@ -5,9 +5,12 @@
 
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { Client, ClientDescription } from '../../../../src/client/index.js';
-import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
+import {
+  installResolver,
+  type ResolverOptions,
+} from '../../../../src/client/integrations/grpc/index.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
 import { collectUncaught } from '../../../support/assertions/uncaught.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';

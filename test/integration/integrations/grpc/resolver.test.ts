@@ -6,7 +6,7 @@
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
-import { installResolver } from '../../../../src/integrations/grpc/index.js';
+import { installResolver } from '../../../../src/client/integrations/grpc/index.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';

@@ -7,7 +7,10 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, Discovery, Registration } from '../../../../src/client/index.js';
-import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
+import {
+  installResolver,
+  type ResolverOptions,
+} from '../../../../src/client/integrations/grpc/index.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';

@@ -7,8 +7,11 @@ import { get, type IncomingMessage, type RequestOptions, request } from 'node:ht
 import { get as getSecurely } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { AgentOptions, ServiceAgent } from '../../../../src/integrations/http/agent/index.js';
-import { createAgent } from '../../../../src/integrations/http/agent/index.js';
+import type {
+  AgentOptions,
+  ServiceAgent,
+} from '../../../../src/client/integrations/http/agent/index.js';
+import { createAgent } from '../../../../src/client/integrations/http/agent/index.js';
 import { collectUncaught } from '../../../support/assertions/uncaught.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';

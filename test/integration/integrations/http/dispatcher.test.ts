@@ -10,8 +10,8 @@ import {
   createDispatcher,
   type DispatcherOptions,
   type ServiceDispatcher,
-} from '../../../../src/integrations/http/index.js';
-import { DISPATCHER_SERVICES_MAX } from '../../../../src/model/client-limits.js';
+} from '../../../../src/client/integrations/http/index.js';
+import { DISPATCHER_SERVICES_MAX } from '../../../../src/common/model/client-limits.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {

@@ -3,7 +3,7 @@
  * standard Request, Response and body types.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { createFetch } from '../../../../src/integrations/http/index.js';
+import { createFetch } from '../../../../src/client/integrations/http/index.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';
 

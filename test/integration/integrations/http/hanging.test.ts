@@ -8,7 +8,7 @@ import {
   createDispatcher,
   type DispatcherOptions,
   type ServiceDispatcher,
-} from '../../../../src/integrations/http/index.js';
+} from '../../../../src/client/integrations/http/index.js';
 import {
   countByServer,
   fetchServerName,

@@ -7,9 +7,12 @@ import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { interceptors, request } from 'undici';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { type HttpAddress, rewriteLocation } from '../../../../src/integrations/http/address.js';
-import { createAgent } from '../../../../src/integrations/http/agent/index.js';
-import { createDispatcher, createFetch } from '../../../../src/integrations/http/index.js';
+import {
+  type HttpAddress,
+  rewriteLocation,
+} from '../../../../src/client/integrations/http/address.js';
+import { createAgent } from '../../../../src/client/integrations/http/agent/index.js';
+import { createDispatcher, createFetch } from '../../../../src/client/integrations/http/index.js';
 import {
   HttpFixture,
   type RequestHandler,

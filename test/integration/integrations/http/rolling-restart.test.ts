@@ -10,7 +10,7 @@ import {
   createAgent,
   createDispatcher,
   createFetch,
-} from '../../../../src/integrations/http/index.js';
+} from '../../../../src/client/integrations/http/index.js';
 import { HttpFixture, type RequestHandler } from '../../../support/integrations/http/support.js';
 
 let world: HttpFixture;

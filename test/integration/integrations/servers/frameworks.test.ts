@@ -10,7 +10,7 @@ import { createRequire } from 'node:module';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import { afterAll, describe, expect, test } from 'vitest';
-import type { App, ExpressLike } from '../../../../src/integrations/servers/index.js';
+import type { App, ExpressLike } from '../../../../src/client/integrations/servers/index.js';
 import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 import { createAuthority } from '../../../support/security/certificates.js';
 

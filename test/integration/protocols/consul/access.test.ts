@@ -3,7 +3,7 @@
  * required permission.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CheckAllowlist } from '../../../../src/health/allowlist.js';
+import { CheckAllowlist } from '../../../../src/common/health/allowlist.js';
 import { createConsulApi, startConsulServer } from '../../../../src/protocols/consul/server.js';
 import { EUREKA_API, startEurekaServer } from '../../../../src/protocols/eureka/server.js';
 import { connect } from '../../../support/client/connect.js';

@@ -1,6 +1,6 @@
 /** Tests that Consul's write endpoints refuse invalid and unsupported fields by name. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CHECKS_PER_INSTANCE_MAX } from '../../../../src/model/limits.js';
+import { CHECKS_PER_INSTANCE_MAX } from '../../../../src/common/model/limits.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 

@@ -1,10 +1,10 @@
 /** Tests Consul's consistency modes and leader headers in a cluster of three members. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { CatalogCache } from '../../../../src/api/cache/catalog-cache.js';
-import type { ProtocolServer } from '../../../../src/api/protocol-adapter.js';
+import { CatalogCache } from '../../../../src/protocols/api/cache/catalog-cache.js';
+import type { ProtocolServer } from '../../../../src/protocols/api/protocol-adapter.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
-import { CONFIRMATION_AGE_MS_MAX } from '../../../../src/server/limits.js';
-import type { MemberApi } from '../../../../src/server/member-api.js';
+import { CONFIRMATION_AGE_MS_MAX } from '../../../../src/server/member/limits.js';
+import type { MemberApi } from '../../../../src/server/member/member-api.js';
 import { MemoryMember } from '../../../../src/testing/memory-member.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import { KvClient, toBase64 } from '../../../support/protocols/consul/kv.js';

@@ -1,6 +1,6 @@
 /** Tests the node endpoints, and that every list endpoint applies `filter` and `node-meta`. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../../src/model/limits.js';
+import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../../src/common/model/limits.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 

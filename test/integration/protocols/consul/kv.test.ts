@@ -1,6 +1,6 @@
 /** Tests Consul's KV API: keys, values, transactions, limits and invalid input. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { NULL_DATA } from '../../../../src/model/node.js';
+import { NULL_DATA } from '../../../../src/common/model/node.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { KvClient, toBase64 } from '../../../support/protocols/consul/kv.js';

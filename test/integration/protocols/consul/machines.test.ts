@@ -3,8 +3,8 @@
  * as they do behind a load balancer.
  */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { ManagedInstances } from '../../../../src/api/managed-instances.js';
-import { RollcallError } from '../../../../src/model/errors.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
+import { ManagedInstances } from '../../../../src/protocols/api/managed-instances.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/common/model/limits.js';
 import { send, startMembers } from '../../../support/protocols/all-protocols.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';

@@ -1,7 +1,7 @@
 /** Tests that `/apps/delta` reports removed instances, for clients that do not verify the hash. */
 import { expect, test } from 'vitest';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
-import { READ } from '../../../../src/model/node.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import { READ } from '../../../../src/common/model/node.js';
 import { connect } from '../../../support/client/connect.js';
 import { EurekaApi, startEurekaMember } from '../../../support/protocols/eureka.js';
 

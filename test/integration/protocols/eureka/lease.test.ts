@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { startEurekaServer } from '../../../../src/protocols/eureka/server.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
 import { startEurekaMember } from '../../../support/protocols/eureka.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';

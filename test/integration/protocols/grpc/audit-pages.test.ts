@@ -3,7 +3,7 @@
  * clients.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { services } from '../../../../src/rpc/service-definitions.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

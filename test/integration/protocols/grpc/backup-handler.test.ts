@@ -8,11 +8,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { openBackup, verifyBackup, writeBackup } from '../../../../src/backup/backup-file.js';
 import { fetchBackup } from '../../../../src/cli/commands/backup/save.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { backup } from '../../../../src/protocols/grpc/backup-handler.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/protocols/grpc/limits.js';
+import {
+  openBackup,
+  verifyBackup,
+  writeBackup,
+} from '../../../../src/server/backup/backup-file.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 
 const NEVER_ABORTED = new AbortController().signal;

@@ -8,9 +8,9 @@ import { connect as connectHttp2 } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { REQUEST_BYTES_MAX } from '../../../../src/model/limits.js';
-import type { Method } from '../../../../src/rpc/message-types.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
+import { REQUEST_BYTES_MAX } from '../../../../src/common/model/limits.js';
+import type { Method } from '../../../../src/common/rpc/message-types.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import {
   expectErrorCodes,
   sendCompressed,

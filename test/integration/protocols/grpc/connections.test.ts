@@ -5,8 +5,8 @@
 import { connect, type Socket } from 'node:net';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
+import { codec, ERROR_TRAILER, services } from '../../../../src/common/rpc/service-definitions.js';
 import { CONNECTIONS_REFUSED_AT_ONCE_MAX } from '../../../../src/protocols/grpc-common/limits.js';
-import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 const cleanups: (() => unknown)[] = [];

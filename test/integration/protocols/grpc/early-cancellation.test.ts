@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codec } from '../../../../src/rpc/service-definitions.js';
+import { codec } from '../../../../src/common/rpc/service-definitions.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -5,8 +5,8 @@
 import { connect as dial } from 'node:http2';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import type { WatchResponse } from '../../../../src/gen/index.js';
-import { codec, services } from '../../../../src/rpc/service-definitions.js';
+import type { WatchResponse } from '../../../../src/common/gen/index.js';
+import { codec, services } from '../../../../src/common/rpc/service-definitions.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 

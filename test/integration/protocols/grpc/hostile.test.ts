@@ -8,7 +8,7 @@ import { connect, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { services } from '../../../../src/rpc/service-definitions.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

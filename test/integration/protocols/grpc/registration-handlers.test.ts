@@ -5,8 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { RegistrationStatus } from '../../../../src/gen/index.js';
-import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
+import { RegistrationStatus } from '../../../../src/common/gen/index.js';
+import { codec, ERROR_TRAILER, services } from '../../../../src/common/rpc/service-definitions.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
 

@@ -5,8 +5,8 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CONNECTION_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
-import { codec, services } from '../../../../src/rpc/service-definitions.js';
+import { CONNECTION_UNSENT_BYTES_MAX } from '../../../../src/common/model/limits.js';
+import { codec, services } from '../../../../src/common/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { codec, services } from '../../../../src/rpc/service-definitions.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
+import { codec, services } from '../../../../src/common/rpc/service-definitions.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 it('a member that shuts down ends its streams with a retryable UNAVAILABLE, expires no session, and exits in time', async () => {

@@ -6,13 +6,13 @@
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { TREE_OPERATIONS } from '../../../../src/api/tree-operations.js';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
+import { codec } from '../../../../src/common/rpc/service-definitions.js';
+import { TREE_OPERATIONS } from '../../../../src/protocols/api/tree-operations.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { SessionStream } from '../../../../src/protocols/grpc/session-stream.js';
 import { unaryHandlers } from '../../../../src/protocols/grpc/unary-calls.js';
-import { codec } from '../../../../src/rpc/service-definitions.js';
 import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 

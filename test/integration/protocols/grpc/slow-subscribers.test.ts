@@ -7,16 +7,16 @@
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { RETAINED_INSTANCES_MAX } from '../../../../src/api/limits.js';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
-import type { SubscribeResponse } from '../../../../src/gen/index.js';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { asRevision } from '../../../../src/model/id-types.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import type { SubscribeResponse } from '../../../../src/common/gen/index.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import { codec, services } from '../../../../src/common/rpc/service-definitions.js';
+import { RETAINED_INSTANCES_MAX } from '../../../../src/protocols/api/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
-import { codec, services } from '../../../../src/rpc/service-definitions.js';
-import type { Delivery, Sink } from '../../../../src/server/member-api.js';
+import type { Delivery, Sink } from '../../../../src/server/member/member-api.js';
 import { createProtocolContext } from '../../../support/protocols/fake-member.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 

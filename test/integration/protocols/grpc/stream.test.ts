@@ -1,8 +1,8 @@
 /** Tests the bidirectional gRPC session stream against a real member. */
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { codec, services } from '../../../../src/rpc/service-definitions.js';
-import { FIRST_REGISTRATION_AGE_MS_MAX } from '../../../../src/state/limits.js';
+import { codec, services } from '../../../../src/common/rpc/service-definitions.js';
+import { FIRST_REGISTRATION_AGE_MS_MAX } from '../../../../src/server/state/limits.js';
 import {
   eventually,
   Harness,

@@ -3,9 +3,9 @@
  * subscribers, and services too large for a single message.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
-import { SESSION_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
+import { ChangeType, type SubscribeResponse } from '../../../../src/common/gen/index.js';
+import { SESSION_TIMEOUT_MS_MAX } from '../../../../src/common/model/limits.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { connect } from '../../../support/client/connect.js';
 import {
   eventually,

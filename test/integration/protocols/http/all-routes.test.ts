@@ -1,11 +1,11 @@
 /** Checks properties that every HTTP route must have, for all rows of the route tables. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CheckAllowlist } from '../../../../src/health/allowlist.js';
+import { CheckAllowlist } from '../../../../src/common/health/allowlist.js';
+import { NAMESPACE_HEADER } from '../../../../src/common/rpc/service-definitions.js';
 import { createConsulApi, startConsulServer } from '../../../../src/protocols/consul/server.js';
 import { ROUTES } from '../../../../src/protocols/http/routes/route-table.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { VIEW_NAMES } from '../../../../src/protocols/http/ui/view-cache.js';
-import { NAMESPACE_HEADER } from '../../../../src/rpc/service-definitions.js';
 import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 

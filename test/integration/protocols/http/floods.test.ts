@@ -7,12 +7,12 @@ import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { SharedBudget } from '../../../../src/admission/fair-share.js';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import {
   HTTP_BODIES_BYTES_MAX,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-} from '../../../../src/model/limits.js';
+} from '../../../../src/common/model/limits.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../../src/protocols/http/limits.js';
 import { HTTP_PIPELINED_REQUESTS_MAX } from '../../../../src/protocols/http-common/limits.js';
 import {

@@ -1,7 +1,7 @@
 /** The REST API with slow readers and with a large catalog. */
 import { connect as connectTcp } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { PAGE_NODES_MAX } from '../../../../src/model/limits.js';
+import { PAGE_NODES_MAX } from '../../../../src/common/model/limits.js';
 import { connect } from '../../../support/client/connect.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';

@@ -3,15 +3,15 @@
  * it missed while disconnected.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { CATALOG_CACHE_CHANGES_MAX } from '../../../../src/api/limits.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
+import { toInstanceMessage } from '../../../../src/common/rpc/proto-conversions.js';
+import { toJson } from '../../../../src/common/rpc/proto-json.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../../../../src/protocols/api/limits.js';
 import { serializeInstance } from '../../../../src/protocols/http/routes/instance-json.js';
 import { HTTP_WAITING_MAX } from '../../../../src/protocols/http-common/limits.js';
 import { LongPollLimiter } from '../../../../src/protocols/http-common/request-limits.js';
-import { toInstanceMessage } from '../../../../src/rpc/proto-conversions.js';
-import { toJson } from '../../../../src/rpc/proto-json.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {
   type EventStream,

@@ -1,6 +1,6 @@
 /** Tests the web UI's sparklines and graphs on a member whose clock passes a minute boundary. */
 import { expect, onTestFinished, test } from 'vitest';
-import type { Views } from '../../../../src/model/ui-views.js';
+import type { Views } from '../../../../src/common/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';

@@ -1,9 +1,9 @@
 /** Tests the web UI's views of hosts and callers, and the data of its instance table. */
 import { randomBytes } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
-import { InstanceState } from '../../../../src/gen/index.js';
-import { formatAgentLabel } from '../../../../src/model/session.js';
-import type { Views } from '../../../../src/model/ui-views.js';
+import { InstanceState } from '../../../../src/common/gen/index.js';
+import { formatAgentLabel } from '../../../../src/common/model/session.js';
+import type { Views } from '../../../../src/common/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { announceHost } from '../../../support/agent/announce-host.js';
 import { connect } from '../../../support/client/connect.js';

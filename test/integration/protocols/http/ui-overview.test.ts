@@ -1,6 +1,6 @@
 /** Tests what the web UI's overview says about failed calls. */
 import { expect, onTestFinished, test } from 'vitest';
-import type { Views } from '../../../../src/model/ui-views.js';
+import type { Views } from '../../../../src/common/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';

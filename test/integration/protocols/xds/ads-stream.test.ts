@@ -2,12 +2,12 @@
 
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
-import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
-import { RollcallError } from '../../../../src/model/errors.js';
-import type { Instance } from '../../../../src/model/instance.js';
-import { RESTORED_SESSION_MS } from '../../../../src/model/limits.js';
-import type { CallerStatus } from '../../../../src/model/subscribers.js';
+import type { ServiceState } from '../../../../src/common/catalog/catalog-reader.js';
+import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
+import { RESTORED_SESSION_MS } from '../../../../src/common/model/limits.js';
+import type { CallerStatus } from '../../../../src/common/model/subscribers.js';
 import type { XdsBackend } from '../../../../src/protocols/xds/backend.js';
 import {
   CATCH_UP_MS,
@@ -17,7 +17,7 @@ import {
 } from '../../../../src/protocols/xds/limits.js';
 import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
 import { listenForXds } from '../../../../src/protocols/xds/xds-server.js';
-import { ConnectionLimiter } from '../../../../src/server/connection-limiter.js';
+import { ConnectionLimiter } from '../../../../src/server/member/connection-limiter.js';
 import { instance } from '../../../support/builders/instance.js';
 import { eventually, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 import { AdsClient, type AdsClientOptions } from '../../../support/protocols/xds/ads-client.js';

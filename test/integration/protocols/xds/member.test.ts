@@ -2,8 +2,11 @@
 
 import { credentials, status } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { type ProtocolContext, scopeToNamespace } from '../../../../src/api/protocol-adapter.js';
 import type { Client } from '../../../../src/client/index.js';
+import {
+  type ProtocolContext,
+  scopeToNamespace,
+} from '../../../../src/protocols/api/protocol-adapter.js';
 import { startXdsServer } from '../../../../src/protocols/xds/server.js';
 import { connect } from '../../../support/client/connect.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';

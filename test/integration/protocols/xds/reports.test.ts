@@ -1,8 +1,8 @@
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { parseRollout } from '../../../../src/catalog/rollout.js';
 import { createProgram } from '../../../../src/cli/program.js';
-import { decodeSettings } from '../../../../src/codec/service-settings.js';
+import { parseRollout } from '../../../../src/common/catalog/rollout.js';
+import { decodeSettings } from '../../../../src/common/codec/service-settings.js';
 import {
   LOAD_REPORT_BURST,
   LOAD_REPORT_CALLS_MAX,

@@ -5,23 +5,28 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { effectiveEndpoints } from '../../../../src/catalog/routing.js';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
-import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
+import { effectiveEndpoints } from '../../../../src/common/catalog/routing.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import { parseVersionPolicy } from '../../../../src/common/catalog/version-policy.js';
 import {
   decodeInstance,
   markAsSuspect,
   SERVICES_ROOT,
   servicePath,
-} from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/service-settings.js';
-import type { EventType, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { NO_SETTINGS } from '../../../../src/model/settings.js';
+} from '../../../../src/common/codec/instance.js';
+import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
+import type { EventType, TreeEvent } from '../../../../src/common/model/event.js';
+import { asRevision, asSessionId } from '../../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { NO_SETTINGS } from '../../../../src/common/model/settings.js';
+import { fromStatMessage } from '../../../../src/common/rpc/proto-conversions.js';
 import { CuratorEnabledFlag } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
-import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
-import type { Delivery, MemberApi, Request, Sink } from '../../../../src/server/member-api.js';
+import type {
+  Delivery,
+  MemberApi,
+  Request,
+  Sink,
+} from '../../../../src/server/member/member-api.js';
 import { instanceNode } from '../../../support/builders/instance.js';
 
 const WEB = servicePath('web');

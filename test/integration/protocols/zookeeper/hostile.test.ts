@@ -3,7 +3,7 @@
  * throttles them without affecting other clients.
  */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { NODE_DATA_BYTES_MAX } from '../../../../src/model/limits.js';
+import { NODE_DATA_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import { OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import {

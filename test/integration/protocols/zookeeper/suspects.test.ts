@@ -4,12 +4,12 @@
  * member and virtual time.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Client } from '../../../../src/client/index.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
 import {
   type ProtocolServerFactory,
   scopeToNamespace,
-} from '../../../../src/api/protocol-adapter.js';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
-import type { Client } from '../../../../src/client/index.js';
+} from '../../../../src/protocols/api/protocol-adapter.js';
 import { NO_NODE, NOT_EMPTY, OK } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../../src/protocols/zookeeper/jute/reader.js';

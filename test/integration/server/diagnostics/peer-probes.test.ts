@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, test } from 'vitest';
-import { probePeers } from '../../../../src/server/diagnostics/self-check.js';
-import type { MemberView } from '../../../../src/server/member-api.js';
+import { probePeers } from '../../../../src/server/member/diagnostics/self-check.js';
+import type { MemberView } from '../../../../src/server/member/member-api.js';
 import { freePorts } from '../../../support/network/ports.js';
 
 test('a member probes the peer and client ports of the other members and reports why a port is unreachable', async () => {

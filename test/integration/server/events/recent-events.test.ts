@@ -3,15 +3,21 @@
  * their common attributes and does not hide other events.
  */
 import { expect, test } from 'vitest';
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
-import { encodeInstance } from '../../../../src/codec/instance.js';
-import type { BulkChangeEvent, CommonAttribute } from '../../../../src/model/cluster-events.js';
-import { asTerm } from '../../../../src/model/id-types.js';
-import { DepartureIndex, RecentEvents } from '../../../../src/server/events/recent-events.js';
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
+import type {
+  BulkChangeEvent,
+  CommonAttribute,
+} from '../../../../src/common/model/cluster-events.js';
+import { asTerm } from '../../../../src/common/model/id-types.js';
+import {
+  DepartureIndex,
+  RecentEvents,
+} from '../../../../src/server/member/events/recent-events.js';
 import {
   BULK_CHANGE_EVENTS_MAX,
   TRACKED_DEPARTED_INSTANCES_MAX,
-} from '../../../../src/server/limits.js';
+} from '../../../../src/server/member/limits.js';
 import { Driver, register, remove, START_TIME_MS } from '../../../support/state/driver.js';
 import { managed, report, TCP_PROBE, ttlCheck } from '../../../support/state/managed.js';
 

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ZooKeeperConnection } from '../../../../src/cli/import/zookeeper/connection.js';
-import { Secret } from '../../../../src/lib/secret.js';
+import { Secret } from '../../../../src/common/lib/secret.js';
 import { FrameDecoder } from '../../../../src/protocols/zookeeper/jute/framing.js';
 import { GET_DATA, PING_XID } from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 

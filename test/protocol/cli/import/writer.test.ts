@@ -8,7 +8,7 @@ import { ImportStats, type PortableNode } from '../../../../src/cli/import/ndjso
 import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run-import.js';
 import { ZooKeeperConnection } from '../../../../src/cli/import/zookeeper/connection.js';
 import type { Client } from '../../../../src/client/index.js';
-import { Secret } from '../../../../src/lib/secret.js';
+import { Secret } from '../../../../src/common/lib/secret.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 
 /** An empty secret: the client connects without a user or password. */

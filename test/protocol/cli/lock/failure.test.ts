@@ -11,7 +11,7 @@ import {
 } from '../../../../src/cli/commands/lock.js';
 import { CAUSES, describeFailure, Exit } from '../../../../src/cli/errors.js';
 import type { Client } from '../../../../src/client/index.js';
-import { ERROR_CODES, RollcallError } from '../../../../src/model/errors.js';
+import { ERROR_CODES, RollcallError } from '../../../../src/common/model/errors.js';
 import { errorWith, mentioning } from '../../../support/assertions/errors.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 

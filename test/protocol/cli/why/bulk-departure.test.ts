@@ -9,7 +9,7 @@ import {
   type InstanceDetails,
 } from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/model/limits.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/common/model/limits.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { redact } from '../../../support/assertions/redact.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';

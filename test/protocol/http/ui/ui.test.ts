@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { OverviewView } from '../../../../src/model/ui-views.js';
+import type { OverviewView } from '../../../../src/common/model/ui-views.js';
 import type { HttpEnv } from '../../../../src/protocols/http/auth.js';
 import { startHttpServer, withoutPrefix } from '../../../../src/protocols/http/server.js';
 import { serveUiFiles } from '../../../../src/protocols/http/ui/static-files.js';

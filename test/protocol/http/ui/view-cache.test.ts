@@ -3,7 +3,7 @@
  * however many clients request it during the computation.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { UI_CACHED_VIEWS_MAX } from '../../../../src/protocols/http/limits.js';
 import { createApi } from '../../../../src/protocols/http/rest-api.js';

@@ -4,10 +4,10 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { rollBack, withRollout } from '../../../../src/catalog/rollout.js';
-import { withoutSplit } from '../../../../src/catalog/traffic-split.js';
-import { NO_SETTINGS } from '../../../../src/model/settings.js';
-import type { Views } from '../../../../src/model/ui-views.js';
+import { rollBack, withRollout } from '../../../../src/common/catalog/rollout.js';
+import { withoutSplit } from '../../../../src/common/catalog/traffic-split.js';
+import { NO_SETTINGS } from '../../../../src/common/model/settings.js';
+import type { Views } from '../../../../src/common/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { redact } from '../../../support/assertions/redact.js';

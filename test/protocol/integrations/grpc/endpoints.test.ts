@@ -4,7 +4,10 @@
  */
 import type { experimental } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { installResolver, type ServiceEndpoint } from '../../../../src/integrations/grpc/index.js';
+import {
+  installResolver,
+  type ServiceEndpoint,
+} from '../../../../src/client/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 import {
   createCaller,

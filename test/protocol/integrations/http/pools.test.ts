@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Instance } from '../../../../src/client/index.js';
-import { Pools } from '../../../../src/integrations/http/connection-pools.js';
-import { RETIRED_POOLS_MAX } from '../../../../src/model/client-limits.js';
+import { Pools } from '../../../../src/client/integrations/http/connection-pools.js';
+import { RETIRED_POOLS_MAX } from '../../../../src/common/model/client-limits.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { type HttpServer, startServer } from '../../../support/integrations/http/support.js';
 

@@ -1,6 +1,6 @@
 /** Tests which requests the dispatcher retries when the connection breaks after they were sent. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { createDispatcher } from '../../../../src/integrations/http/index.js';
+import { createDispatcher } from '../../../../src/client/integrations/http/index.js';
 import {
   fetchServerName,
   HttpFixture,

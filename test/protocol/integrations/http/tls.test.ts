@@ -13,7 +13,7 @@ import {
   createAgent,
   createDispatcher,
   createFetch,
-} from '../../../../src/integrations/http/index.js';
+} from '../../../../src/client/integrations/http/index.js';
 import { HttpFixture } from '../../../support/integrations/http/support.js';
 import { createAuthority } from '../../../support/security/certificates.js';
 

@@ -6,9 +6,13 @@ import { readFileSync } from 'node:fs';
 import { Counter, Registry } from 'prom-client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client, DiscoverOptions, Discovery } from '../../../../src/client/index.js';
-import { encodeInstance, instancePath, markAsSuspect } from '../../../../src/codec/instance.js';
-import { instrument } from '../../../../src/integrations/metrics/index.js';
-import { METRIC_DEFINITIONS } from '../../../../src/integrations/metrics/instrument.js';
+import { instrument } from '../../../../src/client/integrations/metrics/index.js';
+import { METRIC_DEFINITIONS } from '../../../../src/client/integrations/metrics/instrument.js';
+import {
+  encodeInstance,
+  instancePath,
+  markAsSuspect,
+} from '../../../../src/common/codec/instance.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { spec } from '../../../support/builders/instance.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';

@@ -18,7 +18,7 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, Discovery } from '../../../../src/client/index.js';
-import { trace } from '../../../../src/integrations/opentelemetry/index.js';
+import { trace } from '../../../../src/client/integrations/opentelemetry/index.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
 
 let cluster: TestCluster;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import Fastify from 'fastify';
 import { expect, test } from 'vitest';
-import { serve } from '../../../../src/integrations/servers/index.js';
+import { serve } from '../../../../src/client/integrations/servers/index.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import {
   TEST_SERVE_OPTIONS,

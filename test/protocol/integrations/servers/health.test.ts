@@ -4,9 +4,9 @@
  */
 import { createServer } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { CheckMonitor } from '../../../../src/health/local/check-monitor.js';
-import { listPeriodicChecks } from '../../../../src/integrations/servers/served-app.js';
-import type { CheckFunction } from '../../../../src/model/periodic-check.js';
+import { listPeriodicChecks } from '../../../../src/client/integrations/servers/served-app.js';
+import { CheckMonitor } from '../../../../src/common/health/local/check-monitor.js';
+import type { CheckFunction } from '../../../../src/common/model/periodic-check.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { firstChoice } from '../../../support/client/test-time.js';
 import { until } from '../../../support/fault-injection/drill.js';

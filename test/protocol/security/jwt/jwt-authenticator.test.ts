@@ -5,9 +5,9 @@
 import { createPublicKey } from 'node:crypto';
 import { SignJWT, UnsecuredJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { IssuerRule } from '../../../../src/model/access.js';
-import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/model/limits.js';
-import { JwtAuthenticator } from '../../../../src/security/auth/jwt-authenticator.js';
+import type { IssuerRule } from '../../../../src/common/model/access.js';
+import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/common/model/limits.js';
+import { JwtAuthenticator } from '../../../../src/common/security/auth/jwt-authenticator.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { redact } from '../../../support/assertions/redact.js';
 import { AUDIENCE, type Claims, TestIssuer } from '../../../support/security/issuer.js';

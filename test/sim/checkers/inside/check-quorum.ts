@@ -3,7 +3,7 @@
  * on in-flight appends (R23). It counts the heartbeat rounds and non-empty appends sent to each
  * peer since that peer last responded.
  */
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
 import type { ReportViolation } from '../../interfaces.js';
 
 export interface LeaderLimits {

@@ -8,8 +8,8 @@
  * candidate wins in either without the entry.
  */
 
-import type { Configuration } from '../../../../src/model/raft-log.js';
-import type { Raft } from '../../../../src/raft/raft.js';
+import type { Configuration } from '../../../../src/common/model/raft-log.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 
 export class CommitConfigurations {
   /** By term, the latest configuration of its leader. It outlives the leader, as its messages do. */

@@ -4,7 +4,7 @@
  * changes: no member may commit a different entry at that index, even after a restart (I4), and
  * every leader must have it (I3).
  */
-import type { Raft } from '../../../../src/raft/raft.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { Entry, EntryRegistry } from './entries.js';
 import type { MemberLog } from './member-log.js';

@@ -6,10 +6,10 @@
  * or the quorum would grow.
  */
 
-import type { MemberId } from '../../../../src/model/id-types.js';
-import { quorumSize } from '../../../../src/model/membership.js';
-import type { Configuration, ConfiguredMember } from '../../../../src/model/raft-log.js';
-import type { Raft } from '../../../../src/raft/raft.js';
+import type { MemberId } from '../../../../src/common/model/id-types.js';
+import { quorumSize } from '../../../../src/common/model/membership.js';
+import type { Configuration, ConfiguredMember } from '../../../../src/common/model/raft-log.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { CommittedLog } from './committed.js';
 import type { Entry, EntryRegistry, RecordedConfiguration } from './entries.js';

@@ -5,13 +5,16 @@
  * touch that it received, or from the start of its leadership (S3), and excludes the leader's own
  * pauses (S6).
  */
-import { decodeCommand } from '../../../../src/codec/command.js';
-import type { ExpireSession } from '../../../../src/model/command.js';
-import type { SessionId } from '../../../../src/model/id-types.js';
-import type { SessionReport, SessionReportReply } from '../../../../src/model/peer-messages.js';
-import type { LogBatch } from '../../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import type { Raft } from '../../../../src/raft/raft.js';
+import { decodeCommand } from '../../../../src/common/codec/command.js';
+import type { ExpireSession } from '../../../../src/common/model/command.js';
+import type { SessionId } from '../../../../src/common/model/id-types.js';
+import type {
+  SessionReport,
+  SessionReportReply,
+} from '../../../../src/common/model/peer-messages.js';
+import type { LogBatch } from '../../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 import type { ReportViolation } from '../../interfaces.js';
 import { HeartbeatRoundTracker } from './rounds.js';
 

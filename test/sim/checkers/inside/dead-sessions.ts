@@ -4,8 +4,8 @@
  * may add.
  */
 
-import type { SessionInfo } from '../../../../src/model/session.js';
-import type { Tree } from '../../../../src/state/state-machine.js';
+import type { SessionInfo } from '../../../../src/common/model/session.js';
+import type { Tree } from '../../../../src/server/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { SessionRecord } from '../history.js';

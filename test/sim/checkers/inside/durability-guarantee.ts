@@ -3,7 +3,7 @@
  * find all of it (I5, I6), except entries that a write in progress truncates. If recovery detects
  * damage, only the term and vote are checked, provided that they are intact.
  */
-import type { RecoveredLog } from '../../../../src/storage/wal.js';
+import type { RecoveredLog } from '../../../../src/server/storage/wal.js';
 import type { LogTerms } from './log-terms.js';
 import { toLogTerms } from './log-terms.js';
 

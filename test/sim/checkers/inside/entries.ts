@@ -3,8 +3,12 @@
  * index and term always identify one entry with one predecessor, then two logs that agree at one
  * index agree on all earlier entries, however long they are.
  */
-import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
-import type { Configuration, LogBatch, LogBatchKind } from '../../../../src/model/raft-log.js';
+import { decodeConfiguration } from '../../../../src/common/codec/log-batch.js';
+import type {
+  Configuration,
+  LogBatch,
+  LogBatchKind,
+} from '../../../../src/common/model/raft-log.js';
 import type { ReportViolation } from '../../interfaces.js';
 
 export interface Entry {

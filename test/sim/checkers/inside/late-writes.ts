@@ -2,10 +2,10 @@
  * Checks for late effects (C8): no leader appends a write after its deadline. Such a write is
  * linearizable, because its outcome was unknown, so the history checkers accept it.
  */
-import { peekEnvelope } from '../../../../src/codec/command.js';
-import type { Origin } from '../../../../src/model/command.js';
-import type { LogBatch } from '../../../../src/model/raft-log.js';
-import type { Member } from '../../../../src/server/member.js';
+import { peekEnvelope } from '../../../../src/common/codec/command.js';
+import type { Origin } from '../../../../src/common/model/command.js';
+import type { LogBatch } from '../../../../src/common/model/raft-log.js';
+import type { Member } from '../../../../src/server/member/member.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { SimCluster, StepCheck } from '../../interfaces.js';
 import type { SimMember } from '../../sim-member.js';

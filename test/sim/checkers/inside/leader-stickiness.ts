@@ -9,8 +9,8 @@ import type {
   RaftMessage,
   VoteRequest,
   VoteResponse,
-} from '../../../../src/model/raft-messages.js';
-import type { Raft } from '../../../../src/raft/raft.js';
+} from '../../../../src/common/model/raft-messages.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 import type { ReportViolation } from '../../interfaces.js';
 
 export interface StickinessTarget {

@@ -3,7 +3,7 @@
  * voters in its own configuration. All those votes were durable first (I6), and the leader has
  * every committed entry (I3).
  */
-import type { Raft } from '../../../../src/raft/raft.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { CommittedLog } from './committed.js';
 import type { MemberLog } from './member-log.js';

@@ -2,8 +2,8 @@
  * Models a Raft log as the term of the entry at each index, which is enough to identify an entry.
  */
 
-import type { LogBatch, LogWrite } from '../../../../src/model/raft-log.js';
-import type { RecoveredLog } from '../../../../src/storage/wal.js';
+import type { LogBatch, LogWrite } from '../../../../src/common/model/raft-log.js';
+import type { RecoveredLog } from '../../../../src/server/storage/wal.js';
 
 /** The term of each log entry after a base index. */
 export class LogTerms {

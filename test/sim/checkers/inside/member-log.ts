@@ -9,8 +9,8 @@ import type {
   LogBatch,
   LogWrite,
   SnapshotMeta,
-} from '../../../../src/model/raft-log.js';
-import type { RecoveredLog } from '../../../../src/storage/wal.js';
+} from '../../../../src/common/model/raft-log.js';
+import type { RecoveredLog } from '../../../../src/server/storage/wal.js';
 import type { ReportViolation } from '../../interfaces.js';
 import { DurabilityGuarantee } from './durability-guarantee.js';
 import type { EntryRegistry } from './entries.js';

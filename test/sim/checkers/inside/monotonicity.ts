@@ -2,8 +2,8 @@
  * Checks the values that must never decrease while a member is running (I5): its term, commit
  * index, trimmed index, applied revision and compact revision.
  */
-import type { Raft } from '../../../../src/raft/raft.js';
-import type { Tree } from '../../../../src/state/state-machine.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
+import type { Tree } from '../../../../src/server/state/state-machine.js';
 import type { ReportViolation } from '../../interfaces.js';
 
 type RaftIndexes = Pick<Raft, 'term' | 'commitIndex' | 'trimmedIndex'>;

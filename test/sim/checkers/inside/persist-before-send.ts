@@ -3,12 +3,12 @@
  * applies to a granted vote, and to the entries that an append response acknowledges.
  */
 
-import type { PeerMessage } from '../../../../src/model/peer-messages.js';
+import type { PeerMessage } from '../../../../src/common/model/peer-messages.js';
 import type {
   AppendResponse,
   RaftMessage,
   VoteResponse,
-} from '../../../../src/model/raft-messages.js';
+} from '../../../../src/common/model/raft-messages.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { MemberLog } from './member-log.js';
 

@@ -4,7 +4,7 @@
  * with the production code. Recovery must find everything that was acknowledged (I6), and must not
  * mistake a clean power loss for corruption.
  */
-import { openWal } from '../../../../src/storage/wal.js';
+import { openWal } from '../../../../src/server/storage/wal.js';
 import type { ReportViolation, SimCluster } from '../../interfaces.js';
 import type { SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';

@@ -4,10 +4,10 @@
  * confirmed it. The checker observes each member's messages and log writes in order.
  */
 
-import { asSessionId } from '../../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../../src/model/peer-messages.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import type { RecoveredLog } from '../../../../src/storage/wal.js';
+import { asSessionId } from '../../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../../src/common/model/peer-messages.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
+import type { RecoveredLog } from '../../../../src/server/storage/wal.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { ReportViolation, SimCluster, StepCheck } from '../../interfaces.js';
 import type { SimMember } from '../../sim-member.js';

@@ -3,8 +3,8 @@
  * each peer has acknowledged. The state is reset for every term.
  */
 
-import { quorumSize } from '../../../../src/model/membership.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
+import { quorumSize } from '../../../../src/common/model/membership.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
 
 export class HeartbeatRoundTracker {
   term = 0;

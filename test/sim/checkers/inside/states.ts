@@ -3,7 +3,7 @@
  * committed log from the start (I7, I8). It also periodically validates one complete tree: its
  * links, owners, quotas and recomputed digest.
  */
-import type { Tree } from '../../../../src/state/state-machine.js';
+import type { Tree } from '../../../../src/server/state/state-machine.js';
 import { checkTree } from '../../../support/state/invariants.js';
 import type { ReportViolation } from '../../interfaces.js';
 

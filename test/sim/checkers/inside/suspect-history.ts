@@ -1,15 +1,15 @@
 /** Records, from the committed log, every state that a service with suspects goes through. */
 
-import { getSide, parseSplit } from '../../../../src/catalog/traffic-split.js';
-import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
-import { isInstancePath } from '../../../../src/codec/instance.js';
-import { decodeSettings } from '../../../../src/codec/service-settings.js';
-import type { CommandBody, EntryContext } from '../../../../src/model/command.js';
-import type { TreeEvent } from '../../../../src/model/event.js';
-import { type Instance, isHealthy } from '../../../../src/model/instance.js';
-import { parentPath } from '../../../../src/model/path.js';
-import { NO_SETTINGS } from '../../../../src/model/settings.js';
-import type { Tree } from '../../../../src/state/state-machine.js';
+import { getSide, parseSplit } from '../../../../src/common/catalog/traffic-split.js';
+import { getSuspectTimeoutMs } from '../../../../src/common/codec/balancing-fields.js';
+import { isInstancePath } from '../../../../src/common/codec/instance.js';
+import { decodeSettings } from '../../../../src/common/codec/service-settings.js';
+import type { CommandBody, EntryContext } from '../../../../src/common/model/command.js';
+import type { TreeEvent } from '../../../../src/common/model/event.js';
+import { type Instance, isHealthy } from '../../../../src/common/model/instance.js';
+import { parentPath } from '../../../../src/common/model/path.js';
+import { NO_SETTINGS } from '../../../../src/common/model/settings.js';
+import type { Tree } from '../../../../src/server/state/state-machine.js';
 
 /** A committed log entry, together with the events that applying it produced. */
 export interface Commit extends EntryContext {

@@ -4,8 +4,8 @@
  * Deadlines are enforced only while the leader is stable: after the faults have ended, in the last
  * term.
  */
-import { decodeHostPort, isInstancePath } from '../../../../src/codec/instance.js';
-import type { Tree } from '../../../../src/state/state-machine.js';
+import { decodeHostPort, isInstancePath } from '../../../../src/common/codec/instance.js';
+import type { Tree } from '../../../../src/server/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { ReportViolation } from '../../interfaces.js';
 import {

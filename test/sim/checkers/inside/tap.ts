@@ -4,11 +4,11 @@
  * call.
  */
 
-import type { MemberId } from '../../../../src/model/id-types.js';
-import type { PeerMessage } from '../../../../src/model/peer-messages.js';
-import type { LogWrite, SnapshotMeta } from '../../../../src/model/raft-log.js';
-import type { LogStore, RecoveredLog } from '../../../../src/storage/wal.js';
-import type { TransportHandler } from '../../../../src/transport/transport.js';
+import type { MemberId } from '../../../../src/common/model/id-types.js';
+import type { PeerMessage } from '../../../../src/common/model/peer-messages.js';
+import type { LogWrite, SnapshotMeta } from '../../../../src/common/model/raft-log.js';
+import type { LogStore, RecoveredLog } from '../../../../src/server/storage/wal.js';
+import type { TransportHandler } from '../../../../src/server/transport/transport.js';
 import type { Decorator } from '../../sim-member.js';
 
 export interface MemberTap {

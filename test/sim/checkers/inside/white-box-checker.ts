@@ -4,9 +4,9 @@
  * and replays it, which gives the ground truth for the whole run.
  */
 
-import type { Configuration } from '../../../../src/model/raft-log.js';
-import type { Raft } from '../../../../src/raft/raft.js';
-import type { Member } from '../../../../src/server/member.js';
+import type { Configuration } from '../../../../src/common/model/raft-log.js';
+import type { Member } from '../../../../src/server/member/member.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
 import type { SimCluster, StepCheck } from '../../interfaces.js';
 import type { SimMember } from '../../sim-member.js';
 import type { GroundTruth } from '../history.js';

@@ -4,11 +4,16 @@
  * none of its decision logic.
  */
 
-import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
-import type { Cause, EventType, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
-import type { NodeStat, Override, QuotaLimits, TreeNode } from '../../../../src/model/node.js';
-import { isWithin, parentPath } from '../../../../src/model/path.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/common/model/command-outcome.js';
+import type { Cause, EventType, TreeEvent } from '../../../../src/common/model/event.js';
+import { asRevision, asSessionId } from '../../../../src/common/model/id-types.js';
+import type {
+  NodeStat,
+  Override,
+  QuotaLimits,
+  TreeNode,
+} from '../../../../src/common/model/node.js';
+import { isWithin, parentPath } from '../../../../src/common/model/path.js';
 import type { Versions } from './versions.js';
 
 export interface ModelSession {

@@ -3,7 +3,7 @@
  * and operator overrides.
  */
 
-import { decodeHostPort } from '../../../../src/codec/instance.js';
+import { decodeHostPort } from '../../../../src/common/codec/instance.js';
 import type {
   Deregister,
   ExpireOverride,
@@ -12,10 +12,10 @@ import type {
   SetSettings,
   UpdateInstance,
   UpdateVersions,
-} from '../../../../src/model/command.js';
-import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { TreeNode } from '../../../../src/model/node.js';
+} from '../../../../src/common/model/command.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/common/model/command-outcome.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
 import { type ModelApplyContext, rejection } from './apply-context.js';
 
 const SERVICES_PATH = '/services';

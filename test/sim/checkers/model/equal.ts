@@ -3,9 +3,9 @@
  * guarantees are compared, not member-specific ones.
  */
 
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
-import type { NodeStat, Override, TreeNode } from '../../../../src/model/node.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import type { EventBatch, TreeEvent } from '../../../../src/common/model/event.js';
+import type { NodeStat, Override, TreeNode } from '../../../../src/common/model/node.js';
 
 export function areBytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   if (a === b) return true;

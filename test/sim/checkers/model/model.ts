@@ -4,16 +4,16 @@
  * it is used to evaluate what each known request would have done.
  */
 
-import { encodeBody } from '../../../../src/codec/command.js';
-import type { CommandBody } from '../../../../src/model/command.js';
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
-import type { HealthCommand } from '../../../../src/model/health-commands.js';
-import type { HostCommand } from '../../../../src/model/host-commands.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { parentPath } from '../../../../src/model/path.js';
-import type { RegionCommand } from '../../../../src/model/regions.js';
+import { encodeBody } from '../../../../src/common/codec/command.js';
+import type { CommandBody } from '../../../../src/common/model/command.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import type { EventBatch, TreeEvent } from '../../../../src/common/model/event.js';
+import type { HealthCommand } from '../../../../src/common/model/health-commands.js';
+import type { HostCommand } from '../../../../src/common/model/host-commands.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { parentPath } from '../../../../src/common/model/path.js';
+import type { RegionCommand } from '../../../../src/common/model/regions.js';
 import type { AppliedEntry } from '../history.js';
 import {
   type EntryInfo,

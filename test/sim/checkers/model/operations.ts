@@ -2,7 +2,7 @@
  * Reference model of node operations, single and transactional. ACLs are not modeled: once any ACL
  * is restrictive, observed denials are trusted.
  */
-import { decodeInstance } from '../../../../src/codec/instance.js';
+import { decodeInstance } from '../../../../src/common/codec/instance.js';
 import type {
   AdvanceCounters,
   Check,
@@ -16,7 +16,7 @@ import type {
   SetQuota,
   Transact,
   TransactOperation,
-} from '../../../../src/model/command.js';
+} from '../../../../src/common/model/command.js';
 import type {
   CheckedOutcome,
   CreatedOutcome,
@@ -25,9 +25,9 @@ import type {
   RejectedOutcome,
   SetDataOutcome,
   TransactResult,
-} from '../../../../src/model/command-outcome.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { comparePaths, parentPath } from '../../../../src/model/path.js';
+} from '../../../../src/common/model/command-outcome.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { comparePaths, parentPath } from '../../../../src/common/model/path.js';
 import { ModelApplyContext, rejection } from './apply-context.js';
 import { areBytesEqual } from './equal.js';
 

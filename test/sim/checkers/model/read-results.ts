@@ -3,10 +3,10 @@
  * version history of all nodes.
  */
 
-import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../../src/model/limits.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { comparePaths, lastPathSegment } from '../../../../src/model/path.js';
-import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../../src/common/model/limits.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { comparePaths, lastPathSegment } from '../../../../src/common/model/path.js';
+import type { Query, QueryResult } from '../../../../src/server/member/read-query-types.js';
 import { nameListToArray } from '../../../support/builders/names.js';
 import { listDifference, nodeDifference, statDifference } from './equal.js';
 import type { Versions } from './versions.js';

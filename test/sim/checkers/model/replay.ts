@@ -4,11 +4,11 @@
  * predicts. After the first mismatch the model follows the observed events, so that later
  * operations are checked against what really happened.
  */
-import type { CommandBody } from '../../../../src/model/command.js';
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { comparePaths } from '../../../../src/model/path.js';
+import type { CommandBody } from '../../../../src/common/model/command.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import type { EventBatch, TreeEvent } from '../../../../src/common/model/event.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { comparePaths } from '../../../../src/common/model/path.js';
 import type { AppliedEntry, History, OperationRecord, Violation } from '../history.js';
 import { batchDifference, getEvents, listDifference, outcomeDifference } from './equal.js';
 import { Model, type ModelResult } from './model.js';

@@ -8,11 +8,11 @@ import type {
   DetachSession,
   ExpireSession,
   OpenSession,
-} from '../../../../src/model/command.js';
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import type { Cause } from '../../../../src/model/event.js';
-import { asSessionId } from '../../../../src/model/id-types.js';
-import { comparePaths } from '../../../../src/model/path.js';
+} from '../../../../src/common/model/command.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import type { Cause } from '../../../../src/common/model/event.js';
+import { asSessionId } from '../../../../src/common/model/id-types.js';
+import { comparePaths } from '../../../../src/common/model/path.js';
 import type { AppliedEntry } from '../history.js';
 import { type ModelApplyContext, type ModelSession, rejection } from './apply-context.js';
 import * as suspects from './suspects.js';

@@ -1,19 +1,19 @@
 /** The model of the suspect table: how suspects begin, are listed and unlisted, and end. */
-import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
+import { getSuspectTimeoutMs } from '../../../../src/common/codec/balancing-fields.js';
 import {
   decodeHostPort,
   decodeSpec,
   isInstancePath,
   markAsSuspect,
-} from '../../../../src/codec/instance.js';
-import { decodeSettings } from '../../../../src/codec/service-settings.js';
-import type { DropSuspects, UpdateSuspect } from '../../../../src/model/command.js';
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import type { TreeEvent } from '../../../../src/model/event.js';
-import type { PutCheck } from '../../../../src/model/health-commands.js';
-import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { comparePaths, parentPath } from '../../../../src/model/path.js';
+} from '../../../../src/common/codec/instance.js';
+import { decodeSettings } from '../../../../src/common/codec/service-settings.js';
+import type { DropSuspects, UpdateSuspect } from '../../../../src/common/model/command.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import type { TreeEvent } from '../../../../src/common/model/event.js';
+import type { PutCheck } from '../../../../src/common/model/health-commands.js';
+import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/common/model/limits.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { comparePaths, parentPath } from '../../../../src/common/model/path.js';
 import {
   type ModelApplyContext,
   type ModelState,

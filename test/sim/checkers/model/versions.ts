@@ -2,8 +2,8 @@
  * Multi-version (MVCC) store of the model: holds every node at every revision. Writes must come in
  * revision order; reads may use any revision. Returned nodes are immutable.
  */
-import type { TreeNode } from '../../../../src/model/node.js';
-import { compareNames, comparePaths, parentPath } from '../../../../src/model/path.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { compareNames, comparePaths, parentPath } from '../../../../src/common/model/path.js';
 import { isInWatchScope } from './equal.js';
 
 interface Version {

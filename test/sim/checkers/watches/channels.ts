@@ -2,7 +2,7 @@
  * The events that a watch should receive: the ground truth filtered by path and scope, computed
  * once for all watches with the same path and scope.
  */
-import type { EventBatch } from '../../../../src/model/event.js';
+import type { EventBatch } from '../../../../src/common/model/event.js';
 import type { History, WatchRecord } from '../history.js';
 import { isInWatchScope } from '../model/equal.js';
 import { countPrefix } from '../revision-windows.js';

@@ -1,5 +1,5 @@
 /** Checks that a delete event carries the node's last data and stat. */
-import type { TreeEvent } from '../../../../src/model/event.js';
+import type { TreeEvent } from '../../../../src/common/model/event.js';
 import { nodeDifference } from '../model/equal.js';
 import { getReplay, type Replay } from '../model/replay.js';
 import { createWatchChecker } from './steps.js';

@@ -2,7 +2,7 @@
  * Checks that a watch has no gaps. Only a snapshot that is marked as a resync may skip events, and
  * a snapshot must contain the complete state at its revision (guarantee W1, W7).
  */
-import { comparePaths } from '../../../../src/model/path.js';
+import { comparePaths } from '../../../../src/common/model/path.js';
 import type { History, WatchItem, WatchRecord } from '../history.js';
 import { batchDifference, listDifference } from '../model/equal.js';
 import { getReplay } from '../model/replay.js';

@@ -4,11 +4,16 @@
  * names, data, versions, owners, and each directory's create count.
  */
 
-import type { Create, Guard, SetData, TransactOperation } from '../../../../src/model/command.js';
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import type { NodeKind, TreeNode } from '../../../../src/model/node.js';
-import { isWithin, parentPath } from '../../../../src/model/path.js';
-import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
+import type {
+  Create,
+  Guard,
+  SetData,
+  TransactOperation,
+} from '../../../../src/common/model/command.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import type { NodeKind, TreeNode } from '../../../../src/common/model/node.js';
+import { isWithin, parentPath } from '../../../../src/common/model/path.js';
+import type { Query, QueryResult } from '../../../../src/server/member/read-query-types.js';
 import { mixHash, type SearchState, type Step } from './search.js';
 
 export interface Entry {

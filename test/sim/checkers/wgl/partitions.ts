@@ -5,8 +5,8 @@
  * directories that one transaction touches share a part. Changes to the catalog or to ACLs, by the
  * leader, or by unrecorded clients are not checked here.
  */
-import type { CommandBody } from '../../../../src/model/command.js';
-import { parentPath } from '../../../../src/model/path.js';
+import type { CommandBody } from '../../../../src/common/model/command.js';
+import { parentPath } from '../../../../src/common/model/path.js';
 import type { History, OperationRecord } from '../history.js';
 import { commandKey } from '../model/model.js';
 import { getOperationRevision, getReplay, type Replay } from '../model/replay.js';

@@ -2,8 +2,8 @@
  * Converts recorded operations to steps for the linearizability search: the action, the directories
  * that it touches, and the observed result.
  */
-import type { CommandBody, TreeOperation } from '../../../../src/model/command.js';
-import { parentPath } from '../../../../src/model/path.js';
+import type { CommandBody, TreeOperation } from '../../../../src/common/model/command.js';
+import { parentPath } from '../../../../src/common/model/path.js';
 import type { OperationRecord } from '../history.js';
 import { type DirectoryStep, getRejectionCode, type ModelAction } from './directory.js';
 

@@ -2,8 +2,8 @@
  * Derives from the ground truth the ZooKeeper watch events that should have fired, and which kinds
  * of watch each one triggers.
  */
-import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
-import { parentPath } from '../../../../src/model/path.js';
+import type { EventBatch, TreeEvent } from '../../../../src/common/model/event.js';
+import { parentPath } from '../../../../src/common/model/path.js';
 import { countPrefix } from '../revision-windows.js';
 import type { WatchEventLine } from './log.js';
 

@@ -2,9 +2,9 @@
  * Checks the guarantees about managed health checks (HC1 to HC6) by comparing what the servers sent
  * with the committed log. It shares no code with the leader's timers.
  */
-import { decodeInstance } from '../../../../src/codec/instance.js';
-import type { TreeEvent } from '../../../../src/model/event.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
+import { decodeInstance } from '../../../../src/common/codec/instance.js';
+import type { TreeEvent } from '../../../../src/common/model/event.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/common/model/limits.js';
 import type { AppliedEntry } from '../../checkers/history.js';
 import { TRUTH_TAP } from '../../checkers/steps.js';
 import { RATE_ERROR } from '../../clock.js';

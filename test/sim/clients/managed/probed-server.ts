@@ -2,10 +2,11 @@
  * A simulated server with a managed instance, and the members that probe it. Its probes time out
  * while it is cut off.
  */
-import { ManagedInstances } from '../../../../src/api/managed-instances.js';
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../../../src/model/access.js';
-import type { CheckResult, CheckSpec, Probe } from '../../../../src/model/health-check.js';
+
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../../../src/common/model/access.js';
+import type { CheckResult, CheckSpec, Probe } from '../../../../src/common/model/health-check.js';
+import { ManagedInstances } from '../../../../src/protocols/api/managed-instances.js';
 import type { SimCluster } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import type { CallMember } from '../ttl/member-calls.js';

@@ -2,10 +2,11 @@
  * A simulated server that registers a managed instance with one TTL check, and reports to a random
  * member each time, as a Consul client behind a load balancer does.
  */
-import { ManagedInstances } from '../../../../src/api/managed-instances.js';
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
-import { instancePath } from '../../../../src/codec/instance.js';
-import type { CheckStatus } from '../../../../src/model/health-check.js';
+
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { instancePath } from '../../../../src/common/codec/instance.js';
+import type { CheckStatus } from '../../../../src/common/model/health-check.js';
+import { ManagedInstances } from '../../../../src/protocols/api/managed-instances.js';
 import type { SimCluster, SimProgram } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import type { CallMember } from '../ttl/member-calls.js';

@@ -4,10 +4,10 @@
  * adapter, on virtual time.
  */
 
-import type { Logger } from '../../../../src/lib/environment.js';
-import { LISTEN_BACKLOG } from '../../../../src/model/limits.js';
+import type { Logger } from '../../../../src/common/lib/environment.js';
+import { LISTEN_BACKLOG } from '../../../../src/common/model/limits.js';
 import type { ProtocolEnvironment } from '../../../../src/protocols/environment.js';
-import type { MemberApi } from '../../../../src/server/member-api.js';
+import type { MemberApi } from '../../../../src/server/member/member-api.js';
 import { createProcessTime } from '../../clock.js';
 import { CLIENT_SCALE, COSTS } from '../../cpu.js';
 import type { SimProcess } from '../../process.js';

@@ -3,17 +3,17 @@
  * contended shared nodes, the client's own node, its service registration, and occasional operator
  * commands.
  */
-import { encodeInstance } from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/service-settings.js';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
+import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
 import type {
   CommandBody,
   Create,
   Guard,
   TransactOperation,
   TreeOperation,
-} from '../../../../src/model/command.js';
-import type { Outcome } from '../../../../src/model/command-outcome.js';
-import { asSessionId, type Revision } from '../../../../src/model/id-types.js';
+} from '../../../../src/common/model/command.js';
+import type { Outcome } from '../../../../src/common/model/command-outcome.js';
+import { asSessionId, type Revision } from '../../../../src/common/model/id-types.js';
 import { spec } from '../../../support/builders/instance.js';
 import type { SeededRandom } from '../../world.js';
 

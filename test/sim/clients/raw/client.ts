@@ -5,10 +5,10 @@
  * sends some messages late or twice.
  */
 
-import type { Outcome, SessionAttached } from '../../../../src/model/command-outcome.js';
-import type { ErrorCode } from '../../../../src/model/errors.js';
-import type { SessionId } from '../../../../src/model/id-types.js';
-import type { Delivery } from '../../../../src/server/member-api.js';
+import type { Outcome, SessionAttached } from '../../../../src/common/model/command-outcome.js';
+import type { ErrorCode } from '../../../../src/common/model/errors.js';
+import type { SessionId } from '../../../../src/common/model/id-types.js';
+import type { Delivery } from '../../../../src/server/member/member-api.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import type { SimCluster, SimProgram } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';

@@ -2,7 +2,7 @@
  * Checks a client's state at the end of a run, after healing: its session must exist, and its
  * watches must have delivered every change.
  */
-import type { SessionId } from '../../../../src/model/id-types.js';
+import type { SessionId } from '../../../../src/common/model/id-types.js';
 import type { SimCluster } from '../../interfaces.js';
 import type { RawWatch } from './watch.js';
 

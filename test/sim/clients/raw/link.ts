@@ -3,7 +3,7 @@
  * use. Each request's callback runs exactly once: with the member's reply, or with `undefined` when
  * the client abandons the connection. The connection can simulate a slow reader.
  */
-import type { Delivery, Request } from '../../../../src/server/member-api.js';
+import type { Delivery, Request } from '../../../../src/server/member/member-api.js';
 import type { Connection, SimMember } from '../../sim-member.js';
 import type { SeededRandom, World } from '../../world.js';
 

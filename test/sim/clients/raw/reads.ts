@@ -3,9 +3,9 @@
  * remembers the versions for its next writes.
  */
 
-import type { ErrorCode } from '../../../../src/model/errors.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
+import type { ErrorCode } from '../../../../src/common/model/errors.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { Query, QueryResult } from '../../../../src/server/member/read-query-types.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { SeededRandom } from '../../world.js';

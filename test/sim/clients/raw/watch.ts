@@ -4,10 +4,10 @@
  * seen. It performs no checks itself.
  */
 
-import type { EventBatch } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import type { Delivery, WatchScope } from '../../../../src/server/member-api.js';
+import type { EventBatch } from '../../../../src/common/model/event.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import type { Delivery, WatchScope } from '../../../../src/server/member/member-api.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { UnsentRequest } from './link.js';
 

@@ -2,7 +2,7 @@
  * The watches of one raw simulated client. Some last for its whole life; others start and stop at
  * random, from any past or future revision.
  */
-import type { Delivery } from '../../../../src/server/member-api.js';
+import type { Delivery } from '../../../../src/server/member/member-api.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { SeededRandom } from '../../world.js';
 import { LOG, OWN, SHARED, WEB } from './changes.js';

@@ -3,10 +3,10 @@
  * resent with the same bytes on every new connection until it gets a response, and completes once.
  * At its deadline the caller gives up, but the write stays in flight.
  */
-import { encodeBody } from '../../../../src/codec/command.js';
-import type { CommandBody } from '../../../../src/model/command.js';
-import type { Outcome, RejectedOutcome } from '../../../../src/model/command-outcome.js';
-import type { ErrorCode } from '../../../../src/model/errors.js';
+import { encodeBody } from '../../../../src/common/codec/command.js';
+import type { CommandBody } from '../../../../src/common/model/command.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/common/model/command-outcome.js';
+import type { ErrorCode } from '../../../../src/common/model/errors.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { Link, Reply, ReplyCallback, UnsentRequest } from './link.js';

@@ -11,10 +11,10 @@ import type {
 } from '../../../../src/client/core/channel.js';
 import { EpochTracker, toStreamError } from '../../../../src/client/core/grpc-channel.js';
 import { TCP_KEEPALIVE_MS } from '../../../../src/client/limits.js';
-import type { Time } from '../../../../src/lib/environment.js';
-import type { ClusterEpoch } from '../../../../src/model/cluster-epoch.js';
-import { RollcallError } from '../../../../src/model/errors.js';
-import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
+import type { Time } from '../../../../src/common/lib/environment.js';
+import type { ClusterEpoch } from '../../../../src/common/model/cluster-epoch.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
+import type { Method, Outgoing } from '../../../../src/common/rpc/message-types.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
 import type { Link } from '../net/link.js';
 import { CLOSE_TIMEOUT_MS, ClientStream } from './client-stream.js';

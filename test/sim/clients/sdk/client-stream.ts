@@ -9,11 +9,11 @@ import {
   streamEndedError,
   toStreamError,
 } from '../../../../src/client/core/grpc-channel.js';
-import type * as wire from '../../../../src/gen/index.js';
-import type { Time } from '../../../../src/lib/environment.js';
+import type * as wire from '../../../../src/common/gen/index.js';
+import type { Time } from '../../../../src/common/lib/environment.js';
+import type { Outgoing } from '../../../../src/common/rpc/message-types.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
-import type { Outgoing } from '../../../../src/rpc/message-types.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
 import type { ReportViolation } from '../../interfaces.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';

@@ -2,7 +2,9 @@
  * The simulated gRPC listener for one boot of a member. It runs the production handlers over
  * in-memory connections, in virtual time.
  */
-import { createApiContext } from '../../../../src/api/api-context.js';
+
+import type { Method } from '../../../../src/common/rpc/message-types.js';
+import { createApiContext } from '../../../../src/protocols/api/api-context.js';
 import {
   createContext,
   createFence,
@@ -10,7 +12,6 @@ import {
 } from '../../../../src/protocols/grpc/adapter-context.js';
 import { createServiceBindings } from '../../../../src/protocols/grpc/service-bindings.js';
 import { shuttingDownError } from '../../../../src/protocols/grpc-common/error-status.js';
-import type { Method } from '../../../../src/rpc/message-types.js';
 import type { Link } from '../net/link.js';
 import { type ListenerOptions, METRICS, MemberListener, THROWING_LOGGER } from '../net/listener.js';
 import { MemberEnd } from './member-end.js';

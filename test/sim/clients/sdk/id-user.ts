@@ -4,7 +4,7 @@
  */
 import type { Ids } from '../../../../src/client/index.js';
 import { createIdGenerator } from '../../../../src/client/recipes/id-generator.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { logSdkError, type Workload } from './program.js';

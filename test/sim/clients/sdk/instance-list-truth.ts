@@ -1,7 +1,7 @@
 /** The true instance list of a service at each revision, derived from the committed changes. */
-import { decodeInstance, servicePath } from '../../../../src/codec/instance.js';
-import type { Instance } from '../../../../src/model/instance.js';
-import { parentPath } from '../../../../src/model/path.js';
+import { decodeInstance, servicePath } from '../../../../src/common/codec/instance.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
+import { parentPath } from '../../../../src/common/model/path.js';
 import type { GroundTruth } from '../../checkers/history.js';
 
 /**

@@ -4,10 +4,10 @@
  * call to them as production does.
  */
 import type { Metadata } from '@grpc/grpc-js';
-import type { ConnectionFence } from '../../../../src/model/command.js';
+import type { ConnectionFence } from '../../../../src/common/model/command.js';
+import type { Method } from '../../../../src/common/rpc/message-types.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
 import { getSendBudget } from '../../../../src/protocols/grpc-common/send-budget.js';
-import type { Method } from '../../../../src/rpc/message-types.js';
 import { COSTS } from '../../cpu.js';
 import type { Link, LinkEnd } from '../net/link.js';
 import type { MemberSide } from '../net/listener.js';

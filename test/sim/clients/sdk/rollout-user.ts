@@ -4,14 +4,18 @@
  * callers got enough responses from it at the previous weight (T2).
  */
 
-import { DEFAULT_LIMITS } from '../../../../src/catalog/canary-analysis.js';
-import { isRolloutFinished, parseRollout, withRollout } from '../../../../src/catalog/rollout.js';
-import { initialBaseline, RESPONSES_MIN } from '../../../../src/catalog/rollout-baseline.js';
-import { getStageKey } from '../../../../src/catalog/traffic-split.js';
 import { watchRollout } from '../../../../src/cli/commands/rollout/progress.js';
 import type { Discovery } from '../../../../src/client/index.js';
-import { RollcallError } from '../../../../src/model/errors.js';
-import type { Rollout } from '../../../../src/model/rollout.js';
+import { DEFAULT_LIMITS } from '../../../../src/common/catalog/canary-analysis.js';
+import {
+  isRolloutFinished,
+  parseRollout,
+  withRollout,
+} from '../../../../src/common/catalog/rollout.js';
+import { initialBaseline, RESPONSES_MIN } from '../../../../src/common/catalog/rollout-baseline.js';
+import { getStageKey } from '../../../../src/common/catalog/traffic-split.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
+import type { Rollout } from '../../../../src/common/model/rollout.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { logSdkError, type Workload } from './program.js';

@@ -4,8 +4,8 @@
  */
 import { EventEmitter } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
+import type { Method } from '../../../../src/common/rpc/message-types.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
-import type { Method } from '../../../../src/rpc/message-types.js';
 
 export interface ServerCallDeps {
   readonly method: Method<unknown, unknown>;

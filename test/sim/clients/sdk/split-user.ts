@@ -5,11 +5,11 @@
  * weight grows; and no call uses older settings than its caller has seen.
  */
 
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
-import { parseSplit, toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import type { Discovery } from '../../../../src/client/index.js';
-import { encodeInstance } from '../../../../src/codec/instance.js';
-import type { Split } from '../../../../src/model/split.js';
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { parseSplit, toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
+import type { Split } from '../../../../src/common/model/split.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { logSdkError, type Workload } from './program.js';

@@ -3,8 +3,8 @@
  * and acknowledged, which connections were attached, and how the client was notified of the
  * session's end. The SDK hides all this from the application, but the checkers need it.
  */
-import type * as wire from '../../../../src/gen/index.js';
-import type { Outgoing } from '../../../../src/rpc/message-types.js';
+import type * as wire from '../../../../src/common/gen/index.js';
+import type { Outgoing } from '../../../../src/common/rpc/message-types.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 
 export interface StreamTap {

@@ -9,7 +9,7 @@ import {
   type Create,
   type SetData,
   type TreeOperation,
-} from '../../../../src/model/command.js';
+} from '../../../../src/common/model/command.js';
 import { RecordedTree } from '../../../support/fault-injection/recorded-client.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { SeededRandom } from '../../world.js';

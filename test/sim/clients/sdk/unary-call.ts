@@ -5,9 +5,9 @@
 import type { Metadata } from '@grpc/grpc-js';
 import type { UnaryCallOptions } from '../../../../src/client/core/channel.js';
 import { createEpochMetadata } from '../../../../src/client/core/grpc-channel.js';
-import type { Time } from '../../../../src/lib/environment.js';
+import type { Time } from '../../../../src/common/lib/environment.js';
+import type { Method, Outgoing } from '../../../../src/common/rpc/message-types.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
-import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';
 

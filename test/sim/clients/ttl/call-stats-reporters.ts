@@ -3,10 +3,10 @@
  * service, by instance and by minute are then compared with what was reported (T1).
  */
 
-import { CallTimes } from '../../../../src/lib/latency-histogram.js';
-import type { CallStatsRow } from '../../../../src/model/call-stats.js';
-import { CALLS_MINUTES } from '../../../../src/model/limits.js';
-import type { Sink } from '../../../../src/server/member-api.js';
+import { CallTimes } from '../../../../src/common/lib/latency-histogram.js';
+import type { CallStatsRow } from '../../../../src/common/model/call-stats.js';
+import { CALLS_MINUTES } from '../../../../src/common/model/limits.js';
+import type { Sink } from '../../../../src/server/member/member-api.js';
 import type { SimCluster } from '../../interfaces.js';
 import type { Boot } from '../../sim-member.js';
 import { SeededRandom } from '../../world.js';

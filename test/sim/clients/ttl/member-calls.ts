@@ -1,6 +1,7 @@
 /** Runs API calls inside the process of a simulated member, as its protocol adapters do. */
-import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+
+import { isRollcallError } from '../../../../src/common/model/errors.js';
+import { createFaultHandler } from '../../../../src/protocols/api/fault-isolation.js';
 import { createProcessTime } from '../../clock.js';
 import type { SimCluster } from '../../interfaces.js';
 import type { Boot, SimMember } from '../../sim-member.js';

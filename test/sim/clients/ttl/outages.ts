@@ -3,9 +3,10 @@
  * and ended (M1 to M5). Each program is one service. Faults alone hardly ever cause this: every new
  * leader restarts the session timers.
  */
-import { withLocalClient } from '../../../../src/api/local-client.js';
-import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js';
-import { encodeSettings } from '../../../../src/codec/service-settings.js';
+
+import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/common/codec/balancing-fields.js';
+import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
+import { withLocalClient } from '../../../../src/protocols/api/local-client.js';
 import type { Fleet, SimCluster, SimProgram } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import { ProbedServer } from '../managed/probed-server.js';

@@ -3,11 +3,11 @@
  * clients. Each result is compared with the ground truth at its revision (K4).
  */
 
-import { CatalogCache } from '../../../../src/api/cache/catalog-cache.js';
-import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
-import { SharedTicker } from '../../../../src/api/shared-ticker.js';
-import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+import type { ServiceState } from '../../../../src/common/catalog/catalog-reader.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
+import { CatalogCache } from '../../../../src/protocols/api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../../../src/protocols/api/fault-isolation.js';
+import { SharedTicker } from '../../../../src/protocols/api/shared-ticker.js';
 import { listEras } from '../../checkers/steps.js';
 import { createProcessTime } from '../../clock.js';
 import type { SimCluster } from '../../interfaces.js';

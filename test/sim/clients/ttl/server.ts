@@ -2,12 +2,13 @@
  * A simulated server with a TTL registration. It calls `Catalog.RegisterTtl` over a new connection
  * each time, as a script would.
  */
-import type { CallContext } from '../../../../src/api/fault-isolation.js';
-import { instancePath } from '../../../../src/codec/instance.js';
-import type { Time } from '../../../../src/lib/environment.js';
-import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
+
+import { instancePath } from '../../../../src/common/codec/instance.js';
+import type { Time } from '../../../../src/common/lib/environment.js';
+import { formatEpochToken } from '../../../../src/common/model/cluster-epoch.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
+import type { CallContext } from '../../../../src/protocols/api/fault-isolation.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import { createProcessTime } from '../../clock.js';
 import type { SimCluster, SimProgram } from '../../interfaces.js';

@@ -3,8 +3,8 @@
  * requests and sets watches.
  */
 
-import { asSessionId } from '../../../../src/model/id-types.js';
-import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
+import { asSessionId } from '../../../../src/common/model/id-types.js';
+import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/common/model/limits.js';
 import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';

@@ -3,11 +3,11 @@
  * checkers can verify them. Fields that the protocol does not expose are omitted and not compared.
  */
 
-import type { Create, TransactOperation } from '../../../../src/model/command.js';
-import type { Outcome, TransactResult } from '../../../../src/model/command-outcome.js';
-import type { RejectionCode } from '../../../../src/model/errors.js';
-import type { NodeKind, NodeStat } from '../../../../src/model/node.js';
-import type { Query, QueryResult } from '../../../../src/server/read-query-types.js';
+import type { Create, TransactOperation } from '../../../../src/common/model/command.js';
+import type { Outcome, TransactResult } from '../../../../src/common/model/command-outcome.js';
+import type { RejectionCode } from '../../../../src/common/model/errors.js';
+import type { NodeKind, NodeStat } from '../../../../src/common/model/node.js';
+import type { Query, QueryResult } from '../../../../src/server/member/read-query-types.js';
 import { arrayToNameList } from '../../../support/builders/names.js';
 import {
   getOpcode,

@@ -1,5 +1,5 @@
 /** The operations on members, routes and backups. */
-import { isRollcallError } from '../../../../src/model/errors.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
 import type { Settings } from '../scenario.js';
 import { restore, takeBackup } from '../system/backups.js';
 import type { System } from '../system/system.js';

@@ -5,13 +5,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { writeBackup } from '../../../../src/backup/backup-file.js';
-import { decodeBackupHeader } from '../../../../src/codec/checkpoint.js';
-import type { Clock } from '../../../../src/lib/environment.js';
-import type { CheckpointMeta, CheckpointRow } from '../../../../src/model/raft-log.js';
-import { restoreBackup } from '../../../../src/server/disaster-recovery/restore.js';
-import type { Member } from '../../../../src/server/member.js';
-import { openStorage } from '../../../../src/storage/open-storage.js';
+import { decodeBackupHeader } from '../../../../src/common/codec/checkpoint.js';
+import type { Clock } from '../../../../src/common/lib/environment.js';
+import type { CheckpointMeta, CheckpointRow } from '../../../../src/common/model/raft-log.js';
+import { writeBackup } from '../../../../src/server/backup/backup-file.js';
+import { restoreBackup } from '../../../../src/server/member/disaster-recovery/restore.js';
+import type { Member } from '../../../../src/server/member/member.js';
+import { openStorage } from '../../../../src/server/storage/open-storage.js';
 import type { RestoredState } from '../../sim-member.js';
 
 export async function takeBackup(member: Member): Promise<Uint8Array[]> {

@@ -4,7 +4,7 @@ import { decode, encode, type SrvAnswer } from 'dns-packet';
 import type { Call } from '../../../../src/agent/proxy/call.js';
 import { ProxyError } from '../../../../src/agent/proxy/proxy-error.js';
 import type { Instance } from '../../../../src/client/index.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
 import type { DnsClient } from '../../../../src/protocols/dns/client-limiter.js';
 import { describeCaller, type Observation } from '../invariants.js';
 import { checkCall } from '../region-invariants.js';

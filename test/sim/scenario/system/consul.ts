@@ -1,5 +1,5 @@
 /** Calls the production routes of Consul's API without HTTP. */
-import { isRollcallError } from '../../../../src/model/errors.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
 import { CONSUL_PROTOCOL } from '../../../../src/protocols/consul/protocol.js';
 import type {
   CompatRequest,

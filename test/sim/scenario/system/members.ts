@@ -1,15 +1,15 @@
 /** The members of a scenario, each with the production probe task, Consul API and DNS handler. */
 import type { Socket } from 'node:net';
-import { createApiContext } from '../../../../src/api/api-context.js';
-import type { ProtocolContext } from '../../../../src/api/protocol-adapter.js';
-import { CheckAllowlist } from '../../../../src/health/allowlist.js';
-import { runCheck } from '../../../../src/health/check-loop.js';
+import { CheckAllowlist } from '../../../../src/common/health/allowlist.js';
+import { runCheck } from '../../../../src/common/health/check-loop.js';
+import { createApiContext } from '../../../../src/protocols/api/api-context.js';
+import type { ProtocolContext } from '../../../../src/protocols/api/protocol-adapter.js';
 import { createConsulApi } from '../../../../src/protocols/consul/server.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { MemberDnsBackend } from '../../../../src/protocols/dns/member-backend.js';
 import type { CompatDeps } from '../../../../src/protocols/http-common/compat-api.js';
 import { createMemberBackend } from '../../../../src/protocols/http-common/compat-server.js';
-import { type SendProbe, startProbes } from '../../../../src/server/probes/start-probes.js';
+import { type SendProbe, startProbes } from '../../../../src/server/member/probes/start-probes.js';
 import { clientNetOf } from '../../clients/net/client-net.js';
 import { METRICS, THROWING_LOGGER } from '../../clients/net/listener.js';
 import type { SimulatedCluster } from '../../cluster.js';

@@ -5,7 +5,7 @@ import { type CommandDeps, commandDepsStorage } from '../../../../src/cli/comman
 import type { Command } from '../../../../src/cli/command-helpers.js';
 import { describeFailure, EXIT, Exit } from '../../../../src/cli/errors.js';
 import { createProgram } from '../../../../src/cli/program.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
 import type { SimCluster } from '../../interfaces.js';
 import { type GetToken, Program, trace } from './program.js';
 import type { Run } from './run.js';

@@ -1,8 +1,8 @@
 /** Probes without sockets. The ground truth decides their results. */
-import type { Check } from '../../../../src/health/check-loop.js';
-import { createProbe } from '../../../../src/health/probes/probe.js';
-import { createResult, UNRESTRICTED } from '../../../../src/health/probes/probe-policy.js';
-import type { ProbeTarget } from '../../../../src/model/health-check.js';
+import type { Check } from '../../../../src/common/health/check-loop.js';
+import { createProbe } from '../../../../src/common/health/probes/probe.js';
+import { createResult, UNRESTRICTED } from '../../../../src/common/health/probes/probe-policy.js';
+import type { ProbeTarget } from '../../../../src/common/model/health-check.js';
 import type { Response } from '../truth/servers.js';
 
 export function createRefusal(): Error {

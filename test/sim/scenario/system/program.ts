@@ -4,7 +4,7 @@ import { RollcallClient } from '../../../../src/client/client.js';
 import { Endpoints } from '../../../../src/client/core/endpoints.js';
 import type { ClientOptions } from '../../../../src/client/index.js';
 import { resolveClientConfig } from '../../../../src/client/options.js';
-import type { Logger, Time } from '../../../../src/lib/environment.js';
+import type { Logger, Time } from '../../../../src/common/lib/environment.js';
 import { type Caller, type ClientNet, clientNetOf } from '../../clients/net/client-net.js';
 import { SimChannel } from '../../clients/sdk/channel.js';
 import type { StreamTap } from '../../clients/sdk/tap.js';

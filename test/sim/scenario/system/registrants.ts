@@ -1,10 +1,10 @@
 /**
  * Creates the registrant of each kind of server, and implements those that send single requests.
  */
-import { isRollcallError } from '../../../../src/model/errors.js';
-import { toCatalogId } from '../../../../src/model/instance-extension.js';
-import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
+import { toCatalogId } from '../../../../src/common/model/instance-extension.js';
+import type { Method, Outgoing } from '../../../../src/common/rpc/message-types.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import type { SimChannel } from '../../clients/sdk/channel.js';
 import type { Kind } from '../scenario.js';
 import {

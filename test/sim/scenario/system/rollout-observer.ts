@@ -2,13 +2,13 @@
  * Tells the ground truth what `rollcall split` and `rollcall rollout show` would display, when the
  * first member applies it. Commands would learn it late, and not at all without a quorum.
  */
-import { parseRollout } from '../../../../src/catalog/rollout.js';
-import { parseVersionPolicy } from '../../../../src/catalog/version-policy.js';
-import { servicePath } from '../../../../src/codec/instance.js';
-import { decodeSettings } from '../../../../src/codec/service-settings.js';
-import type { TreeEvent } from '../../../../src/model/event.js';
-import { NO_SETTINGS, type ServiceSettings } from '../../../../src/model/settings.js';
-import type { Split } from '../../../../src/model/split.js';
+import { parseRollout } from '../../../../src/common/catalog/rollout.js';
+import { parseVersionPolicy } from '../../../../src/common/catalog/version-policy.js';
+import { servicePath } from '../../../../src/common/codec/instance.js';
+import { decodeSettings } from '../../../../src/common/codec/service-settings.js';
+import type { TreeEvent } from '../../../../src/common/model/event.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../../src/common/model/settings.js';
+import type { Split } from '../../../../src/common/model/split.js';
 import { recordProgress, updateVersions } from '../rollout-history.js';
 import type { Service } from '../truth/servers.js';
 import type { Progress } from '../truth/versions.js';

@@ -1,13 +1,14 @@
 /** The servers whose registration lasts as long as a connection or a session. */
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
+
 import type { Registration } from '../../../../src/client/index.js';
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
 import {
   encodeInstance,
   instancePath,
   SERVICES_ROOT,
   servicePath,
-} from '../../../../src/codec/instance.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
+} from '../../../../src/common/codec/instance.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { ZooKeeperClient } from '../../clients/zookeeper/client.js';
 import { ACL } from '../../clients/zookeeper/request-mix.js';
 import { getName, respondToCheck, type Server } from '../truth/servers.js';

@@ -1,6 +1,6 @@
 /** Everything that runs in one region of a scenario, beside the ground truth that describes it. */
 
-import { asClusterId } from '../../../../src/model/id-types.js';
+import { asClusterId } from '../../../../src/common/model/id-types.js';
 import { SimulatedCluster } from '../../cluster.js';
 import { drawOperationsSwarm } from '../../swarm.js';
 import type { World } from '../../world.js';

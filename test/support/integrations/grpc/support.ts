@@ -5,7 +5,7 @@
 import * as current from '@grpc/grpc-js';
 import { HealthImplementation, type ServingStatus } from 'grpc-health-check';
 import * as older from 'grpc-js-1.13';
-import type { GrpcLibrary } from '../../../../src/integrations/grpc/index.js';
+import type { GrpcLibrary } from '../../../../src/client/integrations/grpc/index.js';
 
 export type GrpcJs = typeof current;
 

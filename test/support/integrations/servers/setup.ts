@@ -8,8 +8,8 @@ import type {
   App,
   RunningServer,
   ServeOptions,
-} from '../../../../src/integrations/servers/index.js';
-import { serve } from '../../../../src/integrations/servers/index.js';
+} from '../../../../src/client/integrations/servers/index.js';
+import { serve } from '../../../../src/client/integrations/servers/index.js';
 import { startTestCluster, type TestCluster } from '../../clusters/in-process.js';
 
 /**

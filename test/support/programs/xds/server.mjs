@@ -4,7 +4,7 @@
  */
 import { Server, status } from '@grpc/grpc-js';
 import { connect } from '../../../../dist/client/index.js';
-import { serve } from '../../../../dist/integrations/servers/index.js';
+import { serve } from '../../../../dist/client/integrations/servers/index.js';
 
 const [endpoints, json] = process.argv.slice(2);
 const { isFailing, ...instance } = JSON.parse(json);

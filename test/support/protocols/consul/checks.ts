@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
-import { type CheckStatus, worstStatus } from '../../../../src/model/health-check.js';
+import { type CheckStatus, worstStatus } from '../../../../src/common/model/health-check.js';
 import type { ConsulHarness } from './harness.js';
 
 /** Starts an HTTP server on loopback for the current test. */

@@ -1,8 +1,8 @@
 /** Test harness with one member and its Consul-compatible API, queried as Consul clients do. */
 
-import type { ProtocolSettings } from '../../../../src/api/protocol-adapter.js';
 import type { Client } from '../../../../src/client/index.js';
-import type { Time } from '../../../../src/lib/environment.js';
+import type { Time } from '../../../../src/common/lib/environment.js';
+import type { ProtocolSettings } from '../../../../src/protocols/api/protocol-adapter.js';
 import { startConsulServer } from '../../../../src/protocols/consul/server.js';
 import { connect } from '../../client/connect.js';
 import { Harness } from '../grpc/harness.js';

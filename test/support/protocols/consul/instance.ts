@@ -1,6 +1,6 @@
 /** A factory for instances as a registration through Consul's API stores them. */
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import {
   type ConsulServiceData,
   encodeConsulServiceData,

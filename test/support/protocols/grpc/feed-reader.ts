@@ -3,17 +3,17 @@
  * the pace at which the subscriber reads.
  */
 
-import { ServiceCacheEntry } from '../../../../src/api/cache/cache-entries.js';
-import { InstanceFeed, RetainedLists } from '../../../../src/api/cache/instance-feed.js';
-import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
-import type { InstanceChange } from '../../../../src/catalog/instance-changes.js';
-import { decodeInstances } from '../../../../src/catalog/instance-filter.js';
-import type { SubscribeResponse } from '../../../../src/gen/index.js';
-import type { EventBatch } from '../../../../src/model/event.js';
-import type { InstanceFilter } from '../../../../src/model/instance.js';
-import type { TreeNode } from '../../../../src/model/node.js';
+import type { ServiceState } from '../../../../src/common/catalog/catalog-reader.js';
+import type { InstanceChange } from '../../../../src/common/catalog/instance-changes.js';
+import { decodeInstances } from '../../../../src/common/catalog/instance-filter.js';
+import type { SubscribeResponse } from '../../../../src/common/gen/index.js';
+import type { EventBatch } from '../../../../src/common/model/event.js';
+import type { InstanceFilter } from '../../../../src/common/model/instance.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { codec } from '../../../../src/common/rpc/service-definitions.js';
+import { ServiceCacheEntry } from '../../../../src/protocols/api/cache/cache-entries.js';
+import { InstanceFeed, RetainedLists } from '../../../../src/protocols/api/cache/instance-feed.js';
 import { encodeUpdate } from '../../../../src/protocols/grpc/subscribe-encoder.js';
-import { codec } from '../../../../src/rpc/service-definitions.js';
 
 const CLUSTER_EPOCH = 'c.1';
 

@@ -5,9 +5,9 @@
 import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2';
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
-import type { StreamOperation } from '../../../../src/gen/index.js';
-import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
-import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/service-definitions.js';
+import type { StreamOperation } from '../../../../src/common/gen/index.js';
+import type { Method, Outgoing } from '../../../../src/common/rpc/message-types.js';
+import { codec, ERROR_TRAILER, services } from '../../../../src/common/rpc/service-definitions.js';
 import { WAIT_TIMEOUT_MS } from '../../runner/timeouts.js';
 import { Harness } from './harness.js';
 

@@ -1,8 +1,8 @@
 /** A plain gRPC server stream that can stop reading, to simulate a slow client. */
 import { Client, type ClientReadableStream, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
-import type { Messages } from '../../../../src/gen/index.js';
-import { codec } from '../../../../src/rpc/service-definitions.js';
+import type { Messages } from '../../../../src/common/gen/index.js';
+import { codec } from '../../../../src/common/rpc/service-definitions.js';
 
 type MessageName = keyof Messages & string;
 

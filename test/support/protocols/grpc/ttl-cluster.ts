@@ -3,8 +3,8 @@
  */
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll } from 'vitest';
-import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
+import type { Method, Outgoing } from '../../../../src/common/rpc/message-types.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { startTestCluster, type TestCluster } from '../../clusters/in-process.js';
 import { until } from '../../fault-injection/drill.js';
 import { callOn } from './harness.js';

@@ -1,6 +1,6 @@
 /** Test harness with one member and its HTTP listener, queried as an untyped REST client would. */
 
-import type { Time } from '../../../../src/lib/environment.js';
+import type { Time } from '../../../../src/common/lib/environment.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { Harness } from '../grpc/harness.js';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Client } from '../../../../src/client/index.js';
-import { isRollcallError } from '../../../../src/model/errors.js';
+import { isRollcallError } from '../../../../src/common/model/errors.js';
 
 export interface OperationContext {
   readonly client: Client;

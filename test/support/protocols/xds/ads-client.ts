@@ -7,9 +7,9 @@ import {
   Metadata,
 } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
-import type { DiscoveryRequest, DiscoveryResponse, Node } from '../../../../src/gen/xds.js';
+import type { DiscoveryRequest, DiscoveryResponse, Node } from '../../../../src/common/gen/xds.js';
+import type { Outgoing } from '../../../../src/common/rpc/message-types.js';
 import { ADS_SERVICE, TYPE_URLS, xdsCodec } from '../../../../src/protocols/xds/schema.js';
-import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { MessageQueue } from '../grpc/harness.js';
 
 type Request = Outgoing<DiscoveryRequest>;

@@ -1,9 +1,9 @@
 /** A scripted LRS client with its own connection. */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
-import type { LoadStatsRequest, LoadStatsResponse } from '../../../../src/gen/xds.js';
+import type { LoadStatsRequest, LoadStatsResponse } from '../../../../src/common/gen/xds.js';
+import type { Outgoing } from '../../../../src/common/rpc/message-types.js';
 import { LRS_SERVICE } from '../../../../src/protocols/xds/schema.js';
-import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { MessageQueue } from '../grpc/harness.js';
 
 /** The successful and the failed calls, by instance ID. */

@@ -3,7 +3,7 @@
  * adapter. It encodes requests, and decodes replies according to each operation's response record.
  */
 
-import type { AclEntry } from '../../../../src/model/node.js';
+import type { AclEntry } from '../../../../src/common/model/node.js';
 import type {
   ConnectRequest,
   CreateRequest,

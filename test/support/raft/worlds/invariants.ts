@@ -3,7 +3,7 @@
  * crash or election can lose a committed entry (I7), and that no read misses one. I1 and I4 are
  * checked in `past.ts`, and I5 and I6 in `member.ts`.
  */
-import { quorumSize } from '../../../../src/model/membership.js';
+import { quorumSize } from '../../../../src/common/model/membership.js';
 import type { ServedRead } from './member.js';
 import type { GlobalHistory } from './past.js';
 import { type MemberView, parseEntryTerm, votersAtLogEnd } from './view.js';

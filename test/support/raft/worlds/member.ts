@@ -4,16 +4,20 @@
  * Invariants that concern a single member are checked here, at the moment they are violated.
  */
 
-import { asIndex, asTerm, type Index } from '../../../../src/model/id-types.js';
+import { asIndex, asTerm, type Index } from '../../../../src/common/model/id-types.js';
 import type {
   HardState,
   LogBatch,
   LogWrite,
   SnapshotMeta,
-} from '../../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { lastIndexOfBatch } from '../../../../src/raft/log.js';
-import { Raft, type RaftOptions, type SnapshotInstallRequest } from '../../../../src/raft/raft.js';
+} from '../../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
+import { lastIndexOfBatch } from '../../../../src/server/raft/log.js';
+import {
+  Raft,
+  type RaftOptions,
+  type SnapshotInstallRequest,
+} from '../../../../src/server/raft/raft.js';
 import { applyWrite, toEntryBatch, trimThroughIndex } from '../entries.js';
 import { deepClone, fingerprint, getPrivateState } from './raft-introspection.js';
 import { toEntryIds } from './view.js';

@@ -3,7 +3,7 @@
  * delivered in any order, any number of times, or never. It is removed only when no future state of
  * its receiver, even after a crash, can react to it, so that removing it does not change behavior.
  */
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
 import type { Automaton } from './automaton.js';
 import type { MemberView } from './view.js';
 

@@ -4,9 +4,9 @@
  * operations walk all fields, so new state in the core is covered automatically.
  */
 
-import type { LogBatch } from '../../../../src/model/raft-log.js';
-import type { Raft } from '../../../../src/raft/raft.js';
-import type { ConsensusState } from '../../../../src/raft/state.js';
+import type { LogBatch } from '../../../../src/common/model/raft-log.js';
+import type { Raft } from '../../../../src/server/raft/raft.js';
+import type { ConsensusState } from '../../../../src/server/raft/state.js';
 import { describeLogBatch } from '../message-format.js';
 
 /** Fields that are identical in every state of a model and are never modified. */

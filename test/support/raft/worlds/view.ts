@@ -2,10 +2,10 @@
  * The part of one member's state that the invariants check, computed once per state: its in-memory
  * and durable logs, as lists of entry identifiers from index 1, and its commit index.
  */
-import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
-import type { MemberId } from '../../../../src/model/id-types.js';
-import type { Configuration, LogBatch } from '../../../../src/model/raft-log.js';
-import type { Role } from '../../../../src/raft/raft.js';
+import { decodeConfiguration } from '../../../../src/common/codec/log-batch.js';
+import type { MemberId } from '../../../../src/common/model/id-types.js';
+import type { Configuration, LogBatch } from '../../../../src/common/model/raft-log.js';
+import type { Role } from '../../../../src/server/raft/raft.js';
 import { toPlainEntries } from '../entries.js';
 import type { WorldMember } from './member.js';
 import { getPrivateState } from './raft-introspection.js';

@@ -5,8 +5,8 @@
  * and the remaining budget.
  */
 
-import type { Random } from '../../../../src/lib/environment.js';
-import { RAFT_LIMITS_DEFAULT } from '../../../../src/raft/raft.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
+import { RAFT_LIMITS_DEFAULT } from '../../../../src/server/raft/raft.js';
 import { createConfiguration, toMemberId } from '../entries.js';
 import { Automaton, type Transition } from './automaton.js';
 import { checkInvariants, checkReads } from './invariants.js';

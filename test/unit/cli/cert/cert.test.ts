@@ -8,7 +8,7 @@ import 'reflect-metadata';
 import { chmodSync, statSync } from 'node:fs';
 import { X509Certificate } from '@peculiar/x509';
 import { expect, it } from 'vitest';
-import { readCredentials } from '../../../../src/security/tls/credentials.js';
+import { readCredentials } from '../../../../src/common/security/tls/credentials.js';
 import { redact } from '../../../support/assertions/redact.js';
 import { setUpCertCommand } from '../../../support/cli/cert.js';
 

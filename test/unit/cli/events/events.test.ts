@@ -14,8 +14,8 @@ import {
   annotateSurvivors,
   describeEvent,
   mergeEvents,
-} from '../../../../src/format/cluster-events.js';
-import { asRevision } from '../../../../src/model/id-types.js';
+} from '../../../../src/common/format/cluster-events.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
 import { NOW } from '../why/departures.js';
 
 const BULK_LOSS: BulkChangeEvent = {

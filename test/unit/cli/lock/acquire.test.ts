@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { acquire } from '../../../../src/cli/commands/lock.js';
 import type { CallOptions, Client } from '../../../../src/client/index.js';
-import { RollcallError } from '../../../../src/model/errors.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
 import { virtualTime } from '../../../support/time/virtual-timers.js';
 
 beforeEach(() => void vi.useFakeTimers());

@@ -1,7 +1,10 @@
 /** Checks that the disaster recovery report tells the operator which data may be lost. */
 import { expect, test } from 'vitest';
 import { describeRecovery, describeRestored } from '../../../../src/cli/member/recover.js';
-import type { DataDirSummary, Recovery } from '../../../../src/server/disaster-recovery/recover.js';
+import type {
+  DataDirSummary,
+  Recovery,
+} from '../../../../src/server/member/disaster-recovery/recover.js';
 
 const TIME = new Date(2026, 0, 2, 12, 4, 9).getTime();
 const voters = ['r1', 'r2', 'r3'].map((name) => ({ id: name, name, peerAddress: `${name}:8656` }));

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import type { Exit } from '../../../../src/cli/errors.js';
 import { toStartFailure } from '../../../../src/cli/member/start-failure.js';
-import { RollcallError } from '../../../../src/model/errors.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
 import { LISTENERS } from '../../../../src/protocols/listener-definitions.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 

@@ -3,9 +3,9 @@
  * at once, unless the registry itself appears to have lost track of its instances.
  */
 import { expect, test } from 'vitest';
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
 import { DesiredInstances } from '../../../../src/cli/commands/mirror/reconciler.js';
-import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../../src/model/client-limits.js';
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../../src/common/model/client-limits.js';
 
 const spec = applySpecDefaults({ service: 'web', id: 'one', address: '10.0.0.1', port: 80 });
 const NO_GRACE = { isFirst: false, graceMs: 0 };

@@ -8,8 +8,8 @@ import {
   InstanceCopier,
   planReconciliation,
 } from '../../../../src/cli/commands/mirror/reconcile-plan.js';
-import { instancePath } from '../../../../src/codec/instance.js';
-import type { Instance, InstanceSpec } from '../../../../src/model/instance.js';
+import { instancePath } from '../../../../src/common/codec/instance.js';
+import type { Instance, InstanceSpec } from '../../../../src/common/model/instance.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { instance, spec } from '../../../support/builders/instance.js';
 

@@ -6,7 +6,7 @@ import {
   type RegisterFlags,
   toRegisterArgs,
 } from '../../../../src/cli/commands/register/arguments.js';
-import type { RegistrationFields } from '../../../../src/model/instance.js';
+import type { RegistrationFields } from '../../../../src/common/model/instance.js';
 
 test('every instance field, including the base path, can be set with a flag of `rollcall register`', () => {
   const flagValues: Readonly<Record<keyof RegistrationFields, string>> = {

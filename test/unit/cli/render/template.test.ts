@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it, test } from 'vitest';
 import { parse } from 'yaml';
 import { parseTemplate, toTemplateServers } from '../../../../src/cli/commands/render/template.js';
-import { decodeInstance } from '../../../../src/codec/instance.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { decodeInstance } from '../../../../src/common/codec/instance.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance, instanceNode } from '../../../support/builders/instance.js';
 
 const RESOLUTIONS = new Map([

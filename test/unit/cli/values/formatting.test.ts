@@ -17,7 +17,7 @@ import {
   describeTime,
   describeUntil,
   parseSize,
-} from '../../../../src/format/units.js';
+} from '../../../../src/common/format/units.js';
 
 const NOW = new Date(2026, 0, 2, 14, 5, 31).getTime();
 

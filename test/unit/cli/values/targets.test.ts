@@ -15,7 +15,7 @@ import {
   parseSizeOption,
   parseVersion,
 } from '../../../../src/cli/option-parsers.js';
-import { describeSession } from '../../../../src/format/addresses-and-ids.js';
+import { describeSession } from '../../../../src/common/format/addresses-and-ids.js';
 
 describe('SERVICE/ID', () => {
   it('parses SERVICE/ID into a service name and an instance ID', () => {

@@ -3,15 +3,15 @@
  * and an empty list only when the service really is empty.
  */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
 import { QUEUED_UPDATES_MAX } from '../../../../src/cli/limits.js';
 import { toTreeNode } from '../../../../src/client/core/responses.js';
-import { decodeInstance } from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/service-settings.js';
-import type * as wire from '../../../../src/gen/index.js';
-import { RollcallError } from '../../../../src/model/errors.js';
-import { RESTORED_SESSION_MS } from '../../../../src/model/limits.js';
-import { NO_SETTINGS } from '../../../../src/model/settings.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import { decodeInstance } from '../../../../src/common/codec/instance.js';
+import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
+import type * as wire from '../../../../src/common/gen/index.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
+import { RESTORED_SESSION_MS } from '../../../../src/common/model/limits.js';
+import { NO_SETTINGS } from '../../../../src/common/model/settings.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { startWatchService } from '../../../support/cli/watch-setup.js';
 import {

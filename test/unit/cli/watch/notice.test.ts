@@ -9,7 +9,7 @@ import {
   toEnvVariables,
   toNotification,
 } from '../../../../src/cli/commands/watch/hooks.js';
-import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/model/client-limits.js';
+import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/common/model/client-limits.js';
 import { instance } from '../../../support/builders/instance.js';
 
 const BLUE = instance({ id: 'blue', url: 'http://10.0.0.1:80' });

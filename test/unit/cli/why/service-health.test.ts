@@ -1,7 +1,7 @@
 /** Tests the failing checks that `rollcall why SERVICE` lists. */
 import { expect, test } from 'vitest';
 import { explainServiceHealth } from '../../../../src/cli/explain-health.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 
 test("the long ID of a container's check does not displace its output", () => {
   const id = 'ip-10-0-12-34.eu-west-1.compute.internal-d90945654081';

@@ -11,9 +11,9 @@ import {
 } from '../../../../src/cli/commands/why.js';
 import { findLostTokens } from '../../../../src/cli/explain-authentication.js';
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
-import { getDepartureHint } from '../../../../src/format/deregistration-reasons.js';
-import { describeTraffic } from '../../../../src/format/traffic-reasons.js';
-import { asRevision } from '../../../../src/model/id-types.js';
+import { getDepartureHint } from '../../../../src/common/format/deregistration-reasons.js';
+import { describeTraffic } from '../../../../src/common/format/traffic-reasons.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
 import { instance } from '../../../support/builders/instance.js';
 import { departure, NOW, override } from './departures.js';
 

@@ -7,7 +7,7 @@ import type {
   PolicyOptions,
   WeightedEndpoint,
 } from '../../../../src/client/balancers/policy-interfaces.js';
-import type { Random } from '../../../../src/lib/environment.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
 import { instance } from '../../../support/builders/instance.js';
 
 /** Returns a seeded pseudo-random generator, so that test failures are reproducible. */

@@ -12,9 +12,9 @@ import {
   type HealthConfig,
   HealthTracker,
 } from '../../../../src/client/health/health-tracker.js';
-import type { Random } from '../../../../src/lib/environment.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 
 export const BREAKER_OPTIONS: BreakerConfig = {

@@ -9,7 +9,7 @@ import {
   InstanceRecords,
 } from '../../../../src/client/health/health-tracker.js';
 import { diffInstanceLists } from '../../../../src/client/health/instance-diff.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 import { makeInstances } from './fixtures.js';
 

@@ -1,8 +1,8 @@
 /** Tests slow start: which instances count as new, and how their weight ramps up. */
 import { describe, expect, test } from 'vitest';
 import type { HealthTracker } from '../../../../src/client/health/health-tracker.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 import { createHealthTracker, makeInstances, makeReplacement } from './fixtures.js';
 

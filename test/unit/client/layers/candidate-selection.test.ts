@@ -10,7 +10,7 @@ import {
   selectCandidates,
 } from '../../../../src/client/balancers/candidate-selection.js';
 import { LoadTracker } from '../../../../src/client/balancers/load-tracker.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 
 const BASE_CONFIG: SelectionConfig = {

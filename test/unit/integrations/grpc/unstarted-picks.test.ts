@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import type { PickHandle } from '../../../../src/client/index.js';
-import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js';
+import { PendingPicks } from '../../../../src/client/integrations/grpc/policy/picker.js';
 
 test('a load balancer pick is released after ten seconds if its gRPC call never starts, and kept if the call starts', () => {
   let nowMs = 0;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { LruCache } from '../../../../src/lib/collections/lru-cache.js';
+import { LruCache } from '../../../../src/common/lib/collections/lru-cache.js';
 
 it('the LRU cache evicts the least recently used entry and returns its value', () => {
   const cache = new LruCache<string, number>(2);

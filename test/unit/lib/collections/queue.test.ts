@@ -3,9 +3,9 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Fifo } from '../../../../src/lib/collections/queue.js';
-import type { EntryBatch } from '../../../../src/model/raft-log.js';
-import { BatchBuilder, dropFirst } from '../../../../src/server/writes/write-forwarding.js';
+import { Fifo } from '../../../../src/common/lib/collections/queue.js';
+import type { EntryBatch } from '../../../../src/common/model/raft-log.js';
+import { BatchBuilder, dropFirst } from '../../../../src/server/member/writes/write-forwarding.js';
 
 test('the FIFO queue matches an array model under random operations', () => {
   const step = fc.constantFrom('push', 'push', 'shift', 'clear', 'many', 'drain');

@@ -8,7 +8,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { expect, test } from 'vitest';
-import { writeFileAtomic } from '../../../../src/lib/fs/atomic-write.js';
+import { writeFileAtomic } from '../../../../src/common/lib/fs/atomic-write.js';
 import { FILE_MODE, setUpWrites } from '../../../support/storage/atomic-write-setup.js';
 
 test('an atomic write creates or replaces a file with the requested mode', async () => {

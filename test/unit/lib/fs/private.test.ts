@@ -11,7 +11,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { restrictToOwner } from '../../../../src/lib/fs/directories.js';
+import { restrictToOwner } from '../../../../src/common/lib/fs/directories.js';
 
 let tempDir: string;
 const dataPath = (name: string): string => join(tempDir, 'data', name);

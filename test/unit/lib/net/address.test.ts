@@ -14,7 +14,7 @@ import {
   parseHostPort,
   parseIp,
   parseIpRange,
-} from '../../../../src/lib/net/address.js';
+} from '../../../../src/common/lib/net/address.js';
 
 const parseToHex = (text: string) => Buffer.from(parseIp(text) ?? []).toString('hex');
 

@@ -3,7 +3,7 @@
  * timers manually.
  */
 import { expect, test } from 'vitest';
-import { sleep as virtualSleep, withTimeout } from '../../../../src/lib/time/timeout.js';
+import { sleep as virtualSleep, withTimeout } from '../../../../src/common/lib/time/timeout.js';
 
 class ManualTimers {
   readonly callbacks = new Set<() => void>();

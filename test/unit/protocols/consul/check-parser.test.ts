@@ -1,6 +1,6 @@
 /** Tests the conversion of Consul's check definitions to probes and timers. */
 import { expect, test } from 'vitest';
-import { CheckAllowlist } from '../../../../src/health/allowlist.js';
+import { CheckAllowlist } from '../../../../src/common/health/allowlist.js';
 import { CHECK_FIELDS, parseCheck } from '../../../../src/protocols/consul/check-parser.js';
 import { fields, parseBody } from '../../../../src/protocols/consul/request-body.js';
 

@@ -1,10 +1,10 @@
 /** Tests how Consul's lists present checks, nodes and weights, and how they are selected. */
 import { expect, test } from 'vitest';
-import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import type { CheckStatus, HealthCheck } from '../../../../src/model/health-check.js';
-import type { Instance } from '../../../../src/model/instance.js';
+import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
+import type { CheckStatus, HealthCheck } from '../../../../src/common/model/health-check.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
 import type { ConsulCheck } from '../../../../src/protocols/consul/check-entries.js';
 import {
   CHECK_SELECTORS,

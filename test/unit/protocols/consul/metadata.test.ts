@@ -1,7 +1,7 @@
 /** Tests the validation of the Consul data that a client has stored with an instance. */
 import { expect, test } from 'vitest';
-import { NO_INDEX } from '../../../../src/model/id-types.js';
-import { toClientExtension } from '../../../../src/model/instance-extension.js';
+import { NO_INDEX } from '../../../../src/common/model/id-types.js';
+import { toClientExtension } from '../../../../src/common/model/instance-extension.js';
 import { getConsulServiceData } from '../../../../src/protocols/consul-common/metadata.js';
 
 function readWithPort(port: string) {

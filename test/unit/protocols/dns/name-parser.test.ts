@@ -1,7 +1,7 @@
 /** Checks that DNS names resolve as documented, including for service names that contain dots. */
 
 import { expect, test } from 'vitest';
-import type { PrimaryStatus } from '../../../../src/model/primary.js';
+import type { PrimaryStatus } from '../../../../src/common/model/primary.js';
 import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instance-selection.js';
 import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/name-parser.js';
 import { instance } from '../../../support/builders/instance.js';

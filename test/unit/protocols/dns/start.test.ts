@@ -4,12 +4,12 @@
  */
 import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
-import { initialEpoch } from '../../../../src/model/cluster-epoch.js';
-import { asClusterId } from '../../../../src/model/id-types.js';
+import { initialEpoch } from '../../../../src/common/model/cluster-epoch.js';
+import { asClusterId } from '../../../../src/common/model/id-types.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { DNS_WAITING_MAX } from '../../../../src/protocols/dns/limits.js';
 import { MemberDnsBackend } from '../../../../src/protocols/dns/member-backend.js';
-import type { Delivery, Sink } from '../../../../src/server/member-api.js';
+import type { Delivery, Sink } from '../../../../src/server/member/member-api.js';
 import { buildQuery } from '../../../support/protocols/dns/query.js';
 import {
   createFakeMemberContext,

@@ -1,6 +1,6 @@
 /** Eureka clients compute `apps__hashcode` themselves and refetch everything on a mismatch. */
 import { expect, test } from 'vitest';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import {
   encodeApplications,
   type Format,

@@ -3,7 +3,7 @@
  * is correct wherever the chunks are split.
  */
 import { expect, test } from 'vitest';
-import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { encodeApplications } from '../../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../../support/builders/instance.js';
 

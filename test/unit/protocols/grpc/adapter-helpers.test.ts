@@ -1,13 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { toInstanceSpec } from '../../../../src/api/registration.js';
-import { hashSecret } from '../../../../src/api/session-operations.js';
-import type { RegisterRequest } from '../../../../src/gen/index.js';
-import { ERROR_CODES, RollcallError } from '../../../../src/model/errors.js';
-import type { EventBatch } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
+import type { RegisterRequest } from '../../../../src/common/gen/index.js';
+import { ERROR_CODES, RollcallError } from '../../../../src/common/model/errors.js';
+import type { EventBatch } from '../../../../src/common/model/event.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/common/model/limits.js';
+import { fromStatMessage, toEventsMessage } from '../../../../src/common/rpc/proto-conversions.js';
+import { codec, ERROR_TRAILER } from '../../../../src/common/rpc/service-definitions.js';
+import { toInstanceSpec } from '../../../../src/protocols/api/registration.js';
+import { hashSecret } from '../../../../src/protocols/api/session-operations.js';
 import { StreamFrames } from '../../../../src/protocols/grpc/fast-encoders.js';
 import {
   encodeEventBatch,
@@ -19,8 +21,6 @@ import {
 } from '../../../../src/protocols/grpc-common/error-status.js';
 import { getPeerAddress } from '../../../../src/protocols/grpc-common/principal.js';
 import { StreamWriter } from '../../../../src/protocols/grpc-common/stream-writer.js';
-import { fromStatMessage, toEventsMessage } from '../../../../src/rpc/proto-conversions.js';
-import { codec, ERROR_TRAILER } from '../../../../src/rpc/service-definitions.js';
 import { decodeWithDefaults } from './decode-with-defaults.js';
 
 const revision = asRevision(300);

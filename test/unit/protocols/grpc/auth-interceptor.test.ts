@@ -2,13 +2,13 @@ import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { expect, test, vi } from 'vitest';
-import { formatToken } from '../../../../src/codec/api-token.js';
-import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
-import { withAuthentication } from '../../../../src/protocols/grpc-common/auth-interceptor.js';
+import { formatToken } from '../../../../src/common/codec/api-token.js';
 import {
   TokenAuthenticator,
   type TokenAuthenticatorOptions,
-} from '../../../../src/security/auth/token-authenticator.js';
+} from '../../../../src/common/security/auth/token-authenticator.js';
+import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
+import { withAuthentication } from '../../../../src/protocols/grpc-common/auth-interceptor.js';
 import { NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 
 const DAY_MS = 86_400_000;

@@ -1,11 +1,22 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Messages } from '../../../../src/gen/index.js';
-import type { TreeEvent } from '../../../../src/model/event.js';
-import { CHECK_KINDS, CHECK_STATUSES } from '../../../../src/model/health-check.js';
-import { asRevision, asSessionId } from '../../../../src/model/id-types.js';
-import { toClientExtension } from '../../../../src/model/instance-extension.js';
-import type { NodeStat, Override } from '../../../../src/model/node.js';
+import type { Messages } from '../../../../src/common/gen/index.js';
+import type { TreeEvent } from '../../../../src/common/model/event.js';
+import { CHECK_KINDS, CHECK_STATUSES } from '../../../../src/common/model/health-check.js';
+import { asRevision, asSessionId } from '../../../../src/common/model/id-types.js';
+import { toClientExtension } from '../../../../src/common/model/instance-extension.js';
+import type { NodeStat, Override } from '../../../../src/common/model/node.js';
+import type { Outgoing } from '../../../../src/common/rpc/message-types.js';
+import {
+  EVENT_TYPES,
+  fromStatMessage,
+  NODE_KINDS,
+  toEventsMessage,
+  toNodeMessage,
+  toStatMessage,
+} from '../../../../src/common/rpc/proto-conversions.js';
+import { MessageWriter } from '../../../../src/common/rpc/protobuf-writer.js';
+import { codec } from '../../../../src/common/rpc/service-definitions.js';
 import {
   encodeMessage,
   StreamFrames,
@@ -15,17 +26,6 @@ import {
   writeSetResponse,
   writeWatchEvents,
 } from '../../../../src/protocols/grpc/fast-encoders.js';
-import type { Outgoing } from '../../../../src/rpc/message-types.js';
-import {
-  EVENT_TYPES,
-  fromStatMessage,
-  NODE_KINDS,
-  toEventsMessage,
-  toNodeMessage,
-  toStatMessage,
-} from '../../../../src/rpc/proto-conversions.js';
-import { MessageWriter } from '../../../../src/rpc/protobuf-writer.js';
-import { codec } from '../../../../src/rpc/service-definitions.js';
 import { decodeWithDefaults } from './decode-with-defaults.js';
 
 const uint53Arbitrary = fc.oneof(

@@ -1,10 +1,10 @@
 import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { expect, it } from 'vitest';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import {
   buildResponse,
   type ReflectionRequest,
 } from '../../../../src/protocols/grpc/reflection.js';
-import { services } from '../../../../src/rpc/service-definitions.js';
 
 const EMPTY_REQUEST: ReflectionRequest = {
   host: '',

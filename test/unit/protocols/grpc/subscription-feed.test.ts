@@ -5,14 +5,17 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CATALOG_CACHE_CHANGES_MAX, RETAINED_INSTANCES_MAX } from '../../../../src/api/limits.js';
-import { translateEvents } from '../../../../src/catalog/instance-changes.js';
-import { encodeInstance } from '../../../../src/codec/instance.js';
-import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
-import type { EventBatch, EventType, TreeEvent } from '../../../../src/model/event.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import type { TreeNode } from '../../../../src/model/node.js';
-import { fromStatMessage } from '../../../../src/rpc/proto-conversions.js';
+import { translateEvents } from '../../../../src/common/catalog/instance-changes.js';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
+import { ChangeType, type SubscribeResponse } from '../../../../src/common/gen/index.js';
+import type { EventBatch, EventType, TreeEvent } from '../../../../src/common/model/event.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import type { TreeNode } from '../../../../src/common/model/node.js';
+import { fromStatMessage } from '../../../../src/common/rpc/proto-conversions.js';
+import {
+  CATALOG_CACHE_CHANGES_MAX,
+  RETAINED_INSTANCES_MAX,
+} from '../../../../src/protocols/api/limits.js';
 import { spec } from '../../../support/builders/instance.js';
 import { FeedReader } from '../../../support/protocols/grpc/feed-reader.js';
 

@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import {
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_INSTANCES_AT_ONCE_MAX,
-} from '../../../../src/model/limits.js';
+} from '../../../../src/common/model/limits.js';
 import {
   HTTP_CACHED_BODIES_MAX,
   HTTP_CACHED_BODIES_SIZE_FACTOR,

@@ -1,13 +1,13 @@
 /** Tests the web UI's callers and graphs with many callers, and with a member that is down. */
 
 import { expect, test } from 'vitest';
-import { NO_CALLS } from '../../../../src/lib/latency-histogram.js';
-import type { ServiceRow } from '../../../../src/model/ui-views.js';
+import { NO_CALLS } from '../../../../src/common/lib/latency-histogram.js';
+import type { ServiceRow } from '../../../../src/common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../../../../src/protocols/http/limits.js';
 import { buildCallers } from '../../../../src/protocols/http/ui/callers-view.js';
 import type { ViewDataSource } from '../../../../src/protocols/http/ui/data-source.js';
 import { buildServiceGraphs } from '../../../../src/protocols/http/ui/service-graphs.js';
-import { CallerRates } from '../../../../src/server/clients/caller-rates.js';
+import { CallerRates } from '../../../../src/server/member/clients/caller-rates.js';
 
 const NO_OTHER_MEMBERS = async () => ({ responses: [], unreachableMembers: [] });
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
-import { UNSET_SETTINGS } from '../../../../src/catalog/service-view.js';
+import type { ServiceState } from '../../../../src/common/catalog/catalog-reader.js';
+import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
 import { getResource, getResponse } from '../../../../src/protocols/xds/encodings.js';
 import { xdsCodec } from '../../../../src/protocols/xds/schema.js';
 import { instance } from '../../../support/builders/instance.js';

@@ -1,8 +1,8 @@
 /** Tests the encoding of xDS resources. The conformance matrix covers the routing rule. */
 import { describe, expect, it } from 'vitest';
-import { toSplitFields } from '../../../../src/catalog/traffic-split.js';
-import type { Instance } from '../../../../src/model/instance.js';
-import { NO_SETTINGS } from '../../../../src/model/settings.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
+import { NO_SETTINGS } from '../../../../src/common/model/settings.js';
 import {
   encodeAssignment,
   encodeCluster,

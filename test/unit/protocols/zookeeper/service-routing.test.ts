@@ -1,6 +1,6 @@
 /** Tests the cost of updating the routing of a service when its instances change. */
 import { expect, test } from 'vitest';
-import { asRevision } from '../../../../src/model/id-types.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
 import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-routing.js';
 
 function createInstance(i: number, tags: Record<string, string>, weight = 1) {

@@ -4,10 +4,10 @@
  * all members and all entries ever applied.
  */
 
-import type { Random } from '../../../../src/lib/environment.js';
-import type { Configuration } from '../../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/raft/raft.js';
+import type { Random } from '../../../../src/common/lib/environment.js';
+import type { Configuration } from '../../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
+import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/server/raft/raft.js';
 import {
   createConfiguration,
   type PlainEntry,

@@ -8,8 +8,8 @@ import {
   asTerm,
   type Index,
   type Term,
-} from '../../../../src/model/id-types.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
+} from '../../../../src/common/model/id-types.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
 import { createConfiguration, createLogBatch } from '../../../support/raft/entries.js';
 
 interface Fields {

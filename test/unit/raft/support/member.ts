@@ -4,20 +4,20 @@
  * entries.
  */
 
-import { asIndex, asTerm, type MemberId } from '../../../../src/model/id-types.js';
+import { asIndex, asTerm, type MemberId } from '../../../../src/common/model/id-types.js';
 import type {
   Configuration,
   HardState,
   LogBatch,
   SnapshotMeta,
-} from '../../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
+} from '../../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
 import {
   Raft,
   type RaftOptions,
   type Ready,
   type SnapshotInstallRequest,
-} from '../../../../src/raft/raft.js';
+} from '../../../../src/server/raft/raft.js';
 import {
   applyWrite,
   type PlainEntry,

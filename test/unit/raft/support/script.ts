@@ -4,9 +4,9 @@
  * or a→.
  */
 
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { describeConfiguration } from '../../../../src/raft/debug-format.js';
-import type { RaftHealth, RaftLimits } from '../../../../src/raft/raft.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
+import { describeConfiguration } from '../../../../src/server/raft/debug-format.js';
+import type { RaftHealth, RaftLimits } from '../../../../src/server/raft/raft.js';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../../support/raft/entries.js';
 import { describeLogBatch, describeMessage } from '../../../support/raft/message-format.js';
 import { RaftCluster } from './cluster.js';

@@ -1,5 +1,5 @@
 /** Helpers for the tests that check the claims of the Raft thesis. */
-import type { RaftMessage } from '../../../../src/model/raft-messages.js';
+import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
 import { toEntryBatch, toPlainEntries } from '../../../support/raft/entries.js';
 import { RaftCluster, TICKS } from './cluster.js';
 import { forge } from './forge.js';

@@ -3,7 +3,7 @@
  * move between service labels as services come and go.
  */
 import { expect, test } from 'vitest';
-import { DepartureCounts } from '../../../../src/server/events/recent-events.js';
+import { DepartureCounts } from '../../../../src/server/member/events/recent-events.js';
 
 test('a known service starts with a zero counter for every deregistration reason', () => {
   const counts = new DepartureCounts();

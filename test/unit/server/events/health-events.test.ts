@@ -1,12 +1,12 @@
 /** Tests how changes of health become events, and that their number is bounded. */
 import { expect, test } from 'vitest';
-import { describeEvent, mergeEvents } from '../../../../src/format/cluster-events.js';
-import type { EventType, TreeEvent } from '../../../../src/model/event.js';
-import type { CheckStatus, InstanceHealth } from '../../../../src/model/health-check.js';
-import { asRevision } from '../../../../src/model/id-types.js';
-import { toClientExtension } from '../../../../src/model/instance-extension.js';
-import { HealthEvents } from '../../../../src/server/events/health-events.js';
-import { HEALTH_EVENTS_MAX } from '../../../../src/server/limits.js';
+import { describeEvent, mergeEvents } from '../../../../src/common/format/cluster-events.js';
+import type { EventType, TreeEvent } from '../../../../src/common/model/event.js';
+import type { CheckStatus, InstanceHealth } from '../../../../src/common/model/health-check.js';
+import { asRevision } from '../../../../src/common/model/id-types.js';
+import { toClientExtension } from '../../../../src/common/model/instance-extension.js';
+import { HealthEvents } from '../../../../src/server/member/events/health-events.js';
+import { HEALTH_EVENTS_MAX } from '../../../../src/server/member/limits.js';
 
 function health(status: CheckStatus, fields: Partial<InstanceHealth> = {}): InstanceHealth {
   const output = status === 'passing' ? 'ok' : '503';

@@ -1,20 +1,20 @@
 /** Tests a member's history of each service, and the graph points and markers derived from it. */
 import { expect, test } from 'vitest';
-import { applySpecDefaults } from '../../../../src/catalog/registration-spec.js';
-import { withRollout } from '../../../../src/catalog/rollout.js';
-import { encodeInstance } from '../../../../src/codec/instance.js';
-import { encodeSettings } from '../../../../src/codec/service-settings.js';
-import type { CallsRow } from '../../../../src/gen/index.js';
-import type { CommandBody } from '../../../../src/model/command.js';
-import type { Rollout } from '../../../../src/model/rollout.js';
-import { NO_SETTINGS } from '../../../../src/model/settings.js';
+import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
+import { withRollout } from '../../../../src/common/catalog/rollout.js';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
+import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
+import type { CallsRow } from '../../../../src/common/gen/index.js';
+import type { CommandBody } from '../../../../src/common/model/command.js';
+import type { Rollout } from '../../../../src/common/model/rollout.js';
+import { NO_SETTINGS } from '../../../../src/common/model/settings.js';
 import {
   buildPoints,
   listHistoryMarkers,
 } from '../../../../src/protocols/http/ui/service-graphs.js';
-import { InstanceCounts } from '../../../../src/server/clients/instance-counts.js';
-import { ServiceHistories } from '../../../../src/server/events/service-history.js';
-import { SERVICE_HISTORY_ROWS_MAX } from '../../../../src/server/limits.js';
+import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
+import { ServiceHistories } from '../../../../src/server/member/events/service-history.js';
+import { SERVICE_HISTORY_ROWS_MAX } from '../../../../src/server/member/limits.js';
 import { INITIAL_ROLLOUT } from '../../../support/builders/rollouts.js';
 import { create, Driver, register, remove } from '../../../support/state/driver.js';
 

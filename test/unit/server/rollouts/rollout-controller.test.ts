@@ -1,22 +1,34 @@
 /** Tests the leader's rollout controller on a real state machine, in virtual time. */
 import { describe, expect, test } from 'vitest';
-import { decodeInstances } from '../../../../src/catalog/instance-filter.js';
-import { parseRollout, rollBack, withRollout, withState } from '../../../../src/catalog/rollout.js';
-import { route } from '../../../../src/catalog/routing.js';
-import { getStageKey } from '../../../../src/catalog/traffic-split.js';
-import { parseVersionPolicy, withSplit } from '../../../../src/catalog/version-policy.js';
-import { encodeInstance } from '../../../../src/codec/instance.js';
-import { encodeSettings, validateSettings } from '../../../../src/codec/service-settings.js';
-import { REQUIRE_ROLLOUT_FIELD, SHORTAGE_FIELD } from '../../../../src/codec/version-fields.js';
-import type { CommandBody } from '../../../../src/model/command.js';
-import { asMemberId, asTerm, type MemberId } from '../../../../src/model/id-types.js';
-import type { Instance } from '../../../../src/model/instance.js';
-import { NAME_BYTES_MAX, SETTINGS_FIELDS_MAX } from '../../../../src/model/limits.js';
-import type { PeerMessage } from '../../../../src/model/peer-messages.js';
-import type { Rollout } from '../../../../src/model/rollout.js';
-import { NO_SETTINGS, type ServiceSettings, withFields } from '../../../../src/model/settings.js';
-import { RolloutController } from '../../../../src/server/rollouts/rollout-controller.js';
-import { VersionTracker } from '../../../../src/server/rollouts/version-tracker.js';
+import { decodeInstances } from '../../../../src/common/catalog/instance-filter.js';
+import {
+  parseRollout,
+  rollBack,
+  withRollout,
+  withState,
+} from '../../../../src/common/catalog/rollout.js';
+import { route } from '../../../../src/common/catalog/routing.js';
+import { getStageKey } from '../../../../src/common/catalog/traffic-split.js';
+import { parseVersionPolicy, withSplit } from '../../../../src/common/catalog/version-policy.js';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
+import { encodeSettings, validateSettings } from '../../../../src/common/codec/service-settings.js';
+import {
+  REQUIRE_ROLLOUT_FIELD,
+  SHORTAGE_FIELD,
+} from '../../../../src/common/codec/version-fields.js';
+import type { CommandBody } from '../../../../src/common/model/command.js';
+import { asMemberId, asTerm, type MemberId } from '../../../../src/common/model/id-types.js';
+import type { Instance } from '../../../../src/common/model/instance.js';
+import { NAME_BYTES_MAX, SETTINGS_FIELDS_MAX } from '../../../../src/common/model/limits.js';
+import type { PeerMessage } from '../../../../src/common/model/peer-messages.js';
+import type { Rollout } from '../../../../src/common/model/rollout.js';
+import {
+  NO_SETTINGS,
+  type ServiceSettings,
+  withFields,
+} from '../../../../src/common/model/settings.js';
+import { RolloutController } from '../../../../src/server/member/rollouts/rollout-controller.js';
+import { VersionTracker } from '../../../../src/server/member/rollouts/version-tracker.js';
 import { spec } from '../../../support/builders/instance.js';
 import { calls, INITIAL_ROLLOUT, toSplitReports } from '../../../support/builders/rollouts.js';
 import {

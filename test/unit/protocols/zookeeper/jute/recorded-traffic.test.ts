@@ -5,8 +5,8 @@
  * adapter.
  */
 import { describe, expect, it } from 'vitest';
-import { asRevision, asSessionId } from '../../../../../src/model/id-types.js';
-import type { NodeStat } from '../../../../../src/model/node.js';
+import { asRevision, asSessionId } from '../../../../../src/common/model/id-types.js';
+import type { NodeStat } from '../../../../../src/common/model/node.js';
 import {
   EVENT_TYPES,
   type EventType,

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../../../src/model/command.js';
+import type { CommandBody } from '../../../../../src/common/model/command.js';
 import { checkLinearizability } from '../../../../sim/checkers/black-box.js';
 import { SampleHistoryBuilder, withOperation } from '../../../../sim/checkers/fixtures/sample.js';
 import type { History, OperationRecord } from '../../../../sim/checkers/history.js';

@@ -3,9 +3,9 @@
  * log.
  */
 import { describe, expect, it } from 'vitest';
-import { asIndex, asMemberId, asTerm } from '../../../../../src/model/id-types.js';
-import type { Configuration, LogBatch } from '../../../../../src/model/raft-log.js';
-import { createConfigurationBatch } from '../../../../../src/raft/log.js';
+import { asIndex, asMemberId, asTerm } from '../../../../../src/common/model/id-types.js';
+import type { Configuration, LogBatch } from '../../../../../src/common/model/raft-log.js';
+import { createConfigurationBatch } from '../../../../../src/server/raft/log.js';
 import {
   A,
   B,

@@ -3,8 +3,8 @@
  * address: every observation is assigned to a cluster, and none is lost.
  */
 import { expect, it } from 'vitest';
-import { ANY_VERSION } from '../../../../../src/model/command.js';
-import { asRevision } from '../../../../../src/model/id-types.js';
+import { ANY_VERSION } from '../../../../../src/common/model/command.js';
+import { asRevision } from '../../../../../src/common/model/id-types.js';
 import { sliceHistoryForEra } from '../../../../sim/checkers/eras.js';
 import type { GroundTruth, RecordedResult } from '../../../../sim/checkers/history.js';
 import { Recorder } from '../../../../sim/checkers/recorder.js';

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../../../src/model/command.js';
+import type { CommandBody } from '../../../../../src/common/model/command.js';
 import { SampleHistoryBuilder } from '../../../../sim/checkers/fixtures/sample.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';
 import { propertyRuns } from '../../../../support/runner/property-runs.js';

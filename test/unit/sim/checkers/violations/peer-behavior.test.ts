@@ -3,12 +3,17 @@
  * expiry): each one detects its violation and accepts correct behavior.
  */
 import { describe, expect, it } from 'vitest';
-import { ByteWriter } from '../../../../../src/codec/byte-buffer.js';
-import { encodeBody, encodeCommand } from '../../../../../src/codec/command.js';
-import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/model/id-types.js';
-import type { LogBatch } from '../../../../../src/model/raft-log.js';
-import type { RaftMessage } from '../../../../../src/model/raft-messages.js';
-import type { Raft } from '../../../../../src/raft/raft.js';
+import { ByteWriter } from '../../../../../src/common/codec/byte-buffer.js';
+import { encodeBody, encodeCommand } from '../../../../../src/common/codec/command.js';
+import {
+  asIndex,
+  asMemberId,
+  asSessionId,
+  asTerm,
+} from '../../../../../src/common/model/id-types.js';
+import type { LogBatch } from '../../../../../src/common/model/raft-log.js';
+import type { RaftMessage } from '../../../../../src/common/model/raft-messages.js';
+import type { Raft } from '../../../../../src/server/raft/raft.js';
 import { CheckQuorumChecker } from '../../../../sim/checkers/inside/check-quorum.js';
 import { SessionExpiryChecker } from '../../../../sim/checkers/inside/confirmed-ends.js';
 import { LeaderStickinessChecker } from '../../../../sim/checkers/inside/leader-stickiness.js';

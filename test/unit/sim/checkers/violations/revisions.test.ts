@@ -3,7 +3,7 @@
  * detected by the rule responsible for it.
  */
 import { expect, it } from 'vitest';
-import { asRevision } from '../../../../../src/model/id-types.js';
+import { asRevision } from '../../../../../src/common/model/id-types.js';
 import { SampleHistoryBuilder, withOperation } from '../../../../sim/checkers/fixtures/sample.js';
 import type { History, OperationRecord, RecordedResult } from '../../../../sim/checkers/history.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';

@@ -3,8 +3,8 @@
  * invalid one is detected by the rule responsible for it.
  */
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../../../src/model/command.js';
-import { asRevision, asTerm } from '../../../../../src/model/id-types.js';
+import type { CommandBody } from '../../../../../src/common/model/command.js';
+import { asRevision, asTerm } from '../../../../../src/common/model/id-types.js';
 import { SampleHistoryBuilder, withOperation } from '../../../../sim/checkers/fixtures/sample.js';
 import type { GrantRecord, History, SessionRecord } from '../../../../sim/checkers/history.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';

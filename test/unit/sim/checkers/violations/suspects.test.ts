@@ -8,8 +8,8 @@ import type {
   CommandBody,
   ExpireSession,
   UpdateSuspect,
-} from '../../../../../src/model/command.js';
-import { asTerm } from '../../../../../src/model/id-types.js';
+} from '../../../../../src/common/model/command.js';
+import { asTerm } from '../../../../../src/common/model/id-types.js';
 import { CheckerFixture } from '../../../../sim/checkers/fixtures/checker-fixture.js';
 import { SuspectChecker } from '../../../../sim/checkers/inside/suspects.js';
 import {

@@ -1,0 +1,86 @@
+/** Derives an instance's HTTP address, and rewrites its redirect locations. */
+
+import { getRole } from '../../../common/catalog/roles.js';
+import { isRoutable } from '../../../common/catalog/routing.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
+import { TLS_PROTOCOLS } from '../../../common/model/instance.js';
+import type { Instance } from '../../index.js';
+
+export interface HttpAddress {
+  readonly isSecure: boolean;
+  /** The URL authority as host:port, with IPv6 addresses in brackets. */
+  readonly authority: string;
+  /**
+   * The base path to prepend to every request: empty, or starting with "/" and without a trailing
+   * slash.
+   */
+  readonly base: string;
+}
+
+export function getHttpAddress({ protocol, address, port, basePath }: Instance): HttpAddress {
+  const base = basePath.replace(/^\/+|\/+$/g, '');
+  return {
+    isSecure: TLS_PROTOCOLS.has(protocol),
+    authority: formatHostPort(address, port),
+    base: base === '' ? '' : `/${base}`,
+  };
+}
+
+export function getOrigin({ isSecure, authority }: HttpAddress): string {
+  return `${isSecure ? 'https' : 'http'}://${authority}`;
+}
+
+/**
+ * Returns the connection pool key of an instance: its address, registration and role. If any of
+ * these changes, existing sockets must not be reused.
+ */
+export function getPoolKey(instance: Instance): string {
+  const { isSecure, authority } = getHttpAddress(instance);
+  const { createRevision, ordinal, cluster } = instance;
+  return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, getRole(instance)]);
+}
+
+/** Returns true if the instance's idle sockets should be kept alive for reuse. */
+export function shouldKeepSockets(instance: Instance): boolean {
+  return isRoutable(instance) || instance.state === 'STARTING';
+}
+
+/**
+ * Rewrites a Location header as a reverse proxy does. The instance knows its address and base path,
+ * while the caller knows only the service name and the paths under that base. A location under the
+ * base becomes a service-relative path, and any other becomes an absolute URL. An invalid URL is
+ * returned unchanged. `path` is the requested path, including the base.
+ */
+export function rewriteLocation(
+  location: string,
+  instanceAddress: HttpAddress,
+  path: string,
+): string {
+  const origin = getOrigin(instanceAddress);
+  const target = tryParseUrl(location, tryParseUrl(path, origin)?.href ?? origin);
+  const base = tryParseUrl(instanceAddress.base, origin)!;
+  if (target === undefined) return location;
+  const prefix = instanceAddress.base === '' ? '' : base.pathname;
+  const isUnderBase = target.pathname === prefix || target.pathname.startsWith(`${prefix}/`);
+  if (target.origin !== base.origin || !isUnderBase) return target.href;
+  const relativePath = target.pathname.slice(prefix.length) || '/';
+  // A leading "//" would be parsed as a host, so prefix it with "/.".
+  return `${relativePath.startsWith('//') ? '/.' : ''}${relativePath}${target.search}${target.hash}`;
+}
+
+/** Rewrites the Location values in a raw header list, in which names and values alternate. */
+export function rewriteLocationHeaders<T extends Buffer | string>(
+  rawHeaders: readonly T[],
+  rewrite: (location: string) => string,
+): T[] {
+  const isLocation = (i: number) => i % 2 === 1 && /^location$/i.test(String(rawHeaders[i - 1]));
+  return rawHeaders.map((value, i) => {
+    if (!isLocation(i)) return value;
+    const location = rewrite(String(value));
+    return (typeof value === 'string' ? location : Buffer.from(location)) as T;
+  });
+}
+
+function tryParseUrl(text: string, base: string): URL | undefined {
+  return URL.canParse(text, base) ? new URL(text, base) : undefined;
+}

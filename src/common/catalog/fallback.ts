@@ -1,0 +1,175 @@
+/**
+ * The fallback: which instances of a service are served although they are not healthy. The state
+ * machine applies it to failed checks (`state/annotations/fail-open.ts`), and the leader to timeouts
+ * (`member/leader/suspect-monitor.ts`). Readers see only the result. Pure.
+ */
+
+import { FAIL_OPEN_FIELD, ON } from '../codec/balancing-fields.js';
+import { type Condition, getCondition, hasReason, hasTimeout } from '../model/instance-status.js';
+import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
+import type { ServiceSettings } from '../model/settings.js';
+import type { VersionPolicy } from '../model/split.js';
+import { countInstances, type Routable } from './routing.js';
+import { ServiceCounts } from './service-counts.js';
+import { getNamedSide } from './traffic-split.js';
+import {
+  getPool,
+  getWinningSide,
+  isShared,
+  type Pool,
+  parseVersionPolicy,
+} from './version-policy.js';
+
+const PERCENT = 100;
+
+export interface FallbackPolicy {
+  readonly versions: VersionPolicy | undefined;
+  /** The service is short below this percentage of healthy instances, as in Envoy's panic mode. */
+  readonly minimumHealthy: number;
+  readonly failOpen: boolean;
+}
+
+export function parseFallbackPolicy(settings: ServiceSettings | undefined): FallbackPolicy {
+  return {
+    versions: parseVersionPolicy(settings),
+    minimumHealthy: settings?.minimumHealthy ?? 0,
+    failOpen: settings?.fields[FAIL_OPEN_FIELD] === ON,
+  };
+}
+
+/** An instance, or a group of `ServiceCounts`. */
+type Candidate = Pick<Routable, 'id' | 'tags' | 'reasons' | 'region' | 'multiplicity'>;
+
+export interface Fallback<T> {
+  /** Served in spite of a timeout. */
+  readonly timedOut: readonly T[];
+  /** Served in spite of a critical check. */
+  readonly failOpen: readonly T[];
+}
+
+/**
+ * Decides the fallback among the local instances of the versions that `selectInPools` chooses.
+ *
+ * 1. They are *short* if the healthy ones are below `minimumHealthy` percent of the healthy, the
+ *    timed-out and, with `failOpen`, the failing ones together.
+ * 2. Timed-out ones are served if they are short, or if none is healthy and they are in `burst`.
+ * 3. With `failOpen`, failing ones are served if they are short or none is healthy.
+ * 4. With `failOpen`, unresponsive ones are served if no version has a healthy or failing one.
+ */
+export function selectFallback<T extends Candidate>(
+  candidates: readonly T[],
+  { versions, minimumHealthy, failOpen }: FallbackPolicy,
+  burst: ReadonlySet<T> = new Set(),
+): Fallback<T> {
+  const withCondition = (instances: readonly T[], ...conditions: Condition[]) =>
+    instances.filter((it) => conditions.includes(getCondition(it)));
+  const local = candidates.filter(({ region }) => region === undefined);
+  const failing = failOpen ? withCondition(local, 'failing') : [];
+  const unhealthy = [...withCondition(local, 'timed_out'), ...failing];
+  const selectBeside = (healthy: readonly T[]) =>
+    selectInPools(healthy, versions, (isInPool) => {
+      const [healthyCount, pool] = [
+        countInstances(healthy.filter(isInPool)),
+        unhealthy.filter(isInPool),
+      ];
+      const isShort =
+        healthyCount * PERCENT < minimumHealthy * (healthyCount + countInstances(pool));
+      if (isShort) return pool;
+      if (healthyCount > 0) return [];
+      return pool.filter((it) => burst.has(it) || getCondition(it) === 'failing');
+    });
+  // A restored instance is older evidence than a timeout, but is preferred to a known failure.
+  const timedOut = withCondition(selectBeside(withCondition(local, 'healthy')), 'timed_out');
+  if (!failOpen) return { timedOut, failOpen: [] };
+  const passing = withCondition(local, 'healthy', 'unconfirmed');
+  if (passing.length + failing.length > 0)
+    return { timedOut, failOpen: withCondition(selectBeside(passing), 'failing') };
+  const unresponsive = withCondition(local, 'unresponsive');
+  // An instance with both a timeout and a known failure must pass rule 2 as well.
+  const withBoth = unresponsive.filter(
+    (it) => hasTimeout(it) && (minimumHealthy > 0 || burst.has(it)),
+  );
+  // A check that timed out has had no response, so rule 4 serves it even outside a burst.
+  const timedOutChecks = unhealthy.filter((it) => hasReason(it, 'check_timeout'));
+  return { timedOut: [...timedOut, ...withBoth], failOpen: [...unresponsive, ...timedOutChecks] };
+}
+
+/** Calls `select` for the versions that should have the traffic, and then for their substitutes. */
+function selectInPools<T extends Candidate>(
+  healthy: readonly T[],
+  versions: VersionPolicy | undefined,
+  select: (isInPool: (instance: T) => boolean) => readonly T[],
+): readonly T[] {
+  const { split, approved } = versions ?? {};
+  const isIn =
+    (...pools: Pool[]) =>
+    (instance: T) =>
+      pools.includes(getPool(instance, versions));
+  if (healthy.some(isIn('canary'))) return select(isIn('active', 'canary'));
+  const hasActive = healthy.some(isIn('active'));
+  // A healthy inactive version outranks the fallback only if it has had the traffic before.
+  const isOutranked =
+    split?.weight === 100 && healthy.some((it) => getNamedSide(it, split) === 'old');
+  const served = hasActive
+    ? select(isIn('active'))
+    : isOutranked
+      ? []
+      : select(isIn('active', 'canary'));
+  if (approved !== undefined)
+    return hasActive || served.length > 0 ? served : select(isIn('inactive'));
+  if (split === undefined || isShared(split)) return served;
+  const isWinner = (instance: T) => getNamedSide(instance, split) === getWinningSide(split);
+  // Without its winner the split does not apply, so all other versions are alike.
+  return healthy.some(isWinner) || served.some(isWinner) ? served : select((it) => !isWinner(it));
+}
+
+export interface Suspect extends Candidate {
+  /** When the instance timed out, in Unix milliseconds by the leader's clock. */
+  readonly timedOutAt: number;
+}
+
+/** Returns the suspects that `selectFallback` serves. `instances` is read only as far as needed. */
+export function listServedSuspects<S extends Suspect>(
+  instances: Iterable<Routable>,
+  suspects: readonly S[],
+  policy: FallbackPolicy,
+): readonly S[] {
+  const others: Routable[] = [];
+  for (const instance of instances) {
+    if (rulesOutFallback(instance, policy)) return [];
+    if (!hasTimeout(instance)) others.push(instance);
+  }
+  const candidates: Candidate[] = [
+    ...ServiceCounts.groupOnce(others, policy.versions),
+    ...suspects,
+  ];
+  const served = new Set(selectFallback(candidates, policy, findBurstSuspects(suspects)).timedOut);
+  return suspects.filter((suspect) => served.has(suspect));
+}
+
+function rulesOutFallback(
+  instance: Routable,
+  { versions, minimumHealthy }: FallbackPolicy,
+): boolean {
+  const isHealthy = getCondition(instance) === 'healthy' && instance.region === undefined;
+  return minimumHealthy === 0 && isHealthy && getPool(instance, versions) === 'active';
+}
+
+/**
+ * Returns the instances that timed out in a burst: at least `SUSPECT_BURST_MIN` of them within
+ * `SUSPECT_BURST_WINDOW_MS`.
+ */
+function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
+  const sortedSuspects = suspects.toSorted((a, b) => a.timedOutAt - b.timedOutAt);
+  const burstSuspects = new Set<S>();
+  for (let end = SUSPECT_BURST_MIN; end <= sortedSuspects.length; end++) {
+    const start = end - SUSPECT_BURST_MIN;
+    if (
+      sortedSuspects[end - 1]!.timedOutAt - sortedSuspects[start]!.timedOutAt >
+      SUSPECT_BURST_WINDOW_MS
+    )
+      continue;
+    for (let i = start; i < end; i++) burstSuspects.add(sortedSuspects[i]!);
+  }
+  return burstSuspects;
+}

@@ -1,0 +1,164 @@
+/**
+ * One subscription to a service, on a member or an agent: an `InstanceCursor` on the view that all
+ * readers share, with backpressure. A slow subscriber holds no queue, only the instance list that
+ * it was last sent. `RetainedLists` bounds the memory of all those lists.
+ */
+import type { ServiceState } from '../../../common/catalog/catalog-reader.js';
+import {
+  type CursorOptions,
+  InstanceCursor,
+  type InstanceUpdate,
+} from '../../../common/catalog/instance-cursor.js';
+import { overloadedError } from '../../../common/model/errors.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { RETAINED_INSTANCES_MAX } from '../limits.js';
+import type { ViewSubscription } from './materializer.js';
+
+/** Counts the instances in outdated lists that slow subscribers hold. A shared list counts once. */
+export class RetainedLists {
+  readonly #refCounts = new Map<readonly Instance[], number>();
+  #total = 0;
+
+  get total(): number {
+    return this.#total;
+  }
+
+  retain(list: readonly Instance[]): void {
+    const refCount = this.#refCounts.get(list) ?? 0;
+    if (refCount === 0) this.#total += list.length;
+    this.#refCounts.set(list, refCount + 1);
+  }
+
+  release(list: readonly Instance[]): void {
+    const refCount = this.#refCounts.get(list)! - 1;
+    if (refCount > 0) return void this.#refCounts.set(list, refCount);
+    this.#refCounts.delete(list);
+    this.#total -= list.length;
+  }
+}
+
+export interface FeedDeps {
+  readonly view: ViewSubscription<ServiceState>;
+  readonly retainedLists: RetainedLists;
+  /**
+   * Returns the state with which the stream starts. If the subscriber resumes after a revision, the
+   * state is not older than that revision, unless the cluster has never reached it.
+   */
+  readFirstState(afterRevision: number | undefined): Promise<ServiceState>;
+}
+
+/** The protocol's side of a subscription. */
+export interface FeedSink<Message> {
+  /** Encodes an update that was made from `state`. A large one must be encoded lazily, in parts. */
+  encode(update: InstanceUpdate, state: ServiceState): Iterator<Message>;
+  hasCapacity(): boolean;
+  write(message: Message): void;
+}
+
+export interface FeedOptions<Message> extends CursorOptions {
+  readonly sink: FeedSink<Message>;
+  /** Called whenever `flush` may have something to do. It must not throw. */
+  onChange(): void;
+}
+
+export class InstanceFeed<Message> {
+  readonly #deps: FeedDeps;
+  readonly #options: FeedOptions<Message>;
+  readonly #cursor: InstanceCursor;
+  /** The updates that the cursor has returned, of which those from `next` on are not encoded yet. */
+  #pending: { state: ServiceState; updates: readonly InstanceUpdate[]; next: number } | undefined;
+  /** The update that is partly written. */
+  #current: { readonly isSnapshot: boolean; readonly messages: Iterator<Message> } | undefined;
+  #retainedList: readonly Instance[] | undefined;
+  #phase: 'opening' | 'open' | 'closed' = 'opening';
+
+  constructor(deps: FeedDeps, options: FeedOptions<Message>) {
+    this.#deps = deps;
+    this.#options = options;
+    this.#cursor = new InstanceCursor(options);
+  }
+
+  /**
+   * Resolves with the first state once `flush` can send it. Rejects with a RollcallError if the
+   * service cannot be read.
+   */
+  async open(): Promise<ServiceState> {
+    const { view, readFirstState } = this.#deps;
+    const { resumeFrom } = this.#options;
+    await view.ready();
+    const isSameEpoch = resumeFrom?.clusterEpoch === view.getState().clusterEpoch;
+    const state = await readFirstState(isSameEpoch ? resumeFrom.revision : undefined);
+    if (this.#phase === 'closed') return state;
+    this.#phase = 'open';
+    this.#advance(state);
+    return state;
+  }
+
+  /**
+   * Writes until the sink is full. Returns the current state if the subscriber has been sent all of
+   * it. Throws a RollcallError if the subscriber has lost access or the view has failed, and
+   * OVERLOADED if slow subscribers hold too much and this one is in the middle of a snapshot.
+   */
+  flush(): ServiceState | undefined {
+    if (this.#phase !== 'open') return undefined;
+    const { sink } = this.#options;
+    const state = this.#deps.view.getState();
+    while (sink.hasCapacity()) {
+      const message = this.#nextMessage(state);
+      if (message === undefined) {
+        this.#retain(undefined);
+        return state;
+      }
+      sink.write(message);
+    }
+    this.#retain(this.#cursor.isAt(state) ? undefined : this.#cursor.instances);
+    if (this.#retainedList !== undefined && this.#deps.retainedLists.total > RETAINED_INSTANCES_MAX)
+      this.#shed();
+    return undefined;
+  }
+
+  close(): void {
+    if (this.#phase === 'closed') return;
+    this.#phase = 'closed';
+    this.#retain(undefined);
+    this.#deps.view.stop();
+  }
+
+  #advance(state: ServiceState): void {
+    this.#pending = { state, updates: this.#cursor.advance(state), next: 0 };
+  }
+
+  #nextMessage(state: ServiceState): Message | undefined {
+    for (;;) {
+      const step = this.#current?.messages.next();
+      if (step !== undefined && step.done !== true) return step.value;
+      this.#current = undefined;
+      const pending = this.#pending;
+      const update = pending?.updates[pending.next++];
+      if (update !== undefined) {
+        const messages = this.#options.sink.encode(update, pending!.state);
+        this.#current = { isSnapshot: update.type === 'snapshot', messages };
+      } else if (this.#cursor.isAt(state)) {
+        this.#pending = undefined;
+        return undefined;
+      } else this.#advance(state);
+    }
+  }
+
+  #retain(list: readonly Instance[] | undefined): void {
+    if (list === this.#retainedList) return;
+    const { retainedLists } = this.#deps;
+    if (this.#retainedList !== undefined) retainedLists.release(this.#retainedList);
+    if (list !== undefined) retainedLists.retain(list);
+    this.#retainedList = list;
+  }
+
+  /** Frees the subscriber's list. It gets a resync snapshot when it reads again. */
+  #shed(): void {
+    if (this.#current?.isSnapshot === true)
+      throw overloadedError('too much data is held for slow subscribers: read faster, and retry');
+    this.#pending = undefined;
+    this.#cursor.reset();
+    this.#retain(undefined);
+  }
+}

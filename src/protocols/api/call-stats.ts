@@ -1,0 +1,169 @@
+/**
+ * Statistics of the calls that clients make to services, as reported by those clients. Each client
+ * reports to one member, so the queried member fans out to all other members and sums the results.
+ * Each member authorizes the request itself.
+ */
+
+import type * as wire from '../../common/gen/index.js';
+import { CallTimes, NO_CALLS } from '../../common/lib/latency-histogram.js';
+import {
+  type CallStatsResponse,
+  type CallStatsRow,
+  type CallTrend,
+  listBusiestTrends,
+  mergeSplitReports,
+  summarizeCallTimes,
+} from '../../common/model/call-stats.js';
+import { invalidArgument, type RollcallError } from '../../common/model/errors.js';
+import {
+  CALLS_INSTANCE_MINUTES,
+  CALLS_MINUTES,
+  CALLS_ROWS_MAX,
+} from '../../common/model/limits.js';
+import { validateName } from '../../common/model/path.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import { fromSplitCallsMessage } from '../../common/rpc/proto-conversions.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import { fanOutToMembers, type RequestContext } from './member-fanout.js';
+
+const MINUTES_DEFAULT = CALLS_INSTANCE_MINUTES;
+/** Maximum time to wait for the other members. A healthy member responds within milliseconds. */
+const FAN_OUT_MS_MAX = 1_500;
+
+export async function getCallStats(
+  { service: name, minutes: requestedMinutes, localOnly, trendsUntil }: wire.CallsRequest,
+  { service }: { readonly service: MemberApi },
+  { principal, timeoutMs }: RequestContext,
+): Promise<Outgoing<wire.CallsResponse> | RollcallError> {
+  const validationError = name === '' ? undefined : validateName(name);
+  if (validationError !== undefined) return invalidArgument(`service: ${validationError}`);
+  const minutes = requestedMinutes || MINUTES_DEFAULT;
+  if (minutes > CALLS_MINUTES) return invalidArgument(`minutes must be at most ${CALLS_MINUTES}`);
+  if (trendsUntil > 0 && name !== '')
+    return invalidArgument('trends cover all services: omit either service or trendsUntil');
+  const page = service.calls({ service: name, minutes, trendsUntil }, principal);
+  const since = page.incompleteUntil;
+  const incompleteSelf = since > 0 ? [{ member: service.status().self.name, since }] : [];
+  if (localOnly) return { ...toCallsResponse(page, []), incompleteMembers: incompleteSelf };
+  const fanOutRequest = {
+    name: 'Calls',
+    request: { service: name, minutes, trendsUntil, localOnly: true },
+  } as const;
+  const fanOutTimeoutMs = Math.min(FAN_OUT_MS_MAX, timeoutMs / 2 || FAN_OUT_MS_MAX);
+  const { responses, unreachableMembers } = await fanOutToMembers(service, fanOutRequest, {
+    principal,
+    timeoutMs: fanOutTimeoutMs,
+  });
+  const sum = mergeCallPages([page, ...responses.map(fromCallsResponse)]);
+  return {
+    ...toCallsResponse(sum, unreachableMembers),
+    incompleteMembers: [
+      ...incompleteSelf,
+      ...responses.flatMap(({ incompleteMembers }) => incompleteMembers),
+    ],
+  };
+}
+
+function fromCallsResponse(response: wire.CallsResponse): CallStatsResponse {
+  const { services, instances, minutes, trends, split, deniedReports } = response;
+  return {
+    trends,
+    split,
+    deniedReports,
+    reports: response.reports.map(fromSplitCallsMessage),
+    services: services.map(fromCallsRow),
+    instances: instances.map(fromCallsRow),
+    minutes: minutes.map(fromCallsRow),
+  };
+}
+
+function fromCallsRow({ name, time, callers, times }: wire.CallsRow): CallStatsRow {
+  return { name, time, callers, times: times ?? NO_CALLS };
+}
+
+/**
+ * Merges the statistics of several members. Each caller reports to only one member, so the counts
+ * can be summed.
+ */
+export function mergeCallPages(pages: readonly CallStatsResponse[]): CallStatsResponse {
+  const mergeBusiestRows = (rows: readonly CallStatsRow[]) =>
+    mergeRows(rows)
+      .sort((a, b) => b.times.volume - a.times.volume)
+      .slice(0, CALLS_ROWS_MAX);
+  return {
+    services: mergeBusiestRows(pages.flatMap(({ services }) => services)),
+    instances: mergeBusiestRows(pages.flatMap(({ instances }) => instances)),
+    minutes: mergeRows(pages.flatMap(({ minutes }) => minutes)).sort((a, b) => a.time - b.time),
+    trends: mergeTrends(pages.flatMap(({ trends }) => trends)),
+    ...mergeSplitStats(pages),
+  };
+}
+
+function mergeTrends(trends: readonly CallTrend[]): CallTrend[] {
+  const sums = new Map<string, CallTrend>();
+  for (const { name, requests, failures } of trends) {
+    const sum = sums.get(name);
+    sums.set(name, {
+      name,
+      requests: requests.map((count, i) => count + (sum?.requests[i] ?? 0)),
+      failures: failures.map((count, i) => count + (sum?.failures[i] ?? 0)),
+    });
+  }
+  return listBusiestTrends(sums.values());
+}
+
+/**
+ * Merges the members' call statistics for a traffic split (canary). Responses from members that see
+ * a different split than the first response are ignored.
+ */
+function mergeSplitStats(
+  pages: readonly CallStatsResponse[],
+): Pick<CallStatsResponse, 'split' | 'reports' | 'deniedReports'> {
+  const split = pages[0]?.split ?? '';
+  const pagesWithSameSplit = pages.filter((page) => page.split === split);
+  const deniedReports = pagesWithSameSplit.reduce((sum, page) => sum + page.deniedReports, 0);
+  const reports = mergeSplitReports(pagesWithSameSplit.flatMap((page) => page.reports));
+  return { split, reports, deniedReports };
+}
+
+interface MergedRow extends CallStatsRow {
+  readonly times: CallTimes;
+}
+
+function mergeRows(rows: readonly CallStatsRow[]): MergedRow[] {
+  const sums = new Map<string, MergedRow>();
+  for (const { name, time, callers, times } of rows) {
+    const key = `${time} ${name}`;
+    const existingRow = sums.get(key);
+    const sum = existingRow?.times ?? new CallTimes();
+    sum.merge(times);
+    sums.set(key, { name, time, callers: callers + (existingRow?.callers ?? 0), times: sum });
+  }
+  return [...sums.values()];
+}
+
+function toCallsResponse(
+  { services, instances, minutes, trends, split, reports, deniedReports }: CallStatsResponse,
+  unreachableMembers: readonly string[],
+): Outgoing<wire.CallsResponse> {
+  return {
+    services: services.map(toCallsRow),
+    instances: instances.map(toCallsRow),
+    minutes: minutes.map(toCallsRow),
+    trends,
+    unreachableMembers,
+    split,
+    deniedReports,
+    reports: reports.map(({ identityHash, old, new: newSide }) => ({
+      identityHash,
+      oldVersion: old.times,
+      newVersion: newSide.times,
+    })),
+  };
+}
+
+function toCallsRow({ name, time, callers, times: row }: CallStatsRow): Outgoing<wire.CallsRow> {
+  const times = new CallTimes();
+  times.merge(row);
+  return { name, time, callers, ...summarizeCallTimes(times), times: times.row };
+}

@@ -1,0 +1,372 @@
+/**
+ * API operations on the service catalog: reading and registering instances, service settings,
+ * operator overrides (drains and blocks), timed-out instances and deregistration history.
+ */
+
+import { applyFilter, decodeInstances } from '../../common/catalog/instance-filter.js';
+import { encodeSettings, validateSettings } from '../../common/codec/service-settings.js';
+import { toValidationError } from '../../common/codec/validation-error.js';
+import type * as wire from '../../common/gen/index.js';
+import { ANY_VERSION, type SetSettings } from '../../common/model/command.js';
+import type { RegisteredOutcome } from '../../common/model/command-outcome.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { asRevision } from '../../common/model/id-types.js';
+import type { Instance, InstanceFilter, InstanceState } from '../../common/model/instance.js';
+import { resolveNamespaceRoot } from '../../common/model/namespace.js';
+import type { CreationOrder } from '../../common/model/node.js';
+import { validateName } from '../../common/model/path.js';
+import type { ServiceSettings } from '../../common/model/settings.js';
+import {
+  fromStateEnum,
+  toInstanceMessage,
+  toSettingsMessage,
+  toStateEnum,
+} from '../../common/rpc/proto-conversions.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import { HOST_OPERATIONS } from './host-operations.js';
+import type { Principal } from './member-fanout.js';
+import {
+  createMemberNameLookup,
+  expectOutcome,
+  type Operation,
+  type OperationsOf,
+  readOperation,
+  revisionResponse,
+  toWriteRequest,
+  writeOperation,
+} from './operation.js';
+import { REGION_OPERATIONS } from './region-operations.js';
+import {
+  type ParsedRegistration,
+  parseRegisterRequest,
+  parseUpdateRequest,
+  toDeregisterCommand,
+  toRegisteredInstance,
+} from './registration.js';
+import { toStatResponse } from './tree-operations.js';
+
+const register: Operation<wire.RegisterRequest, wire.RegisterResponse> = {
+  toRequest: (message, header, caller) => {
+    const parsed = parseRegisterRequest(message, caller);
+    if (parsed instanceof RollcallError) return parsed;
+    const request = toWriteRequest(parsed.body, header);
+    return request instanceof RollcallError ? request : { ...request, responseContext: parsed };
+  },
+  toResponse: (delivery, parsed: ParsedRegistration) =>
+    toRegisterResponse(parsed, expectOutcome(delivery, 'registered'), delivery.revision),
+};
+
+export function toRegisterResponse(
+  { spec, body }: ParsedRegistration,
+  outcome: RegisteredOutcome,
+  revision: number,
+) {
+  const instance = toInstanceMessage(toRegisteredInstance(spec, body, outcome));
+  return { instance, revision, tookOver: outcome.tookOver };
+}
+
+const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = {
+  toRequest: (message, header, caller) => {
+    const request = toWriteRequest(parseUpdateRequest(message, caller), header);
+    return request instanceof RollcallError
+      ? request
+      : { ...request, responseContext: message.instance };
+  },
+  toResponse: (delivery, registration: wire.RegisterRequest, { readers }, principal) => {
+    return {
+      ...toStatResponse(delivery),
+      drainWaitMs: getDrainWaitMs(registration, readers, principal),
+    };
+  },
+};
+
+/**
+ * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
+ * draining.
+ */
+export function getDrainWaitMs(
+  { service, state }: { readonly service: string; readonly state: number },
+  readers: MemberApi['readers'],
+  principal: Principal,
+): number {
+  return state === toStateEnum('DRAINING')
+    ? readers.waitMs(resolveNamespaceRoot(principal), service)
+    : 0;
+}
+
+/**
+ * Returns the instance counts with an added `missing` field: how many more instances must be UP to
+ * reach the expected number.
+ */
+export function withMissingCount<C extends { readonly up: number }>(counts: C, expected: number) {
+  return { ...counts, missing: Math.max(0, expected - counts.up) };
+}
+
+/** The registration operations that are available only within a session. */
+export const SESSION_REGISTRATION_OPERATIONS = {
+  register,
+  updateInstance,
+};
+
+const STATIC_ONLY_MESSAGE =
+  'this call registers only static instances: for others use RegisterStream or a session stream';
+
+export const CATALOG_OPERATIONS: OperationsOf<
+  wire.Services['Catalog'],
+  'Subscribe' | 'RegisterStream' | 'SetState' | 'ReportCheck' | 'RegisterTtl' | 'DeregisterTtl'
+> = {
+  /** The unary Register RPC. It has no session, so it accepts only static instances. */
+  Register: {
+    ...register,
+    toRequest: (message, header, caller) =>
+      message.static && message.session === 0
+        ? register.toRequest(message, header, caller)
+        : invalidArgument(STATIC_ONLY_MESSAGE),
+  },
+  ...HOST_OPERATIONS,
+  ...REGION_OPERATIONS,
+  Deregister: writeOperation(toDeregisterCommand, revisionResponse),
+  Instances: readOperation(
+    'nodes',
+    ({ service, after: token, filter, limit, appliesSplits }) => {
+      const parsedFilter = parseInstanceFilter(filter);
+      if (parsedFilter instanceof RollcallError) return parsedFilter;
+      const pageCursor = decodePageToken(token);
+      if (pageCursor instanceof RollcallError) return pageCursor;
+      const routing = appliesSplits ? {} : { effective: { filter: parsedFilter } };
+      return (
+        validateServiceName(service) ?? {
+          type: 'instances',
+          service,
+          after: pageCursor,
+          limit,
+          ...routing,
+        }
+      );
+    },
+    ({ nodes = [], more, weights }, request, { regions }, principal) => {
+      const filter = parseInstanceFilter(request.filter) as InstanceFilter | undefined;
+      const region =
+        filter?.region &&
+        regions.resolve(resolveNamespaceRoot(principal), filter.region, request.service);
+      if (region instanceof RollcallError) return region;
+      const instances = applyFilter(decodeInstances(nodes), filter && { ...filter, region });
+      const lastNode = more ? nodes.at(-1) : undefined;
+      return {
+        instances: withWeights(instances, weights).map(toInstanceMessage),
+        nextAfter: lastNode ? encodePageToken(lastNode.stat) : '',
+      };
+    },
+    ({ after }) => (decodePageToken(after) as CreationOrder | undefined)?.createRevision ?? 0,
+  ),
+  Services: readOperation(
+    'services',
+    ({ after, limit }) => ({ type: 'services', after, limit }),
+    ({ services, more }) => ({
+      services: services.map(
+        ({ name: service, instances, expected, counts, health, rollout, versions }) => {
+          return {
+            service,
+            instances,
+            expected,
+            ...withMissingCount(counts, expected),
+            ...health,
+            ...(rollout && { rollout }),
+            ...(versions && { versions }),
+          };
+        },
+      ),
+      nextAfter: more ? (services.at(-1)?.name ?? '') : '',
+    }),
+  ),
+  GetService: readOperation(
+    'service',
+    ({ service }) => validateServiceName(service) ?? { type: 'service', service },
+    ({ service }, { service: name }, member, principal) => {
+      const root = resolveNamespaceRoot(principal);
+      const {
+        settings,
+        version,
+        settingsRevision: revision,
+        counts: _,
+        health: __,
+        ...view
+      } = service;
+      return {
+        ...view,
+        settings: toSettingsMessage(settings, { version, revision }),
+        subscribers: member.countSubscribers(root, name),
+        drainWaitMs: member.readers.waitMs(root, name),
+      };
+    },
+  ),
+  SetService: {
+    toRequest: (message, header) => {
+      const request = toWriteRequest(toSetSettingsCommand(message), header);
+      if (request instanceof RollcallError) return request;
+      return { ...request, responseContext: parseSettings(message.settings) };
+    },
+    toResponse: (delivery, settings: ServiceSettings) => {
+      const { revision } = delivery;
+      const { version } = expectOutcome(delivery, 'set').stat;
+      return { settings: toSettingsMessage(settings, { version, revision }), revision };
+    },
+  },
+  SetOverride: writeOperation(({ service, id, action, actor, reason, until, force }) => {
+    if (action !== 'drain' && action !== 'deregister')
+      return invalidArgument(`action must be drain or deregister, not "${action}"`);
+    return {
+      kind: 'setOverride',
+      service,
+      id,
+      action,
+      actor,
+      reason,
+      until,
+      ...(force && { force }),
+    };
+  }, revisionResponse),
+  DeleteOverride: writeOperation(({ service, id, actor, reason }) => {
+    return { kind: 'setOverride', service, id, action: 'lift', actor, reason, until: 0 };
+  }, revisionResponse),
+  Suspects: readOperation(
+    'suspects',
+    ({ service, after, limit }) =>
+      validateServiceName(service) ?? { type: 'suspects', service, after, limit },
+    ({ suspects, more }) => ({
+      suspects: suspects.map((suspect) => ({
+        ...suspect,
+        instance: toInstanceMessage(suspect.instance),
+      })),
+      nextAfter: more ? suspects.at(-1)!.instance.id : '',
+    }),
+  ),
+  Explain: readOperation(
+    'traffic',
+    ({ service, id, after, limit }) =>
+      validateTarget(service, id) ?? {
+        type: 'traffic',
+        service,
+        after,
+        limit,
+        ...(id && { ids: [id] }),
+      },
+    ({ instances, nextAfter }) => ({ instances, nextAfter }),
+  ),
+  DropSuspects: writeOperation(
+    ({ service, actor, reason }) => ({ kind: 'dropSuspects', service, actor, reason }),
+    (delivery) => {
+      const { nodes } = expectOutcome(delivery, 'removed');
+      return { revision: delivery.revision, instances: nodes };
+    },
+  ),
+  Promote: writeOperation(
+    ({ service, id, actor, reason }) => ({ kind: 'promote', service, id, actor, reason }),
+    revisionResponse,
+  ),
+  ResetPrimary: writeOperation(
+    ({ service, actor, reason }) => ({ kind: 'resetPrimary', service, actor, reason }),
+    revisionResponse,
+  ),
+  Overrides: readOperation(
+    'overrides',
+    ({ service, after, limit }) => {
+      const validationError = service === '' ? undefined : validateServiceName(service);
+      return validationError ?? { type: 'overrides', service, after, limit };
+    },
+    ({ overrides, more }) => {
+      const lastOverride = more ? overrides.at(-1) : undefined;
+      return {
+        overrides,
+        nextAfter: lastOverride ? `${lastOverride.service}/${lastOverride.id}` : '',
+      };
+    },
+  ),
+  Departures: readOperation(
+    'departures',
+    ({ service, id }) => validateTarget(service, id) ?? { type: 'departures', service, id },
+    ({ departures }, _, service) => {
+      const getMemberName = createMemberNameLookup(service);
+      const messages = departures.map(({ timeoutMs, member, ...rest }) => {
+        return { ...rest, sessionTimeoutMs: timeoutMs, member: getMemberName(member) };
+      });
+      return { departures: messages };
+    },
+  ),
+};
+
+/**
+ * Applies effective load balancing weights to the instances, dropping those that have no entry in
+ * `weights`. Returns the list unchanged if `weights` is undefined.
+ */
+function withWeights(
+  instances: readonly Instance[],
+  weights: ReadonlyMap<string, number> | undefined,
+): readonly Instance[] {
+  if (weights === undefined) return instances;
+  return instances.flatMap((instance) => {
+    const weight = weights.get(instance.id);
+    return weight === undefined ? [] : { ...instance, weight };
+  });
+}
+
+/** Parses an instance filter. Returns undefined if it filters nothing. */
+export function parseInstanceFilter(
+  message: wire.InstanceFilter | undefined,
+): InstanceFilter | RollcallError | undefined {
+  if (message === undefined) return undefined;
+  const states: InstanceState[] = [];
+  for (const stateValue of message.states) {
+    const state = fromStateEnum(stateValue);
+    if (state === undefined) return invalidArgument(`unknown state ${stateValue}`);
+    states.push(state);
+  }
+  const { tags, zone, region } = message;
+  if (region) return { tags, zone, states, region };
+  const isEmpty = Object.keys(tags).length + states.length + zone.length === 0;
+  return isEmpty ? undefined : { tags, zone, states };
+}
+
+/** Encodes a page token as "createRevision.ordinal". Clients must treat it as opaque. */
+function encodePageToken({ createRevision, ordinal }: CreationOrder): string {
+  return `${createRevision}.${ordinal}`;
+}
+
+function decodePageToken(token: string): CreationOrder | undefined | RollcallError {
+  if (token === '') return undefined;
+  const [, revision, ordinal] = /^(\d{1,16})\.(\d{1,10})$/.exec(token) ?? [];
+  const createRevision = Number(revision);
+  if (!Number.isSafeInteger(createRevision))
+    return invalidArgument('after must be the next_after of a previous response');
+  return { createRevision: asRevision(createRevision), ordinal: Number(ordinal) };
+}
+
+function toSetSettingsCommand(message: wire.SetServiceRequest): SetSettings | RollcallError {
+  const { service, version = ANY_VERSION, actor, reason } = message;
+  const settings = parseSettings(message.settings);
+  const validationError = validateSettings(settings);
+  if (validationError !== undefined) return toValidationError(validationError);
+  const data = encodeSettings(settings);
+  return { kind: 'setSettings', service, data, version, actor, reason };
+}
+
+function parseSettings(message: wire.ServiceSettings | undefined): ServiceSettings {
+  const { policy = '', minimumHealthy = 0, fields = {} } = message ?? {};
+  return { policy, minimumHealthy, fields };
+}
+
+export function validateServiceName(service: string): RollcallError | undefined {
+  return validateNameField('service', service);
+}
+
+/** An empty `id` stands for all instances of the service. */
+function validateTarget(service: string, id: string): RollcallError | undefined {
+  return validateServiceName(service) ?? (id === '' ? undefined : validateNameField('id', id));
+}
+
+function validateNameField(field: string, name: string): RollcallError | undefined {
+  const validationError = validateName(name);
+  return validationError === undefined
+    ? undefined
+    : invalidArgument(`${field}: ${validationError}`);
+}

@@ -1,0 +1,83 @@
+/** API operations on hosts, and the dry run of a drain. */
+import { validateAddress } from '../../common/codec/instance-address.js';
+import type * as wire from '../../common/gen/index.js';
+import { invalidArgument, type RollcallError } from '../../common/model/errors.js';
+import { validateHostName } from '../../common/model/hosts.js';
+import { validateName } from '../../common/model/path.js';
+import { toInstanceMessage } from '../../common/rpc/proto-conversions.js';
+import type { Query } from '../../server/member/read-query-types.js';
+import {
+  type OperationsOf,
+  type RequestHeader,
+  readOperation,
+  revisionResponse,
+  toRejectionError,
+  toWriteRequest,
+  writeOperation,
+} from './operation.js';
+
+type HostMethod = 'Hosts' | 'DrainHost' | 'UndrainHost' | 'RemoveHost' | 'PreviewDrain';
+
+export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMethod>> = {
+  Hosts: readOperation('hosts', toHostsQuery, ({ hosts, next }) => ({
+    hosts: hosts.map((host) => ({ ...host, instances: host.instances.map(toInstanceMessage) })),
+    nextAfter: next === undefined ? '' : Buffer.from(next.join('\0')).toString('base64url'),
+  })),
+  DrainHost: writeOperation(({ host, actor, reason, until, force }) => {
+    return { kind: 'drainHost', host, actor, reason, until, force };
+  }, revisionResponse),
+  UndrainHost: writeOperation(
+    ({ host, actor, reason }) => ({ kind: 'undrainHost', host, actor, reason }),
+    revisionResponse,
+  ),
+  RemoveHost: writeOperation(
+    ({ host, actor, reason }) => ({ kind: 'removeHost', host, actor, reason }),
+    revisionResponse,
+  ),
+  PreviewDrain: readOperation('drainPreview', toPreviewQuery, ({ preview }) =>
+    'type' in preview ? toRejectionError(preview) : { ...preview },
+  ),
+};
+
+/** Builds the announcement of a host. It is available only within a session. */
+export function toAnnounceRequest(
+  { host, agentId, address, problems, refusals }: wire.AnnounceHostRequest,
+  header: RequestHeader,
+) {
+  const error = validateAddress(address);
+  if (error !== undefined) return invalidArgument(error);
+  return toWriteRequest(
+    { kind: 'announceHost', host, agentId, address, problems, refusals },
+    header,
+  );
+}
+
+function toHostsQuery({
+  host,
+  after,
+  limit,
+  refusedService,
+  recordsOnly,
+}: wire.HostsRequest): Query | RollcallError {
+  const error = host === '' ? undefined : validateHostName(host);
+  if (error !== undefined) return invalidArgument(error);
+  const serviceError = refusedService ? validateName(refusedService) : undefined;
+  if (serviceError !== undefined) return invalidArgument(`refused_service: ${serviceError}`);
+  const query = { type: 'hosts', name: host, recordsOnly, limit, refusedService } as const;
+  if (after === '') return { ...query, after: undefined };
+  const text = Buffer.from(after, 'base64url').toString();
+  // A path cannot contain the separator.
+  const separator = text.lastIndexOf('\0');
+  if (separator < 0) return invalidArgument('after must be the next_after of a previous response');
+  return { ...query, after: [text.slice(0, separator), text.slice(separator + 1)] };
+}
+
+function toPreviewQuery({ host, service, ids }: wire.PreviewDrainRequest): Query | RollcallError {
+  if (host === '' ? service === '' : service !== '' || ids.length > 0)
+    return invalidArgument('specify either host, or service and ids');
+  const nameError = host === '' ? [service, ...ids].map(validateName).find(Boolean) : undefined;
+  if (nameError !== undefined) return invalidArgument(`service or id: ${nameError}`);
+  const hostError = host === '' ? undefined : validateHostName(host);
+  if (hostError !== undefined) return invalidArgument(hostError);
+  return { type: 'previewDrain', host, service, ids };
+}

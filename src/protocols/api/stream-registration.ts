@@ -1,0 +1,638 @@
+/**
+ * Stream-bound registrations: an instance stays registered for as long as its client keeps a stream
+ * open, in any protocol. The member opens and touches a session on the client's behalf, and
+ * re-registers in a new session if that one is lost, or once a registration that took over the ID
+ * has ended. The registration ends when the client disconnects or the instance is deregistered.
+ */
+
+import { createHash } from 'node:crypto';
+import { generateCandidateIds, nextCandidateId } from '../../common/catalog/registration-spec.js';
+import {
+  type CheckInput,
+  parseChecks,
+  ReportedChecks,
+} from '../../common/catalog/reported-checks.js';
+import { decodeInstance, instancePath } from '../../common/codec/instance.js';
+import { DELIBERATE_REMOVAL_MESSAGES } from '../../common/codec/leave-reason.js';
+import type * as wire from '../../common/gen/index.js';
+import { RegistrationStatus } from '../../common/gen/index.js';
+import { backoffDelayMs, registrationBackoff } from '../../common/lib/backoff.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
+import type { CommandBody } from '../../common/model/command.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import type { TreeEvent } from '../../common/model/event.js';
+import type { CheckReport } from '../../common/model/health-check.js';
+import { NO_INDEX, type Revision } from '../../common/model/id-types.js';
+import type { Instance, InstanceSpec } from '../../common/model/instance.js';
+import {
+  REQUEST_TIMEOUT_MS_MAX,
+  SESSION_GRACE_MS_DEFAULT,
+  SESSION_TIMEOUT_MS_DEFAULT,
+} from '../../common/model/limits.js';
+import type { TreeNode } from '../../common/model/node.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import {
+  fromStateEnum,
+  toInstanceMessage,
+  toStateEnum,
+} from '../../common/rpc/proto-conversions.js';
+import type { Attachment, Delivery, Request } from '../../server/member/member-api.js';
+import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
+import type { Principal } from './member-fanout.js';
+import { expectOutcome, getRejection, type SuccessDelivery, toWriteRequest } from './operation.js';
+import {
+  resolveClientAddress,
+  toInstanceSpec,
+  toPutCheckCommand,
+  toRegisterCommand,
+  toRegisteredInstance,
+  toUpdateCommand,
+} from './registration.js';
+import type { SharedTicker } from './shared-ticker.js';
+
+export type UpdateCallback = (result: Revision | RollcallError) => void;
+
+interface StreamRegistrationContext extends CallContext {
+  readonly deps: Time & { entropy(count: number): Uint8Array };
+  readonly ticker: SharedTicker;
+}
+
+export interface RegistrationStream {
+  send(message: Outgoing<wire.RegisterStreamResponse>): void;
+  /** Ends the stream with an error. Nothing is sent afterwards. */
+  fail(error: RollcallError): void;
+  unsentBytes(): number;
+}
+
+/**
+ * Why a stream registration is closed. `left`: the client deregistered, so its session is closed
+ * immediately. `peerClosed`: the client disconnected, so the session expires after its grace
+ * period. `local`: this member closed it, so the session expires after its timeout.
+ */
+type CloseReason = 'left' | 'peerClosed' | 'local';
+
+interface StreamCaller {
+  readonly principal: Principal;
+  /** HOST:PORT of the client's connection. */
+  readonly peer: string;
+}
+
+interface RegistrationConfig extends StreamCaller {
+  /**
+   * The client's latest instance spec, whether another registration has taken over the ID, and
+   * whether this one may, which ends with its first success. It is shared by all attempts.
+   */
+  readonly desired: { spec: InstanceSpec; isReplaced: boolean; takeover: boolean };
+  /** The client's latest check results, shared by all registration attempts. */
+  readonly checks: ReportedChecks;
+  /** Candidate IDs to try in order. There is only one if the client specified the ID. */
+  readonly ids: readonly string[];
+  /**
+   * Hash of the session secret. All registration attempts use the same one, so that several
+   * attempts that were waiting for a leader open one session rather than one each.
+   */
+  readonly secretHash: Uint8Array;
+  readonly timeoutMs: number;
+  readonly graceMs: number;
+  readonly label: string;
+}
+
+/** The stream registrations of one member process. */
+export class StreamRegistrations {
+  readonly #context: StreamRegistrationContext;
+  /** Active registrations, by the keys of `toRegistrationKeys`. */
+  readonly #byKey = new Map<string, StreamRegistration>();
+
+  constructor(context: StreamRegistrationContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Starts a registration. `address` is the client's source address. An invalid request returns an
+   * error before any session is opened.
+   */
+  open(
+    message: wire.RegisterStreamRequest,
+    { principal, peer, address }: StreamCaller & { readonly address: string },
+    stream: RegistrationStream,
+  ): StreamRegistration | RollcallError {
+    const { service, deps } = this.#context;
+    const defaultAddress = resolveClientAddress(address, service);
+    const spec = toInstanceSpec(message, { address: defaultAddress, registeredAt: deps.wallMs() });
+    if (spec instanceof RollcallError) return spec;
+    const checks = parseChecks(message.checks);
+    if (checks instanceof RollcallError) return checks;
+    const config = {
+      desired: { spec, isReplaced: message.ifFree, takeover: message.takeover },
+      checks: new ReportedChecks(checks),
+      ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
+      principal,
+      label: message.label || address,
+      peer,
+      secretHash: createHash('sha256').update(deps.entropy(32)).digest(),
+      timeoutMs: message.sessionTimeoutMs || SESSION_TIMEOUT_MS_DEFAULT,
+      graceMs: message.graceMs ?? SESSION_GRACE_MS_DEFAULT,
+    };
+    return (
+      validateConfig(config) ??
+      new StreamRegistration(this.#context, config, { stream, byKey: this.#byKey })
+    );
+  }
+
+  /**
+   * Changes the state of an instance that the same principal has registered through this member.
+   */
+  setState(
+    { service, id, state: stateValue }: wire.SetStateRequest,
+    caller: StreamCaller,
+    onUpdated: UpdateCallback,
+  ) {
+    const state = fromStateEnum(stateValue);
+    if (state === undefined) return onUpdated(invalidArgument(`unknown state ${stateValue}`));
+    const registration = this.#find(caller, { service, id });
+    if (registration instanceof RollcallError) return onUpdated(registration);
+    registration.update({ state }, onUpdated);
+  }
+
+  /** Reports a check of an instance that the same principal has registered through this member. */
+  reportCheck(message: wire.ReportCheckRequest, caller: StreamCaller, onUpdated: UpdateCallback) {
+    if (message.check === undefined) return onUpdated(invalidArgument('check must be set'));
+    const registration = this.#find(caller, message);
+    if (registration instanceof RollcallError) return onUpdated(registration);
+    registration.reportCheck(message.check, onUpdated);
+  }
+
+  #find(
+    caller: StreamCaller,
+    { service, id }: Pick<InstanceSpec, 'service' | 'id'>,
+  ): StreamRegistration | RollcallError {
+    const [connectionKey, holderKey] = toRegistrationKeys(caller, { service, id });
+    const registration = this.#byKey.get(connectionKey) ?? this.#byKey.get(holderKey);
+    if (registration !== undefined) return registration;
+    const text = `this member has no stream registration of ${service}/${id} for this client: use the same channel as for RegisterStream`;
+    return new RollcallError('NO_NODE', text);
+  }
+}
+
+/**
+ * Returns the lookup keys of a stream registration. Both include the client's identities, so that
+ * other clients cannot find the registration or tell whether it exists. The first also includes the
+ * connection, which distinguishes a replaced registration from its successor.
+ */
+function toRegistrationKeys(
+  { principal, peer }: StreamCaller,
+  { service, id }: { readonly service: string; readonly id: string },
+): [connectionKey: string, holderKey: string] {
+  const key = JSON.stringify([service, id, principal.namespace, ...principal.identities]);
+  return [key + peer, key];
+}
+
+function validateConfig({ desired, ...session }: RegistrationConfig): RollcallError | undefined {
+  const header = { id: 0, seq: 0, timeoutMs: 0 };
+  const registerRequest = toWriteRequest(
+    toRegisterCommand(desired.spec, { isStatic: false, takeover: desired.takeover }),
+    header,
+  );
+  if (registerRequest instanceof RollcallError) return registerRequest;
+  const { secretHash, timeoutMs, graceMs, label } = session;
+  const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
+  const openSessionRequest = toWriteRequest(body, header);
+  return openSessionRequest instanceof RollcallError ? openSessionRequest : undefined;
+}
+
+export class StreamRegistration {
+  readonly #context: StreamRegistrationContext;
+  readonly #config: RegistrationConfig;
+  readonly #stream: RegistrationStream;
+  readonly #byKey: Map<string, StreamRegistration>;
+  #keys: readonly string[] = [];
+  #attempt: RegistrationAttempt;
+  /** Number of consecutive failed attempts, used for the retry backoff. */
+  #failures = 0;
+  #cancelRetry: Cancel | undefined;
+  readonly #stopQuorumChecks: Cancel;
+
+  constructor(
+    context: StreamRegistrationContext,
+    config: RegistrationConfig,
+    {
+      stream,
+      byKey,
+    }: { readonly stream: RegistrationStream; readonly byKey: Map<string, StreamRegistration> },
+  ) {
+    this.#context = context;
+    this.#config = config;
+    this.#stream = stream;
+    this.#byKey = byKey;
+    if (config.desired.isReplaced)
+      this.#index([toRegistrationKeys(config, config.desired.spec)[0]]);
+    this.#stopQuorumChecks = context.ticker.add(config.timeoutMs / 4, () => this.#checkQuorum());
+    this.#attempt = this.#startAttempt();
+  }
+
+  drained(): void {
+    this.#attempt.drained();
+  }
+
+  /**
+   * Updates the instance. The new fields are retained for the whole registration, even if the
+   * session is lost.
+   */
+  update(fields: Partial<InstanceSpec>, onUpdated: UpdateCallback): void {
+    const { desired } = this.#config;
+    desired.spec = { ...desired.spec, ...fields };
+    this.#attempt.submitUpdate(onUpdated);
+  }
+
+  /** Reports a check. Its result is retained for the whole registration, like an update. */
+  reportCheck(input: CheckInput, onUpdated: UpdateCallback): void {
+    const check = this.#config.checks.record(input);
+    if (check instanceof RollcallError) onUpdated(check);
+    else this.#attempt.submitCheck(check, onUpdated);
+  }
+
+  close(reason: CloseReason): void {
+    this.#unindex();
+    this.#cancelRetry?.();
+    this.#stopQuorumChecks();
+    this.#attempt.close(reason);
+  }
+
+  /**
+   * Ends the stream before the session expires if this member cannot renew it. The other members
+   * may have a quorum, and the client cannot know that it must move.
+   */
+  #checkQuorum(): void {
+    const { hasQuorum, ageMs } = this.#context.service.leaderContact();
+    if (hasQuorum || ageMs < this.#config.timeoutMs / 2) return;
+    this.#stopQuorumChecks();
+    const text = `this member has had no quorum for ${Math.round(ageMs)} ms: register through another member`;
+    this.#stream.fail(new RollcallError('NO_QUORUM', text));
+  }
+
+  #startAttempt(): RegistrationAttempt {
+    return new RegistrationAttempt(this.#context, this.#config, {
+      registered: (instance, revision) => {
+        this.#failures = 0;
+        this.#config.desired.isReplaced = false;
+        this.#config.desired.takeover = false;
+        this.#index(toRegistrationKeys(this.#config, instance));
+        this.#sendStatus(instance, revision, RegistrationStatus.REGISTERED);
+      },
+      replaced: (instance, revision) => {
+        this.#config.desired.isReplaced = true;
+        this.#sendStatus(instance, revision, RegistrationStatus.REPLACED);
+        this.#scheduleRetry();
+      },
+      lost: () => this.#scheduleRetry(),
+      failed: (error) => this.#stream.fail(error),
+      unsentBytes: () => this.#stream.unsentBytes(),
+    });
+  }
+
+  #sendStatus(instance: Instance, revision: Revision, status: number): void {
+    const state = toStateEnum(instance.state);
+    this.#stream.send({ instance: toInstanceMessage(instance), state, revision, status });
+  }
+
+  /**
+   * Indexes this registration under the ID that it was assigned, so that its client can update it.
+   */
+  #index(keys: readonly string[]): void {
+    this.#unindex();
+    this.#keys = keys;
+    for (const key of keys) this.#byKey.set(key, this);
+  }
+
+  /** Removes this registration from the index, unless a newer one has taken over the key. */
+  #unindex(): void {
+    for (const key of this.#keys) if (this.#byKey.get(key) === this) this.#byKey.delete(key);
+  }
+
+  #scheduleRetry(): void {
+    const { deps } = this.#context;
+    const randomBelow = (bound: number) => Buffer.from(deps.entropy(4)).readUInt32BE() % bound;
+    const backoff = registrationBackoff(this.#config.timeoutMs);
+    this.#cancelRetry ??= deps.after(
+      backoffDelayMs(backoff, this.#failures++, { below: randomBelow }),
+      () => {
+        this.#cancelRetry = undefined;
+        this.#attempt.close('local');
+        this.#attempt = this.#startAttempt();
+      },
+    );
+  }
+}
+
+const OPEN_ID = 1;
+const REGISTER_ID = 2;
+const WATCH_ID = 3;
+const CLOSE_ID = 4;
+/** Request ID of the first update. Each further update gets the next ID. */
+const FIRST_UPDATE_ID = 5;
+/** Number of session heartbeats sent per session timeout or grace period, whichever is shorter. */
+const TOUCHES_PER_TIMEOUT = 3;
+/**
+ * Timeout for the requests of a registration attempt. It is the maximum allowed, because retrying a
+ * request that is waiting for a leader would only queue a duplicate.
+ */
+const ATTEMPT_TIMEOUT_MS = REQUEST_TIMEOUT_MS_MAX;
+
+interface AttemptEvents {
+  registered(instance: Instance, revision: Revision): void;
+  replaced(instance: Instance, revision: Revision): void;
+  lost(): void;
+  failed(error: RollcallError): void;
+  unsentBytes(): number;
+}
+
+/**
+ * One session of a stream registration: opens the session, registers the instance, watches its
+ * node, and touches the session until it is lost or the registration ends. If the registration is
+ * rejected or deregistered, the session is closed, because clients that keep retrying
+ * would otherwise leak one session each time.
+ */
+class RegistrationAttempt implements CallSink {
+  readonly #config: RegistrationConfig;
+  readonly #events: AttemptEvents;
+  readonly #attachment: Attachment;
+  readonly #context: StreamRegistrationContext;
+  #stopTouching: () => void = () => {};
+  #touches = 0;
+  /** Sequence number of the session's next write, or 0 if no session is open yet. */
+  #nextSeq = 0;
+  #incarnation: Revision | undefined;
+  /** The spec that was last submitted to the catalog. */
+  #submittedSpec: InstanceSpec | undefined;
+  /** The check results that the register request carried. */
+  #submittedChecks: readonly CheckReport[] = [];
+  /** The revision of the latest acknowledged write. */
+  #revision = NO_INDEX;
+  /** Number of candidate IDs that are left to try. */
+  #remainingIds: number;
+  readonly #pendingUpdates = new Map<number, UpdateCallback>();
+  #nextId = FIRST_UPDATE_ID;
+  #isClosed = false;
+
+  constructor(
+    context: StreamRegistrationContext,
+    config: RegistrationConfig,
+    events: AttemptEvents,
+  ) {
+    this.#config = config;
+    this.#events = events;
+    this.#context = context;
+    this.#remainingIds = config.ids.length - 1;
+    const { principal, secretHash, timeoutMs, graceMs, label } = config;
+    this.#attachment = attachIsolated(context, { ...principal, ordered: true }, this);
+    const openSessionHeader = {
+      type: 'openSession',
+      id: OPEN_ID,
+      timeoutMs: ATTEMPT_TIMEOUT_MS,
+    } as const;
+    const session = { secretHash, requestedTimeoutMs: timeoutMs, graceMs, label };
+    this.#attachment.submit([{ ...openSessionHeader, ...session }]);
+  }
+
+  drained(): void {
+    this.#attachment.drained();
+  }
+
+  close(reason: CloseReason): void {
+    if (reason === 'left') this.#closeSession();
+    this.#isClosed = true;
+    this.#stopTouching();
+    this.#attachment.close(reason === 'left' ? 'peerClosed' : reason);
+    for (const onUpdated of this.#pendingUpdates.values()) onUpdated(createUpdateDeferredError());
+    this.#pendingUpdates.clear();
+  }
+
+  /** Submits the current desired spec to the catalog. */
+  submitUpdate(onUpdated: UpdateCallback): void {
+    if (this.#isClosed || this.#incarnation === undefined)
+      return onUpdated(createUpdateDeferredError());
+    const { spec } = this.#config.desired;
+    this.#submittedSpec = spec;
+    this.#submit(toUpdateCommand(spec, this.#incarnation), onUpdated);
+  }
+
+  /** Submits a check result, unless the catalog has it already. */
+  submitCheck(check: CheckReport, onUpdated: UpdateCallback): void {
+    if (this.#isClosed || this.#incarnation === undefined)
+      return onUpdated(createUpdateDeferredError());
+    const { desired, checks } = this.#config;
+    if (!checks.unwritten.includes(check)) return onUpdated(this.#revision);
+    this.#submit(toPutCheckCommand(desired.spec, check, this.#incarnation), (result) => {
+      if (typeof result === 'number') checks.markWritten([check]);
+      else if (!result.retryable && result.outcome === 'not-applied') checks.revert(check);
+      onUpdated(result);
+    });
+  }
+
+  #submit(body: CommandBody, onUpdated: UpdateCallback): void {
+    const id = this.#nextId++;
+    this.#pendingUpdates.set(id, onUpdated);
+    this.#write(id, body);
+  }
+
+  deliver(batch: readonly Delivery[]): void {
+    for (const delivery of batch) {
+      if (this.#isClosed) return;
+      this.#handleDelivery(delivery);
+    }
+  }
+
+  unsentBytes(): number {
+    return this.#events.unsentBytes();
+  }
+
+  #handleDelivery(delivery: Delivery): void {
+    const rejection = getRejection(delivery);
+    const onUpdated = 'id' in delivery ? this.#pendingUpdates.get(delivery.id) : undefined;
+    if (onUpdated !== undefined)
+      return this.#onUpdateResult(delivery as SuccessDelivery, onUpdated);
+    if (rejection?.error.code === 'ID_IN_USE') {
+      // The holder may be this session, if the response to an earlier attempt was lost.
+      if (this.#config.desired.isReplaced) return this.#finish(() => this.#events.lost());
+      if (this.#remainingIds > 0) return this.#takeNextId();
+    }
+    if (rejection !== undefined) return this.fail(rejection.error);
+    switch (delivery.type) {
+      case 'outcome':
+        return this.#handleOutcome(delivery);
+      case 'events':
+        for (const event of delivery.batch.events) this.#handleEvent(event);
+        return;
+      case 'snapshot':
+        return this.#handleSnapshot(delivery.nodes[0], delivery.revision);
+      case 'sessionEnded':
+        return delivery.cause === 'revoked'
+          ? this.#onDeregistered(DELIBERATE_REMOVAL_MESSAGES.revoke!)
+          : this.#onLost();
+      default:
+        return;
+    }
+  }
+
+  #handleOutcome(delivery: Delivery & { readonly type: 'outcome' }): void {
+    const { revision } = delivery;
+    if (delivery.id === OPEN_ID)
+      return this.#onSessionOpened(expectOutcome(delivery, 'attached').lastSeq);
+    if (delivery.id !== REGISTER_ID) return;
+    const registerOutcome = expectOutcome(delivery, 'registered');
+    this.#incarnation = registerOutcome.stat.incarnation;
+    this.#revision = revision;
+    const submittedSpec = this.#submittedSpec!;
+    const { checks } = this.#config;
+    checks.markWritten(this.#submittedChecks);
+    const extension = { checks: this.#submittedChecks };
+    const instance = toRegisteredInstance(submittedSpec, { extension }, registerOutcome);
+    this.#events.registered(instance, revision);
+    const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, scope: 'node' } as const;
+    const path = instancePath(submittedSpec.service, submittedSpec.id);
+    this.#submitLater(() => ({ type: 'watch', ...watch, path, start: revision }));
+    if (this.#config.desired.spec !== submittedSpec) this.submitUpdate(() => undefined);
+    for (const check of checks.unwritten) this.submitCheck(check, () => undefined);
+  }
+
+  #onSessionOpened(lastSeq: number): void {
+    const { timeoutMs, graceMs } = this.#config;
+    this.#nextSeq = lastSeq + 1;
+    this.#register();
+    const expiryMs = graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
+    this.#stopTouching = this.#context.ticker.add(expiryMs / TOUCHES_PER_TIMEOUT, () =>
+      this.#attachment.submit([{ type: 'touch', number: ++this.#touches }]),
+    );
+  }
+
+  #register(): void {
+    const { desired } = this.#config;
+    this.#submittedSpec = desired.spec;
+    const checks = this.#config.checks.all;
+    this.#submittedChecks = checks;
+    const ifFree = desired.isReplaced;
+    this.#write(
+      REGISTER_ID,
+      toRegisterCommand(desired.spec, {
+        isStatic: false,
+        takeover: desired.takeover && !ifFree,
+        ifFree,
+        checks,
+      }),
+    );
+  }
+
+  /**
+   * Retries the registration with the next candidate instance ID, because another instance already
+   * uses the generated one.
+   */
+  #takeNextId(): void {
+    const { desired, ids } = this.#config;
+    this.#remainingIds--;
+    desired.spec = { ...desired.spec, id: nextCandidateId(desired.spec.id, ids) };
+    this.#register();
+  }
+
+  /**
+   * Reports the result of an instance update to the caller. A retryable rejection leaves a gap in
+   * the session's sequence numbers, which only reconnecting to the session can resolve, so the
+   * registration is then restarted.
+   */
+  #onUpdateResult(delivery: SuccessDelivery, onUpdated: UpdateCallback): void {
+    this.#pendingUpdates.delete(delivery.id);
+    const error = getRejection(delivery)?.error;
+    if (error === undefined) this.#revision = delivery.revision;
+    onUpdated(error ?? delivery.revision);
+    if (error?.retryable === true) this.#onLost();
+  }
+
+  /**
+   * Submits a write in the registration's session. Its sequence number is assigned only when it is
+   * actually sent, so that an unsent write leaves no gap.
+   */
+  #write(id: number, body: CommandBody): void {
+    this.#submitLater(() => {
+      const header = { id, seq: this.#nextSeq++, timeoutMs: ATTEMPT_TIMEOUT_MS };
+      return toWriteRequest(body, header) as Request;
+    });
+  }
+
+  /**
+   * Submits a request asynchronously, because the member's API must not be called from inside one
+   * of its own callbacks.
+   */
+  #submitLater(request: () => Request): void {
+    this.#context.deps.defer(() => {
+      if (!this.#isClosed) this.#attachment.submit([request()]);
+    });
+  }
+
+  #handleEvent(event: TreeEvent): void {
+    if (this.#isClosed) return;
+    if (event.type === 'deleted') return this.#onNodeDeleted(event);
+    this.#onNodeChanged(event, event.revision);
+  }
+
+  #handleSnapshot(node: TreeNode | undefined, revision: Revision): void {
+    if (node === undefined) this.#onLost();
+    else this.#onNodeChanged(node, revision);
+  }
+
+  #onNodeChanged(node: TreeNode, revision: Revision): void {
+    const instance = decodeInstance(node);
+    if (instance === undefined) return;
+    if (instance.incarnation === this.#incarnation)
+      return this.#events.registered(instance, revision);
+    this.#isClosed = true;
+    this.#events.replaced(instance, revision);
+  }
+
+  /**
+   * Handles the deletion of the instance's node. The instance is registered again if its session
+   * was lost, but not if it was deregistered deliberately.
+   */
+  #onNodeDeleted({ cause }: TreeEvent): void {
+    const reason = DELIBERATE_REMOVAL_MESSAGES[cause];
+    if (reason === undefined) this.#onLost();
+    else this.#onDeregistered(reason);
+  }
+
+  #onDeregistered(reason: string): void {
+    const error = new RollcallError('DEREGISTERED', `the instance was deregistered: ${reason}`);
+    this.#finish(() => this.#events.failed(error));
+  }
+
+  fail(error: RollcallError): void {
+    if (error.retryable || error.code === 'SESSION_EXPIRED') return this.#onLost();
+    this.#finish(() => this.#events.failed(error));
+  }
+
+  /**
+   * Ends this registration attempt without a retry and closes its session. Closing is deferred,
+   * because the member's API must not be called from inside one of its own callbacks.
+   */
+  #finish(notify: () => void): void {
+    this.#isClosed = true;
+    this.#context.deps.defer(() => {
+      this.#closeSession();
+      notify();
+    });
+  }
+
+  #closeSession(): void {
+    const header = { id: CLOSE_ID, seq: this.#nextSeq, timeoutMs: 0 };
+    const closeRequest = toWriteRequest({ kind: 'closeSession' }, header) as Request;
+    if (header.seq > 0) this.#attachment.submit([closeRequest]);
+  }
+
+  #onLost(): void {
+    this.#isClosed = true;
+    this.#events.lost();
+  }
+}
+
+function createUpdateDeferredError(): RollcallError {
+  const text =
+    'the instance is not registered at the moment: the update is saved and will be applied when it re-registers';
+  return new RollcallError('UNAVAILABLE', text, { outcome: 'unknown' });
+}

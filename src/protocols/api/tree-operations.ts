@@ -1,0 +1,272 @@
+/** API operations on tree nodes: data, children, ACLs, value history, quotas and watches. */
+import type * as wire from '../../common/gen/index.js';
+import { unreachable } from '../../common/lib/assert.js';
+import type { NodeVersion } from '../../common/model/audit-records.js';
+import {
+  ANY_VERSION,
+  type CommandBody,
+  type Create,
+  type Delete,
+  type DeleteTree,
+  type Guard,
+  type SetData,
+  type Transact,
+  type TransactOperation,
+} from '../../common/model/command.js';
+import type { CreatedOutcome, TransactResult } from '../../common/model/command-outcome.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { asRevision, asSessionId, type Revision } from '../../common/model/id-types.js';
+import type { AclEntry } from '../../common/model/node.js';
+import { lastPathSegment, validatePath } from '../../common/model/path.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import {
+  getNodeData,
+  NODE_KINDS,
+  toNodeMessage,
+  toStatMessage,
+} from '../../common/rpc/proto-conversions.js';
+import type { WatchScope, WatchStart } from '../../server/member/member-api.js';
+import {
+  expectOutcome,
+  type OperationsOf,
+  type RequestHeader,
+  readOperation,
+  revisionResponse,
+  type SuccessDelivery,
+  writeOperation,
+} from './operation.js';
+
+export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
+  Create: writeOperation(toCreateCommand, (delivery) =>
+    toCreateResponse(expectOutcome(delivery, 'created'), delivery.revision),
+  ),
+  Set: writeOperation(toSetCommand, toStatResponse),
+  Delete: writeOperation(toAuditedDeleteCommand, (delivery) => {
+    return { revision: delivery.revision, nodes: countDeletedNodes(delivery) };
+  }),
+  Transact: writeOperation(toTransactCommand, (delivery) => {
+    const { revision } = delivery;
+    const { results } = expectOutcome(delivery, 'transacted');
+    return { results: results.map((result) => toOperationResult(result, revision)), revision };
+  }),
+  Get: readOperation(
+    'node',
+    ({ path }) => checkPath(path) ?? { type: 'get', path },
+    ({ node }, { withProtocolData }) => ({
+      node: node && toNodeMessage(node),
+      ...(withProtocolData && {
+        protocolData: node?.extension?.protocolData,
+        override: node?.override,
+        health: node?.extension?.health,
+      }),
+    }),
+  ),
+  List: readOperation(
+    'nodes',
+    ({ path, after, limit, withData, recursive }) => {
+      const isPathAfter = recursive && after !== '';
+      const type = recursive ? 'subtree' : 'list';
+      const validationError = checkPath(path) ?? (isPathAfter ? checkPath(after) : undefined);
+      return validationError ?? { type, path, after, limit, withData };
+    },
+    ({ nodes, more }, { recursive }) => {
+      if (nodes === undefined) return createNoNodeError();
+      const lastPath = more ? (nodes.at(-1)?.path ?? '') : '';
+      return {
+        nodes: nodes.map(toNodeMessage),
+        nextAfter: recursive ? lastPath : lastPathSegment(lastPath),
+      };
+    },
+  ),
+  GetAcl: readOperation(
+    'acl',
+    ({ path }) => checkPath(path) ?? { type: 'acl', path },
+    ({ found }) =>
+      found ? { acl: found.acl, stat: toStatMessage(found.stat) } : createNoNodeError(),
+  ),
+  SetAcl: writeOperation(({ path, acl, version }) => {
+    return { kind: 'setAcl', path, acl: toAcl(acl), version: version ?? ANY_VERSION };
+  }, toStatResponse),
+  History: readOperation(
+    'history',
+    ({ path }) => checkPath(path) ?? { type: 'history', path },
+    ({ values }) => ({ values: values.map(toNodeVersionMessage) }),
+  ),
+  PurgeHistory: writeOperation(
+    ({ path, value, actor, reason }) => {
+      return { kind: 'forget', path, value: asRevision(value), actor, reason };
+    },
+    (delivery) => ({
+      revision: delivery.revision,
+      values: expectOutcome(delivery, 'removed').nodes,
+    }),
+  ),
+  Quotas: readOperation(
+    'quotas',
+    () => ({ type: 'quotas' }),
+    ({ quotas }) => ({
+      quotas: quotas.map(({ limits, ...usage }) => {
+        return { ...usage, maxNodes: limits.nodes, maxBytes: limits.bytes };
+      }),
+    }),
+  ),
+  SetQuota: writeOperation(({ path, maxNodes, maxBytes, actor, reason }) => {
+    const limits = { nodes: maxNodes, bytes: maxBytes };
+    return { kind: 'setQuota', path, limits, actor, reason };
+  }, revisionResponse),
+};
+
+function toCreateCommand(message: wire.CreateRequest): Create | RollcallError {
+  const nodeKind = NODE_KINDS[message.kind];
+  if (nodeKind === undefined) return invalidArgument(`unknown kind of node ${message.kind}`);
+  const { path, sequential, ttlMs } = message;
+  const data = getNodeData(message);
+  return { kind: 'create', path, data, nodeKind, sequential, ttlMs, acl: toAcl(message.acl) };
+}
+
+function toSetCommand(message: wire.SetRequest): SetData {
+  const { path, version } = message;
+  return { kind: 'set', path, data: getNodeData(message), version: version ?? ANY_VERSION };
+}
+
+/**
+ * Builds a delete command. A single-node delete with an actor or reason is wrapped in a
+ * transaction, because only a transaction can record them.
+ */
+function toAuditedDeleteCommand(message: wire.DeleteRequest): CommandBody | RollcallError {
+  const body = toDeleteCommand(message);
+  const auditInfo = { actor: message.actor, reason: message.reason };
+  const hasAuditInfo = message.actor !== '' || message.reason !== '';
+  if (!hasAuditInfo || body instanceof RollcallError || body.kind !== 'delete') return body;
+  return { kind: 'transact', guards: [], operations: [body], by: auditInfo };
+}
+
+function toDeleteCommand(message: wire.DeleteRequest): Delete | DeleteTree | RollcallError {
+  const { path, version, recursive } = message;
+  const auditInfo = { actor: message.actor, reason: message.reason };
+  if (!recursive) return { kind: 'delete', path, version: version ?? ANY_VERSION };
+  if (version !== undefined) return invalidArgument('version cannot be combined with recursive');
+  return { kind: 'deleteTree', path, by: auditInfo };
+}
+
+function toAcl(entries: readonly wire.AclEntry[]): AclEntry[] {
+  return entries.map(({ scheme, id, permissions }) => ({ scheme, id, permissions }));
+}
+
+function toTransactCommand(message: wire.TransactRequest): Transact | RollcallError {
+  const operations: TransactOperation[] = [];
+  for (const operationMessage of message.operations) {
+    const operation = toTransactOperation(operationMessage);
+    if (operation instanceof RollcallError) return operation;
+    operations.push(operation);
+  }
+  const auditInfo = { actor: message.actor, reason: message.reason };
+  return { kind: 'transact', guards: message.guards.map(toGuard), operations, by: auditInfo };
+}
+
+function toTransactOperation(message: wire.Operation): TransactOperation | RollcallError {
+  switch (message.operation) {
+    case 'create':
+      return toCreateCommand(message.create!);
+    case 'set':
+      return toSetCommand(message.set!);
+    case 'delete': {
+      const body = toDeleteCommand(message.delete!);
+      if (body instanceof RollcallError || body.kind === 'delete') return body;
+      return invalidArgument('recursive cannot be used in a transaction');
+    }
+    case 'advanceCounters': {
+      const { path, version, createCount } = message.advanceCounters!;
+      return { kind: 'raise', path, version, createCount };
+    }
+    default:
+      return invalidArgument('an operation of the transaction is not set');
+  }
+}
+
+function toGuard(message: wire.Guard): Guard {
+  const { path, exists, version, createRevision, modifyRevision, owner } = message;
+  const { childrenRevision, data } = message;
+  return {
+    path,
+    ...(exists !== undefined && { exists }),
+    ...(version !== undefined && { version }),
+    ...(createRevision !== undefined && { createRevision: asRevision(createRevision) }),
+    ...(modifyRevision !== undefined && { modifyRevision: asRevision(modifyRevision) }),
+    ...(childrenRevision !== undefined && { childrenRevision: asRevision(childrenRevision) }),
+    ...(owner !== undefined && { owner: asSessionId(owner) }),
+    ...(data !== undefined && { data }),
+  };
+}
+
+function toCreateResponse(
+  { path, stat }: CreatedOutcome,
+  revision: Revision,
+): Outgoing<wire.CreateResponse> {
+  return { path, stat: toStatMessage(stat), revision };
+}
+
+/** Builds the response of any write that gives a node a new version. */
+export function toStatResponse(delivery: SuccessDelivery): Outgoing<wire.SetResponse> {
+  return { stat: toStatMessage(expectOutcome(delivery, 'set').stat), revision: delivery.revision };
+}
+
+/** Returns the number of nodes that a recursive delete removed, or 0 for a plain delete. */
+export function countDeletedNodes(delivery: SuccessDelivery): number {
+  if (delivery.type !== 'outcome' || delivery.outcome.type !== 'removed') return 0;
+  return delivery.outcome.nodes;
+}
+
+function toOperationResult(
+  result: TransactResult,
+  revision: Revision,
+): Outgoing<wire.OperationResult> {
+  switch (result.type) {
+    case 'created':
+      return { create: toCreateResponse(result, revision) };
+    case 'set':
+      return { set: { stat: toStatMessage(result.stat), revision } };
+    case 'deleted':
+      return { delete: { revision } };
+    case 'checked':
+      // This API uses guards instead of check operations, so there is no result message for a
+      // check.
+      return {};
+    default:
+      return unreachable(result);
+  }
+}
+
+function toNodeVersionMessage({ end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
+  if (end === undefined) return value;
+  const { isDeleted, ...rest } = end;
+  return { ...value, end: { ...rest, deleted: isDeleted } };
+}
+
+function createNoNodeError(): RollcallError {
+  return new RollcallError('NO_NODE', 'no such node');
+}
+
+function checkPath(path: string): RollcallError | undefined {
+  const validationError = validatePath(path);
+  return validationError === undefined ? undefined : invalidArgument(validationError);
+}
+
+const SCOPES: readonly WatchScope[] = ['node', 'children', 'subtree'];
+
+/** Converts a watch request message. The request ID also becomes the watch ID. */
+export function toWatchRequest(
+  message: wire.WatchRequest,
+  { id, timeoutMs }: RequestHeader,
+): WatchStart | RollcallError {
+  const { path } = message;
+  const scope = SCOPES[message.scope];
+  if (scope === undefined) return invalidArgument(`unknown scope ${message.scope}`);
+  const start = parseWatchStart(message);
+  return checkPath(path) ?? { type: 'watch', id, timeoutMs, watch: id, path, scope, start };
+}
+
+function parseWatchStart(message: wire.WatchRequest): WatchStart['start'] {
+  if (message.afterRevision !== undefined) return asRevision(message.afterRevision);
+  return message.snapshot === true ? 'snapshot' : 'now';
+}

@@ -1,0 +1,300 @@
+/**
+ * Per-service counts of instances by state, and the time of their last change. A service is counted
+ * on first request, possibly in several steps, and then updated incrementally. Invariant: the counts
+ * that are returned always match the current tree.
+ */
+
+import { isRoutable } from '../../../common/catalog/routing.js';
+import type { HealthInput } from '../../../common/catalog/service-health.js';
+import { getStateSince } from '../../../common/catalog/state-since.js';
+import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
+import { decodeInstance, isInstancePath, servicePath } from '../../../common/codec/instance.js';
+import { decodeSettings } from '../../../common/codec/service-settings.js';
+import { SHORTAGE_FIELD } from '../../../common/codec/version-fields.js';
+import type { Departure } from '../../../common/model/audit-records.js';
+import type { TreeEvent } from '../../../common/model/event.js';
+import type { Revision } from '../../../common/model/id-types.js';
+import {
+  type DisplayState,
+  getDisplayState,
+  type Instance,
+  isHealthy,
+} from '../../../common/model/instance.js';
+import { lastPathSegment, parentPath } from '../../../common/model/path.js';
+import type { HealthReason } from '../../../common/model/service-health.js';
+import type { ServiceHistory } from '../../../common/model/service-history.js';
+import type { State } from '../../state/state-machine.js';
+import type { StateCounts } from '../read-query-types.js';
+import { InstanceLosses } from './instance-losses.js';
+
+const EMPTY_BYTES = new Uint8Array();
+
+export class InstanceCounts {
+  readonly #state: State;
+  /** The counts of each tracked service, by service path. */
+  readonly #countsByPath = new Map<string, HealthTracker>();
+  /** The timestamp of the last applied entry. */
+  #appliedTime = 0;
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  /**
+   * Updates the counts from applied events. `time` is the timestamp of their log entry. Returns the
+   * change in the UP count of each fully counted service, by service path, if there is any.
+   */
+  onApplied(events: readonly TreeEvent[], time: number): ReadonlyMap<string, number> | undefined {
+    this.#appliedTime = time;
+    if (this.#countsByPath.size === 0) return undefined;
+    let upChanges: Map<string, number> | undefined;
+    for (const event of events) {
+      if (isInstancePath(event.path)) {
+        const path = parentPath(event.path)!;
+        const change = this.#countsByPath.get(path)?.applyEvent(event, time);
+        if (!change) continue;
+        upChanges ??= new Map();
+        upChanges.set(path, (upChanges.get(path) ?? 0) + change);
+      } else if (event.type === 'deleted') this.#countsByPath.delete(event.path);
+      else this.#countsByPath.get(event.path)?.setSettings(event.data, time);
+    }
+    return upChanges;
+  }
+
+  /** Drops all counts. Called when the state machine is replaced. */
+  clear(): void {
+    this.#countsByPath.clear();
+  }
+
+  /**
+   * Returns the instance counts of a service, given its namespace-qualified name. With the reason
+   * for its health, `since` is when that condition began, as far as it is known.
+   */
+  getCounts(service: string, reason?: HealthReason): StateCounts {
+    const counts = this.#getOrCount(service);
+    const { up, starting, draining, down, suspect } = counts;
+    return {
+      up,
+      starting,
+      draining,
+      down,
+      suspect,
+      since: counts.getConditionStart(reason) ?? counts.since,
+    };
+  }
+
+  getUpCount(service: string): Pick<ServiceHistory, 'up' | 'upCountedSince'> {
+    const { up, countedSince } = this.#getOrCount(service);
+    return { up, upCountedSince: countedSince };
+  }
+
+  /**
+   * Returns the inputs for a service's health evaluation. `service` is a namespace-qualified name,
+   * and `now` is in Unix milliseconds.
+   */
+  getHealthInput(service: string, now: number): Omit<HealthInput, 'calls'> {
+    const { tree } = this.#state;
+    const counts = this.#getOrCount(service);
+    const failover = tree.getFailover(service);
+    return {
+      ...(failover && { failover: failover.rule === 'last_resort' ? 'suspect' : 'healthy' }),
+      ...counts.healthInput(() => tree.departures(service), now),
+      ...counts.primaryInput(tree.hasPrimaryRecord(service)),
+    };
+  }
+
+  /**
+   * Continues the initial count of a service, and returns the number of instances that it decoded,
+   * at most `limit`. Fewer than `limit` means that the count is complete. Callers use it to spread
+   * the cost of a large catalog over several event loop iterations.
+   */
+  advanceCount(service: string, limit: number): number {
+    return this.#advance(service, this.#getOrCreate(service), limit);
+  }
+
+  #getOrCount(service: string): HealthTracker {
+    const counts = this.#getOrCreate(service);
+    this.#advance(service, counts, Number.POSITIVE_INFINITY);
+    return counts;
+  }
+
+  #getOrCreate(service: string): HealthTracker {
+    const path = servicePath(service);
+    const cachedCounts = this.#countsByPath.get(path);
+    if (cachedCounts !== undefined) return cachedCounts;
+    const { tree } = this.#state;
+    const counts = new HealthTracker();
+    const serviceNode = tree.get(path);
+    counts.setSettings(serviceNode?.data ?? EMPTY_BYTES, serviceNode?.stat.modifyTime ?? 0);
+    counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
+    counts.upChangeTime = counts.since;
+    // Cache the counts only if the service exists, because entries are evicted only by the event
+    // that deletes the service.
+    if (serviceNode !== undefined) this.#countsByPath.set(path, counts);
+    return counts;
+  }
+
+  /** Events apply to a partial count too. An instance that is seen twice replaces its own entry. */
+  #advance(service: string, counts: HealthTracker, limit: number): number {
+    const { cursor: after } = counts;
+    if (after === undefined) return 0;
+    const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
+    const { nodes = [], more } = this.#state.tree.children(servicePath(service), request) ?? {};
+    for (const node of nodes) {
+      if (!isInstancePath(node.path)) continue;
+      const entry = toInstanceEntry(node);
+      counts.set(lastPathSegment(node.path), entry);
+      counts.since = Math.max(counts.since, node.stat.modifyTime, entry?.since ?? 0);
+      counts.upChangeTime = Math.max(counts.upChangeTime, entry?.since || node.stat.modifyTime);
+    }
+    counts.countedSince = this.#appliedTime;
+    counts.cursor = more ? lastPathSegment(nodes.at(-1)!.path) : undefined;
+    return nodes.length;
+  }
+}
+
+/** The inputs of one service's health, and since when they hold. */
+class HealthTracker implements StateCounts {
+  up = 0;
+  starting = 0;
+  draining = 0;
+  down = 0;
+  suspect = 0;
+  since = 0;
+  /** When the UP count or the expected count last changed. */
+  upChangeTime = 0;
+  /** The timestamp of the last entry before the initial count was complete. */
+  countedSince = 0;
+  /** The last instance ID that the initial count has read, or undefined once it is complete. */
+  cursor: string | undefined = '';
+  readonly #entries = new Map<string, InstanceEntry>();
+  #expected = 0;
+  #hasVersionShortage = false;
+  readonly #claims: Record<ClaimKind, number> = {
+    served: 0,
+    suspect: 0,
+    unrouted: 0,
+    conflicting: 0,
+  };
+  #losses: InstanceLosses | undefined;
+
+  primaryInput(
+    hasRecord: boolean,
+  ): Pick<HealthInput, 'lacksPrimary' | 'hasSuspectPrimary' | 'conflictingClaims'> {
+    const { served, suspect, unrouted, conflicting } = this.#claims;
+    return {
+      lacksPrimary: (hasRecord || unrouted > 0) && served + suspect === 0,
+      hasSuspectPrimary: suspect > 0,
+      conflictingClaims: conflicting,
+    };
+  }
+
+  healthInput(departures: () => readonly Departure[], now: number) {
+    const { up, starting, draining, down, suspect } = this;
+    this.#losses ??= new InstanceLosses(departures(), this.#entries, now);
+    const settings = { expected: this.#expected, hasVersionShortage: this.#hasVersionShortage };
+    return { up, starting, draining, down, suspect, ...settings, ...this.#losses.at(now) };
+  }
+
+  /**
+   * Reads the settings from the data of the service's node. A new expected count also updates the
+   * time of the last change (`since`), because it may put the service below that count.
+   */
+  setSettings(data: Uint8Array, time: number): void {
+    const fields = decodeSettings(data)?.fields ?? {};
+    const expected = getExpectedCount(fields);
+    this.#hasVersionShortage = SHORTAGE_FIELD in fields;
+    if (expected !== this.#expected) {
+      this.since = time;
+      this.upChangeTime = time;
+    }
+    this.#expected = expected;
+  }
+
+  /** Returns when a condition began, so that a change of an unrelated instance does not move it. */
+  getConditionStart(reason: HealthReason | undefined): number | undefined {
+    if (reason === 'none_up' || reason === 'below_expected') return this.upChangeTime;
+    if (reason === 'instances_lost') return this.#losses?.lastLossTime;
+    if (reason !== 'instances_down' && reason !== 'suspects') return undefined;
+    const state = reason === 'suspects' ? 'SUSPECT' : 'DOWN';
+    let start = this.since;
+    for (const entry of this.#entries.values())
+      if (entry.state === state) start = Math.min(start, entry.since);
+    return start;
+  }
+
+  /** Returns the change in the UP count, or 0 during the initial count. */
+  applyEvent(event: TreeEvent, time: number): number {
+    const { up } = this;
+    const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event, time);
+    if (this.set(lastPathSegment(event.path), entry)) this.since = time;
+    if (this.up !== up) this.upChangeTime = time;
+    return this.cursor === undefined ? this.up - up : 0;
+  }
+
+  /** Sets or removes the state of one instance. Returns whether an input of the health changed. */
+  set(id: string, entry: InstanceEntry | undefined): boolean {
+    const previousEntry = this.#entries.get(id);
+    this.#losses = undefined;
+    if (previousEntry !== undefined) this[COUNTER_BY_STATE[previousEntry.state]]--;
+    if (previousEntry?.claim) this.#claims[previousEntry.claim]--;
+    if (entry?.claim) this.#claims[entry.claim]++;
+    if (entry === undefined) this.#entries.delete(id);
+    else {
+      this[COUNTER_BY_STATE[entry.state]]++;
+      if (previousEntry?.state === entry.state)
+        entry.since = Math.min(entry.since, previousEntry.since);
+      this.#entries.set(id, entry);
+    }
+    return (['state', 'claim', 'failover'] as const).some(
+      (name) => previousEntry?.[name] !== entry?.[name],
+    );
+  }
+}
+
+/** The claims to the primary role that affect a service's health. */
+type ClaimKind = 'served' | 'suspect' | 'unrouted' | 'conflicting';
+
+interface InstanceEntry {
+  readonly claim: ClaimKind | undefined;
+  readonly state: DisplayState;
+  /** When the instance entered its state, or 0 if that is unknown. */
+  since: number;
+  readonly failover: string | undefined;
+  readonly createRevision: Revision;
+}
+
+export const COUNTER_BY_STATE = {
+  UP: 'up',
+  STARTING: 'starting',
+  DRAINING: 'draining',
+  DOWN: 'down',
+  SUSPECT: 'suspect',
+} as const satisfies Record<DisplayState, Exclude<keyof StateCounts, 'since'>>;
+
+/**
+ * Returns the state and create revision of an instance node, or undefined if the node is not an
+ * instance.
+ */
+function toInstanceEntry(
+  node: Parameters<typeof decodeInstance>[0],
+  eventTime?: number,
+): InstanceEntry | undefined {
+  const instance = decodeInstance(node);
+  if (instance === undefined) return undefined;
+  const { createRevision } = instance;
+  return {
+    state: getDisplayState(instance),
+    since: eventTime ?? getStateSince(instance, node.stat.modifyTime),
+    createRevision,
+    claim: getClaimKind(instance),
+    failover: instance.annotations?.failover,
+  };
+}
+
+function getClaimKind(instance: Instance): ClaimKind | undefined {
+  const status = instance.annotations?.primary;
+  if (status !== 'current') return status && isHealthy(instance) ? 'conflicting' : undefined;
+  if (!isRoutable(instance)) return 'unrouted';
+  return instance.suspect ? 'suspect' : 'served';
+}

@@ -1,0 +1,94 @@
+/**
+ * Computes how many instances a service has recently lost to timeouts or disconnects, from the
+ * replicated records of deregistered instances.
+ */
+import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../../common/catalog/service-health.js';
+import type { Departure } from '../../../common/model/audit-records.js';
+import { isLoss, isPossibleLoss } from '../../../common/model/cluster-events.js';
+import type { Revision } from '../../../common/model/id-types.js';
+
+/** The currently registered instances with their create revisions, by instance ID. */
+type PresentInstances = ReadonlyMap<string, { readonly createRevision: Revision }>;
+
+/**
+ * Computes how many instances a service has lost. Must be rebuilt when the service's instances
+ * change.
+ */
+export class InstanceLosses {
+  readonly #last: Departure | undefined;
+  /**
+   * One entry per instance that timed out or disconnected and has not registered again: when it
+   * left, and the net drop in the service's instance count since just before then.
+   */
+  readonly #losses: readonly { readonly time: number; readonly shrinkage: number }[];
+
+  /**
+   * `departures` are the service's deregistration records, oldest first. `now` is in Unix
+   * milliseconds.
+   */
+  constructor(departures: readonly Departure[], presentInstances: PresentInstances, now: number) {
+    this.#last = departures.at(-1);
+    const latestDepartureById = new Map(departures.map((departure) => [departure.id, departure]));
+    const absentInstances = [...latestDepartureById.values()].filter(
+      ({ id }) => !presentInstances.has(id),
+    );
+    const isLost = presentInstances.size === 0 ? isPossibleLoss : isLoss;
+    this.#losses = absentInstances
+      .filter((departure) => isLost(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
+      .map(({ time, revision }) => {
+        const departedSince = absentInstances.filter(
+          (departure) => departure.createRevision < revision && departure.revision >= revision,
+        );
+        return {
+          time,
+          shrinkage:
+            departedSince.length -
+            countNewInstances(presentInstances, latestDepartureById, revision),
+        };
+      });
+  }
+
+  /** The time of the latest loss, if there is one. */
+  get lastLossTime(): number | undefined {
+    return this.#losses.length === 0
+      ? undefined
+      : Math.max(...this.#losses.map(({ time }) => time));
+  }
+
+  /**
+   * Returns the number of lost instances at `now`. Any new instance offsets a lost one regardless
+   * of its ID, so a crash loop counts only once.
+   */
+  at(now: number): Pick<HealthInput, 'lost' | 'lastDeparture'> {
+    const recentLosses = this.#losses.filter(({ time }) => now - time < DEPARTURE_WINDOW_MS);
+    const shrinkage = Math.max(0, ...recentLosses.map((loss) => loss.shrinkage));
+    const lastDeparture = this.#last;
+    return {
+      lost: Math.min(recentLosses.length, shrinkage),
+      lastDeparture: lastDeparture && {
+        ageMs: now - lastDeparture.time,
+        isLoss: isLoss(lastDeparture),
+      },
+    };
+  }
+}
+
+/** Counts the instances that joined after a revision, excluding those that only re-registered. */
+function countNewInstances(
+  presentInstances: PresentInstances,
+  departures: ReadonlyMap<string, Departure>,
+  revision: Revision,
+): number {
+  let count = 0;
+  for (const [id, { createRevision }] of presentInstances) {
+    if (createRevision < revision) continue;
+    const previousDeparture = departures.get(id);
+    if (
+      previousDeparture === undefined ||
+      previousDeparture.createRevision >= revision ||
+      previousDeparture.revision < revision
+    )
+      count++;
+  }
+  return count;
+}

@@ -1,0 +1,804 @@
+/**
+ * Executes read queries against the current state with the client's permissions. `read-scheduler.ts` decides
+ * when a query may run. Items that the client may not read are omitted from lists, and denied if
+ * requested by name.
+ */
+
+import { SUMMARY_TEXT_BYTES_MAX } from '../../../common/catalog/rollout.js';
+import { getSuspectTimeoutMs } from '../../../common/codec/balancing-fields.js';
+import {
+  instancePath,
+  isInstancePath,
+  SERVICES_ROOT,
+  servicePath,
+} from '../../../common/codec/instance.js';
+import { unreachable } from '../../../common/lib/assert.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
+import type { AuthorizationResult, NamedRule, Verb } from '../../../common/model/access.js';
+import type { AuditAction, AuditEntry, Departure } from '../../../common/model/audit-records.js';
+import { estimateHealthBytes } from '../../../common/model/health-check.js';
+import { NO_INDEX, type Revision } from '../../../common/model/id-types.js';
+import type { RememberedSuspect } from '../../../common/model/instance.js';
+import {
+  PAGE_BYTES_MAX,
+  PAGE_NODES_MAX,
+  UNPAGED_RESPONSE_BYTES_MAX,
+} from '../../../common/model/limits.js';
+import {
+  extractNamespaceRoot,
+  qualifyName,
+  qualifyPath,
+  stripNamespaceRoot,
+  toClientName,
+  toClientPath,
+  toNamespaceName,
+} from '../../../common/model/namespace.js';
+import {
+  type InstanceOverride,
+  NO_NAMES,
+  READ,
+  type TreeNode,
+  WRITE,
+} from '../../../common/model/node.js';
+import { compareNames, lastPathSegment, parentPath, ROOT } from '../../../common/model/path.js';
+import { NO_SETTINGS } from '../../../common/model/settings.js';
+import type { RecordedDeparture } from '../../state/departed-instances.js';
+import type { Tree } from '../../state/state-machine.js';
+import type { Registrant } from '../../state/state-tables.js';
+import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
+import { INSTANCES_COUNTED_PER_PAGE_MAX } from '../limits.js';
+import type { PointRead, Query, QueryResult } from '../read-query-types.js';
+import { redactStat } from '../watches/acl-filter.js';
+import { listHosts, previewDrain } from './host-queries.js';
+import type { InstanceCounts } from './instance-counts.js';
+import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
+import { listManagedNodes, toDryRunSender } from './managed-queries.js';
+import type { ReadAuthorizer } from './read-authorizer.js';
+import { listRegions } from './region-queries.js';
+import { estimateResponseBytes } from './response-size.js';
+import type { RoutingIndex } from './routing-index.js';
+import type { HealthReader, VersionReader } from './service-health.js';
+import { canReadSuspect, explainTraffic } from './traffic-queries.js';
+
+interface QueryContext extends PointReadContext {
+  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
+  readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
+  readonly routing: Pick<RoutingIndex, 'weights' | 'explain'>;
+  readonly healthOf: HealthReader;
+  readonly versions: VersionReader;
+}
+
+/**
+ * The RBAC permission that a query requires. 'anyRole' means that the client needs some role;
+ * otherwise it would mistake a filtered, empty list for the real one.
+ */
+type RequiredPermission = readonly [Verb, string] | 'anyRole' | undefined;
+
+/**
+ * Handler for one query type. If `requiredPermission` and `aclPaths` are omitted, `execute`
+ * authorizes each path itself or filters out unreadable items.
+ */
+interface QueryHandler<TQuery> {
+  /**
+   * Prefixes the query's paths and names with the client's namespace root. The input may be
+   * unvalidated. Omitted if the query has no paths or names.
+   */
+  readonly qualify?: (query: TQuery, root: string) => TQuery;
+  readonly requiredPermission?: (query: TQuery, context: QueryContext) => RequiredPermission;
+  /** Returns the nodes whose ACLs must grant read access. Otherwise the whole query is denied. */
+  readonly aclPaths?: (query: TQuery, root: string) => readonly string[];
+  /** Executes the query. Paths and names in the response are relative to the client's namespace. */
+  readonly execute: (tree: Tree, query: TQuery, context: QueryContext) => QueryResult;
+}
+
+type QueryOfType<Type extends Query['type']> = Query & { readonly type: Type };
+
+/**
+ * Defaults for a query on a node that both the client's roles and the node's ACL must allow it to
+ * read.
+ */
+const NODE_QUERY_DEFAULTS = {
+  qualify: withQualifiedPath,
+  requiredPermission: ({ path }: { readonly path: string }): RequiredPermission => ['read', path],
+  aclPaths: ({ path }: { readonly path: string }) => [path],
+};
+
+const SERVICE_QUERY_DEFAULTS = {
+  qualify: qualifyService,
+  requiredPermission: requireServiceRead,
+  aclPaths: ({ service }: { readonly service: string }) => [servicePath(service)],
+};
+
+const CATALOG_QUERY_DEFAULTS = {
+  requiredPermission: (): RequiredPermission => 'anyRole',
+  aclPaths: (_: Query, root: string) => [qualifyPath(root, SERVICES_ROOT)],
+};
+
+const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfType<Type>> } = {
+  get: { qualify: withQualifiedPath, execute: readPoint },
+  stat: { qualify: withQualifiedPath, execute: readPoint },
+  names: { qualify: withQualifiedPath, execute: readPoint },
+  batch: {
+    qualify: (query, root) => {
+      return {
+        ...query,
+        queries: query.queries.map((pointQuery) => withQualifiedPath(pointQuery, root)),
+      };
+    },
+    execute: (tree, { queries }, context) => readPoints(tree, queries, context),
+  },
+  list: {
+    ...NODE_QUERY_DEFAULTS,
+    execute: (tree, { path, ...page }, context) =>
+      listNodes(tree.children(path, { ...page, ...pageOptions(page, context) }), path, context),
+  },
+  subtree: {
+    ...NODE_QUERY_DEFAULTS,
+    qualify: (query, root) => {
+      return {
+        ...withQualifiedPath(query, root),
+        after: qualifyCursor(query.after, qualifyPath, root),
+      };
+    },
+    execute: (tree, { path, after, withData, limit }, context) => {
+      if (tree.get(path) === undefined) return { type: 'nodes', nodes: undefined, more: false };
+      const page = {
+        ...pageOptions({ limit }, context),
+        withData,
+        ...(after === '' ? {} : { after }),
+      };
+      return listNodes(tree.subtree(path, page), path, context);
+    },
+  },
+  keys: {
+    execute: (tree, { query }, context) =>
+      addKeyMetadata(tree, executeQuery(tree, query, context), context),
+  },
+  lockSessions: { requiredPermission: () => 'anyRole', execute: listLockSessions },
+  previewLock: { ...NODE_QUERY_DEFAULTS, execute: previewLock },
+  count: {
+    ...NODE_QUERY_DEFAULTS,
+    execute: (tree, { path }, context) => {
+      const count = countVisible(tree, path, context);
+      const isTooLarge = count === 'tooLarge';
+      return { type: 'count', count: isTooLarge ? 0 : count, isTooLarge };
+    },
+  },
+  owned: {
+    qualify: (query, root) => (root === ROOT ? query : { ...query, prefix: root + query.prefix }),
+    execute: (tree, { prefix }, { session }) => {
+      const paths = tree.listEphemeralsWithPrefix(session, prefix);
+      return {
+        type: 'owned',
+        paths: paths?.map(toClientPath) ?? [],
+        isTooLarge: paths === undefined,
+      };
+    },
+  },
+  acl: {
+    qualify: withQualifiedPath,
+    requiredPermission: ({ path }) => ['read', path],
+    execute: (tree, { path }, context) => {
+      const acl = isHiddenFrom(context, tree, path) ? undefined : tree.getVisibleAcl(path, context);
+      if (acl === 'denied') return deniedResponse(path, context);
+      if (acl === undefined || !shouldHideSuspects(tree, context))
+        return { type: 'acl', found: acl };
+      return { type: 'acl', found: { ...acl, stat: tree.hidden.visibleStat(path, acl.stat) } };
+    },
+  },
+  history: {
+    ...NODE_QUERY_DEFAULTS,
+    execute: (tree, { path }, context) => ({
+      type: 'history',
+      values: tree.listVisibleValues(path, context),
+    }),
+  },
+  quotas: {
+    requiredPermission: () => 'anyRole',
+    execute: (tree, _, { identities, root }) => {
+      const quotas = tree
+        .quotas()
+        .filter(
+          ({ path }) => extractNamespaceRoot(path) === root && tree.canRead(path, identities),
+        );
+      return { type: 'quotas', quotas: quotas.map(withRelativePath) };
+    },
+  },
+  namespaces: {
+    requiredPermission: () => ['operate', ROOT],
+    execute: (tree) => ({ type: 'namespaces', namespaces: tree.namespaces() }),
+  },
+  instances: {
+    ...SERVICE_QUERY_DEFAULTS,
+    execute: (tree, { service, after, limit, effective }, context) => {
+      const page = { withData: true, order: 'creation' as const, ...(after && { after }) };
+      const path = servicePath(service);
+      const children = tree.children(path, { ...page, ...pageOptions({ limit }, context) });
+      const response = listNodes(children ?? { nodes: [], more: false }, path, context);
+      if (effective === undefined || response.type !== 'nodes') return response;
+      const weights = context.routing.weights(service, effective.filter);
+      return weights === undefined ? response : { ...response, weights };
+    },
+  },
+  ttlClaim: {
+    qualify: qualifyService,
+    // Require the `register` permission. Every request for a TTL registration starts with this
+    // query, and the caller's identity alone proves nothing, because unauthenticated clients can
+    // share one.
+    requiredPermission: ({ service }) => ['register', servicePath(service)],
+    execute: (tree, { service, id }) => {
+      const path = instancePath(service, id);
+      const session = tree.ttlSessionAt(path);
+      if (session === undefined) return { type: 'ttlClaim', claim: undefined };
+      const formerAddresses = tree.departures(service, id).map(({ address }) => address);
+      const node = withRelativePath(tree.get(path)!);
+      return { type: 'ttlClaim', claim: { node, session, formerAddresses } };
+    },
+  },
+  services: {
+    ...CATALOG_QUERY_DEFAULTS,
+    execute: listServices,
+  },
+  service: {
+    ...SERVICE_QUERY_DEFAULTS,
+    execute: viewService,
+  },
+  overrides: {
+    qualify: (query, root) => {
+      const service = qualifyCursor(query.service, qualifyName, root);
+      return { ...query, service, after: qualifyCursor(query.after, qualifyName, root) };
+    },
+    requiredPermission: (query) => (query.service === '' ? 'anyRole' : requireServiceRead(query)),
+    aclPaths: ({ service }, root) => [
+      service === '' ? qualifyPath(root, SERVICES_ROOT) : servicePath(service),
+    ],
+    execute: (tree, { service, after, limit }, { identities, root }) => {
+      const isVisible = (override: InstanceOverride) =>
+        extractNamespaceRoot(override.service) === root &&
+        tree.canRead(servicePath(override.service), identities);
+      const page = tree.overridesPage({ service, after, limit: pageLimit(limit), isVisible });
+      return {
+        type: 'overrides',
+        overrides: page.overrides.map(withRelativeService),
+        more: page.more,
+      };
+    },
+  },
+  suspects: { ...SERVICE_QUERY_DEFAULTS, execute: listSuspects },
+  traffic: {
+    ...SERVICE_QUERY_DEFAULTS,
+    execute: (tree, query, context) =>
+      explainTraffic(tree, { ...query, limit: pageLimit(query.limit) }, context),
+  },
+  departures: {
+    ...SERVICE_QUERY_DEFAULTS,
+    aclPaths: ({ service, id }) => {
+      // A deregistered instance no longer has an ACL of its own.
+      const path = servicePath(service);
+      return id === '' ? [path] : [path, instancePath(service, id)];
+    },
+    execute: (tree, { service, id }, { root }) => {
+      const departures = id === '' ? tree.departures(service) : tree.departures(service, id);
+      const namespaceDepartures =
+        root === ROOT ? departures : departures.filter(belongsToCurrentNamespace(tree, root));
+      return { type: 'departures', departures: namespaceDepartures.map(withRelativeService) };
+    },
+  },
+  findDepartures: {
+    ...CATALOG_QUERY_DEFAULTS,
+    execute: (tree, { find }, context) => {
+      const departures = searchDepartures(tree, find, context).map(withRelativeService);
+      return { type: 'departures', departures };
+    },
+  },
+  sessions: {
+    requiredPermission: requireNamespaceOperate,
+    execute: (tree, { after, limit }, { root }) => {
+      const request = { namespace: toNamespaceName(root), after, limit: pageLimit(limit) };
+      const { sessions, more } = tree.sessionInfos(request);
+      return { type: 'sessions', sessions, more };
+    },
+  },
+  session: {
+    qualify: (query, root) => ({ ...query, after: qualifyCursor(query.after, qualifyPath, root) }),
+    requiredPermission: (query, context) =>
+      query.session === context.session ? undefined : requireNamespaceOperate(query, context),
+    execute: viewSession,
+  },
+  audit: { requiredPermission: requireNamespaceOperate, execute: listAuditEntries },
+  rules: {
+    requiredPermission: (_, { root }) => ['admin', root],
+    execute: (tree, _, { root }) => ({ type: 'rules', rules: listRules(tree, root) }),
+  },
+  previewRegister: {
+    // No permission is listed here, because the preview is authorized like the registration itself.
+    execute: (tree, { body, time }, context) => {
+      const sender = toDryRunSender(body, context);
+      return { type: 'registration', preview: tree.previewRegister(body, sender, time) };
+    },
+  },
+  previewManaged: {
+    execute: (tree, { body, time }, context) => {
+      const sender = toDryRunSender(body, context);
+      return { type: 'managedPreview', preview: tree.previewManaged(body, sender, time) };
+    },
+  },
+  managed: { requiredPermission: () => 'anyRole', execute: listManagedNodes },
+  hosts: {
+    ...CATALOG_QUERY_DEFAULTS,
+    execute: (tree, query, context) =>
+      listHosts(tree, { ...query, limit: pageLimit(query.limit) }, context),
+  },
+  previewDrain: {
+    // The preview of a host is authorized like its drain.
+    requiredPermission: ({ service }, { root }) =>
+      service === '' ? undefined : ['read', servicePath(qualifyName(root, service))],
+    aclPaths: ({ service }, root) =>
+      service === '' ? [] : [servicePath(qualifyName(root, service))],
+    execute: previewDrain,
+  },
+  regions: { requiredPermission: () => 'anyRole', execute: listRegions },
+  hostMaintenance: {
+    requiredPermission: () => 'anyRole',
+    execute: (tree, { host }, { root }) => {
+      return { type: 'hostMaintenance', reason: tree.hostMaintenance(root, host) };
+    },
+  },
+  preview: {
+    requiredPermission: (_, { root }) => ['admin', root],
+    execute: (tree, { change }, { root }) => {
+      return { type: 'losses', losses: tree.previewRule(root, change) };
+    },
+  },
+  explain: {
+    qualify: withQualifiedPath,
+    requiredPermission: ({ identities }, { root }) =>
+      identities.length === 0 ? undefined : ['admin', root],
+    execute: (tree, query, context) => {
+      const identities = query.identities.length > 0 ? query.identities : context.identities;
+      const isHidden = query.identities.length > 0 && !tree.rbac.isAdmin(context.identities, ROOT);
+      const decision = explainAccess(tree, query, { identities, isWithin: isHidden });
+      return { type: 'verdict', identities, verdict: decision, mode: tree.rbac.mode };
+    },
+  },
+};
+
+/**
+ * Authorizes and executes a query. Paths and names in the request and the response are relative to
+ * the client's namespace.
+ */
+export function executeQuery(tree: Tree, request: Query, context: QueryContext): QueryResult {
+  const handler = QUERY_HANDLERS[request.type] as unknown as QueryHandler<Query>;
+  const { identities, root } = context;
+  const query = handler.qualify === undefined ? request : handler.qualify(request, root);
+  const denial = authorizeQuery(query, handler, context);
+  if (denial !== undefined) return deniedResponse(denial, context);
+  const deniedPath = handler
+    .aclPaths?.(query, root)
+    .find(
+      (path) => !tree.isAllowedByNodeAcl(path, identities) && !isHiddenFrom(context, tree, path),
+    );
+  return deniedPath === undefined
+    ? handler.execute(tree, query, context)
+    : deniedResponse(deniedPath, context);
+}
+
+function authorizeQuery(
+  query: Query,
+  { requiredPermission }: QueryHandler<Query>,
+  context: QueryContext,
+): string | undefined {
+  const { authorizer, identities, root } = context;
+  if (query.type === 'namespaces' && root !== ROOT)
+    return 'this request applies to the whole cluster: send it in the default namespace';
+  const permission = requiredPermission?.(query, context);
+  if (permission === undefined) return undefined;
+  if (permission === 'anyRole') return authorizer.checkNamespaceAccess(identities, root);
+  return authorizer.checkAccess(identities, ...permission);
+}
+
+function requireServiceRead({ service }: { readonly service: string }): RequiredPermission {
+  return ['read', servicePath(service)];
+}
+
+function requireNamespaceOperate(_: Query, { root }: QueryContext): RequiredPermission {
+  return ['operate', root];
+}
+
+/**
+ * Prefixes the query's path with the namespace root. This is a hot path, so the query is not copied
+ * if the path is unchanged.
+ */
+function withQualifiedPath<TQuery extends { readonly path: string }>(query: TQuery, root: string) {
+  const path = qualifyPath(root, query.path);
+  return path === query.path ? query : { ...query, path };
+}
+
+function qualifyService<TQuery extends { readonly service: string }>(query: TQuery, root: string) {
+  return { ...query, service: qualifyName(root, query.service) };
+}
+
+/**
+ * Prefixes a pagination cursor with the namespace root. An empty cursor, which means "from the
+ * start", stays empty.
+ */
+function qualifyCursor(after: string, qualifyName: typeof qualifyPath, root: string): string {
+  return after === '' ? '' : qualifyName(root, after);
+}
+
+function withRelativeService<Item extends { readonly service: string }>(item: Item): Item {
+  return { ...item, service: toClientName(item.service) };
+}
+
+/** Explains an access decision. Both the roles and the node's ACL must allow the access. */
+function explainAccess(
+  tree: Tree,
+  { verb, path }: QueryOfType<'explain'>,
+  { identities, isWithin }: { readonly identities: readonly string[]; readonly isWithin: boolean },
+): AuthorizationResult {
+  const decision = tree.rbac.authorize(identities, verb, path, isWithin);
+  const permission = verb === 'read' ? READ : verb === 'write' ? WRITE : undefined;
+  if (!decision.isAllowed || permission === undefined) return decision;
+  if (tree.isAllowedByAclOnly(path, identities, permission)) return decision;
+  if (tree.rbac.authorize(identities, 'admin', extractNamespaceRoot(path), isWithin).isAllowed)
+    return decision;
+  const reason = `${decision.reason}, but the ACL of ${toClientPath(path)} does not allow it`;
+  return { isAllowed: false, reason };
+}
+
+function pageOptions({ limit }: { readonly limit: number }, { identities }: QueryContext) {
+  return { limit: pageLimit(limit), bytesMax: PAGE_BYTES_MAX, identities };
+}
+
+type Page = { readonly nodes: readonly TreeNode[]; readonly more: boolean };
+
+/**
+ * Builds the response for a page of nodes. `page` is undefined if the parent node does not exist.
+ */
+function listNodes(
+  page: Page | 'denied' | undefined,
+  path: string,
+  context: QueryContext,
+): QueryResult {
+  if (page === 'denied') return deniedResponse(path, context);
+  return { type: 'nodes', nodes: page?.nodes.map(withRelativePath), more: page?.more ?? false };
+}
+
+/**
+ * Returns a predicate that excludes records from an earlier, deleted namespace with the same name.
+ */
+function belongsToCurrentNamespace(
+  tree: Tree,
+  root: string,
+): (record: { readonly revision: Revision }) => boolean {
+  const namespaceCreateRevision = tree.stat(root)?.createRevision ?? NO_INDEX;
+  return ({ revision }) => revision > namespaceCreateRevision;
+}
+
+/**
+ * Searches the most recent deregistration records by instance ID or address. Older ones are
+ * skipped, because each record must be decoded to get its address.
+ */
+function searchDepartures(
+  tree: Tree,
+  find: string,
+  { identities, root }: QueryContext,
+): Departure[] {
+  const isCurrent = root === ROOT ? () => true : belongsToCurrentNamespace(tree, root);
+  const isVisible = ({ details }: RecordedDeparture) =>
+    extractNamespaceRoot(details.service) === root &&
+    isCurrent(details) &&
+    tree.canRead(servicePath(details.service), identities);
+  const text = find.toLowerCase();
+  const visibleRecords = [...tree.departuresSince(NO_INDEX)].filter(isVisible);
+  return visibleRecords
+    .slice(-PAGE_NODES_MAX)
+    .reverse()
+    .map((record) => record.departure())
+    .filter(({ id, address, port }) =>
+      `${id} ${formatHostPort(address, port)}`.toLowerCase().includes(text),
+    );
+}
+
+/** Returns the access rules of a namespace, plus the enforcement mode, which is cluster-wide. */
+function listRules({ rbac }: Tree, root: string): readonly NamedRule[] {
+  const namespaceRules = rbac.rules(root);
+  if (root === ROOT) return namespaceRules;
+  const modeRules = rbac.rules().filter(({ rule }) => rule.kind === 'mode');
+  return [...namespaceRules, ...modeRules].sort((a, b) => compareNames(a.rule.kind, b.rule.kind));
+}
+
+function listServices(
+  tree: Tree,
+  { after, limit }: QueryOfType<'services'>,
+  { identities, root, counts, healthOf, versions }: QueryContext,
+): QueryResult {
+  const isVisible = (name: string) =>
+    tree.canRead(servicePath(qualifyName(root, name)), identities);
+  const { services, more } = tree.services({ root, after, limit: pageLimit(limit), isVisible });
+  // A member decodes a service's instances when it is first asked for its counts. End the page
+  // early instead of decoding a large catalog in one step.
+  let budget = INSTANCES_COUNTED_PER_PAGE_MAX;
+  let length = 0;
+  let rolloutBytes = 0;
+  while (length < services.length && budget > 0 && rolloutBytes < PAGE_BYTES_MAX) {
+    const { name, rollout } = services[length++]!;
+    budget -= counts.advanceCount(qualifyName(root, name), budget);
+    if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
+    rolloutBytes += Buffer.byteLength(
+      versions.summarize(qualifyName(root, name))?.unapproved ?? '',
+    );
+  }
+  const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
+    const qualifiedName = qualifyName(root, name);
+    const health = healthOf(qualifiedName);
+    return {
+      name,
+      instances: count,
+      ...settings,
+      counts: counts.getCounts(qualifiedName, health.reason),
+      health,
+      versions: versions.summarize(qualifiedName),
+    };
+  });
+  return { type: 'services', services: summaries, more: more || length < services.length };
+}
+
+function listSuspects(
+  tree: Tree,
+  { service, after, limit }: QueryOfType<'suspects'>,
+  { identities }: QueryContext,
+): QueryResult {
+  const suspectsAfterCursor = tree.members
+    .suspects(servicePath(service))
+    .map((suspect) => ({ id: lastPathSegment(suspect.path), suspect }))
+    .filter(({ id }) => compareNames(id, after) > 0)
+    .sort((a, b) => compareNames(a.id, b.id));
+  const rememberMs = getSuspectTimeoutMs(tree.settings(service)?.settings.fields ?? {});
+  const suspects: RememberedSuspect[] = [];
+  let bytes = 0;
+  for (const { suspect } of suspectsAfterCursor) {
+    if (!canReadSuspect(tree, suspect, identities)) continue;
+    const { row, isListed: served, timedOutAt } = suspect;
+    bytes += row.data.length + estimateHealthBytes(tree.extensions.get(row.path)?.health);
+    if (suspects.length === pageLimit(limit) || (bytes > PAGE_BYTES_MAX && suspects.length > 0))
+      return { type: 'suspects', suspects, more: true };
+    const { source, timeoutMs } = row;
+    const [instance, expiresAt] = [tree.members.toInstance(row), timedOutAt + rememberMs];
+    suspects.push({ instance, source, served, timedOutAt, timeoutMs, expiresAt });
+  }
+  return { type: 'suspects', suspects, more: false };
+}
+
+function viewService(
+  tree: Tree,
+  { service }: QueryOfType<'service'>,
+  { counts, healthOf }: QueryContext,
+): QueryResult {
+  const node = tree.get(servicePath(service));
+  const storedSettings = tree.settings(service);
+  const health = healthOf(service);
+  const view = {
+    service: toClientName(service),
+    exists: node !== undefined,
+    settings: storedSettings?.settings ?? NO_SETTINGS,
+    version: storedSettings?.version ?? 0,
+    settingsRevision: storedSettings?.revision ?? NO_INDEX,
+    instances: tree.regions.countLocal(servicePath(service)),
+    counts: counts.getCounts(service, health.reason),
+    health,
+  };
+  return { type: 'service', service: view };
+}
+
+function viewSession(
+  tree: Tree,
+  { session, after, limit }: QueryOfType<'session'>,
+  { identities, root }: QueryContext,
+): QueryResult {
+  const isVisible = (path: string) =>
+    extractNamespaceRoot(path) === root && tree.canDiscover(path, identities);
+  const page = tree.ephemeralsPage(session, { after, limit: pageLimit(limit), isVisible });
+  const info = tree.sessionInfo(session, toNamespaceName(root));
+  return { type: 'session', session: info, paths: page.paths.map(toClientPath), more: page.more };
+}
+
+/** Audit actions whose subject is a path rather than a name. */
+const PATH_ACTIONS: ReadonlySet<AuditAction> = new Set(['quota', 'forget']);
+
+function listAuditEntries(
+  tree: Tree,
+  { before, limit, withValues }: QueryOfType<'audit'>,
+  context: QueryContext,
+): QueryResult {
+  const { root } = context;
+  const request = { before, limit: pageLimit(limit) };
+  const isCurrent = root === ROOT ? () => true : belongsToCurrentNamespace(tree, root);
+  const isVisible = (entry: AuditEntry) =>
+    extractNamespaceRoot(entry.subject) === root && isCurrent(entry);
+  const page = tree.audit({ ...request, isVisible });
+  const entries = page.entries.map(({ changes, ...entry }) => {
+    const toRelative = PATH_ACTIONS.has(entry.action) ? toClientPath : toClientName;
+    const isReadable = changes && tree.canRead(servicePath(entry.subject), context.identities);
+    return { ...entry, subject: toRelative(entry.subject), ...(isReadable && { changes }) };
+  });
+  const auditPage = { entries, more: page.more };
+  const combinedPage = withValues
+    ? mergeNewestFirst([auditPage, listChanges(tree, request, context)], request.limit)
+    : auditPage;
+  return { type: 'audit', ...combinedPage };
+}
+
+/**
+ * Lists changes to node values that the client may read, or could read if the nodes still existed.
+ */
+function listChanges(
+  tree: Tree,
+  request: Pick<ChangesRequest, 'before' | 'limit'>,
+  { root, identities }: QueryContext,
+): ChangesPage {
+  const isVisible = (path: string) =>
+    extractNamespaceRoot(path) === root && tree.canRead(path, identities);
+  const { entries, more } = tree.changes({ ...request, isVisible });
+  const relativeEntries = entries.map((entry) => ({
+    ...entry,
+    subject: toClientPath(entry.subject),
+  }));
+  return { entries: relativeEntries, more };
+}
+
+/**
+ * Merges pages into one of at most `limit` entries, newest first. All entries must have distinct
+ * revisions.
+ */
+function mergeNewestFirst(pages: readonly ChangesPage[], limit: number): ChangesPage {
+  // Stop where a truncated page ends: its next entries may be newer than the remaining entries of
+  // the other page.
+  const pageEndRevisions = pages.map(({ entries, more }) => (more ? entries.at(-1)!.revision : 0));
+  const cutoffRevision = Math.max(...pageEndRevisions);
+  const mergedEntries = pages
+    .flatMap(({ entries }) => entries)
+    .sort((a, b) => b.revision - a.revision);
+  const entries = mergedEntries
+    .filter(({ revision }) => revision >= cutoffRevision)
+    .slice(0, limit);
+  return { entries, more: entries.length < mergedEntries.length || cutoffRevision > 0 };
+}
+
+function pageLimit(requestedLimit: number): number {
+  return requestedLimit > 0 && requestedLimit < PAGE_NODES_MAX ? requestedLimit : PAGE_NODES_MAX;
+}
+
+/**
+ * Context for point reads, which concern a single path and are cheap enough to batch. In a batch,
+ * each read is authorized and answered independently.
+ */
+interface PointReadContext extends Registrant {
+  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess'>;
+  /** Root path of the client's namespace. */
+  readonly root: string;
+  readonly hidesSuspects?: boolean;
+}
+
+function shouldHideSuspects(tree: Tree, { hidesSuspects }: PointReadContext): boolean {
+  return hidesSuspects === true && tree.hidden.mayExist;
+}
+
+function isHiddenFrom(context: PointReadContext, tree: Tree, path: string): boolean {
+  return shouldHideSuspects(tree, context) && tree.hidden.has(path);
+}
+
+function countVisible(tree: Tree, path: string, context: PointReadContext) {
+  if (isHiddenFrom(context, tree, path)) return undefined;
+  const count = tree.countBelow(path, context);
+  if (typeof count !== 'number' || !shouldHideSuspects(tree, context)) return count;
+  return (
+    count -
+    tree.hidden.countBelow(path, (nodePath) =>
+      tree.isAllowedByNodeAcl(nodePath, context.identities),
+    )
+  );
+}
+
+/**
+ * Builds a denial response. `subject` is the unreadable path or a description of the missing
+ * permission.
+ */
+function deniedResponse(subject: string, { root }: Pick<PointReadContext, 'root'>): QueryResult {
+  return { type: 'denied', subject: stripNamespaceRoot(root, subject) };
+}
+
+/** Returns the item with its path relative to the client's namespace. */
+export function withRelativePath<Item extends { readonly path: string }>(item: Item): Item {
+  const path = toClientPath(item.path);
+  return path === item.path ? item : { ...item, path };
+}
+
+const NOT_FOUND_RESPONSES: Readonly<Record<PointRead['type'], QueryResult>> = {
+  get: { type: 'node', node: undefined },
+  stat: { type: 'stat', stat: undefined },
+  names: { type: 'names', stat: undefined, names: NO_NAMES },
+};
+
+function readPoint(tree: Tree, query: PointRead, context: PointReadContext): QueryResult {
+  const { identities, session, authorizer } = context;
+  const { path } = query;
+  const isAllowedAsRegistrant = canReadAsRegistrant(tree, query, { identities, session });
+  const lacksReadPermission =
+    isAllowedAsRegistrant && !tree.rbac.isAllowed(identities, 'read', path);
+  const denial = isAllowedAsRegistrant
+    ? undefined
+    : authorizer.checkAccess(identities, 'read', path);
+  if (denial !== undefined) return deniedResponse(denial, context);
+  if (isHiddenFrom(context, tree, path)) return NOT_FOUND_RESPONSES[query.type];
+  if (!isAllowedByAcl(tree, query, identities)) return deniedResponse(path, context);
+  const hiddenNodes = shouldHideSuspects(tree, context) ? tree.hidden : undefined;
+  const stat = query.type === 'get' ? undefined : tree.stat(path);
+  const visibleStat = stat && hiddenNodes ? hiddenNodes.visibleStat(path, stat) : stat;
+  switch (query.type) {
+    case 'get': {
+      const node = tree.get(path);
+      const visibleNode =
+        node && hiddenNodes ? { ...node, stat: hiddenNodes.visibleStat(path, node.stat) } : node;
+      return { type: 'node', node: visibleNode && withRelativePath(visibleNode) };
+    }
+    case 'stat': {
+      const isRedacted = lacksReadPermission && tree.rbac.mode === 'enforce';
+      return {
+        type: 'stat',
+        stat: visibleStat && isRedacted ? redactStat(session, visibleStat) : visibleStat,
+      };
+    }
+    case 'names':
+      return {
+        type: 'names',
+        stat: visibleStat,
+        names: hiddenNodes?.visibleNames(path) ?? tree.names(path),
+      };
+    default:
+      return unreachable(query);
+  }
+}
+
+function readPoints(
+  tree: Tree,
+  queries: readonly PointRead[],
+  context: PointReadContext,
+): QueryResult {
+  const results: QueryResult[] = [];
+  let bytes = 0;
+  for (const query of queries) {
+    const response = readPoint(tree, query, context);
+    bytes += estimateResponseBytes(response);
+    if (bytes > UNPAGED_RESPONSE_BYTES_MAX) return { type: 'batch', results: [], isTooLarge: true };
+    results.push(response);
+  }
+  return { type: 'batch', results, isTooLarge: false };
+}
+
+/**
+ * A client with the `register` permission may read its own instance without `read`, and may check
+ * whether the parent nodes exist. ZooKeeper clients do this check before they create the node.
+ */
+function canReadAsRegistrant(tree: Tree, { type, path }: PointRead, context: Registrant): boolean {
+  if (tree.rbac.mode === 'open' || type === 'names') return false;
+  if (tree.isOwnInstance(path, context)) return true;
+  if (type !== 'stat') return false;
+  return isInstancePath(path)
+    ? tree.rbac.isAllowed(context.identities, 'register', path)
+    : tree.rbac.mayRegisterBelow(context.identities, path);
+}
+
+/**
+ * Checks the ACLs for a point read. A client that may list the parent may also read the node's
+ * stat.
+ */
+function isAllowedByAcl(
+  tree: Tree,
+  { type, path }: PointRead,
+  identities: readonly string[],
+): boolean {
+  if (tree.isAllowedByNodeAcl(path, identities)) return true;
+  const parent = parentPath(path);
+  return type === 'stat' && parent !== undefined && tree.isAllowedByNodeAcl(parent, identities);
+}

@@ -1,0 +1,210 @@
+/**
+ * Tracks which services need routing (a traffic split, or instances with weight 0 or restored from
+ * a backup), and computes their instance weights for paged reads. A service is indexed when it is
+ * first read, and is then kept up to date from applied events.
+ */
+
+import { applyFilter, decodeInstances } from '../../../common/catalog/instance-filter.js';
+import {
+  explainRoute,
+  getEffectiveInstances,
+  needsRouting,
+  type TrafficExplanation,
+} from '../../../common/catalog/routing.js';
+import {
+  InstanceList,
+  readSettingsView,
+  type SettingsView,
+} from '../../../common/catalog/service-view.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import {
+  decodeInstance,
+  isInstanceOrCopyPath,
+  mayNeedRouting,
+  servicePath,
+} from '../../../common/codec/instance.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { RollcallError } from '../../../common/model/errors.js';
+import type { TreeEvent } from '../../../common/model/event.js';
+import type { Instance, InstanceFilter } from '../../../common/model/instance.js';
+import { CATALOG_CACHE_INSTANCES_MAX } from '../../../common/model/limits.js';
+import { extractNamespaceRoot } from '../../../common/model/namespace.js';
+import type { TreeNode } from '../../../common/model/node.js';
+import { lastPathSegment, parentPath } from '../../../common/model/path.js';
+import type { State } from '../../state/state-machine.js';
+
+const UNLIMITED_LISTING = {
+  limit: Number.POSITIVE_INFINITY,
+  bytesMax: Number.POSITIVE_INFINITY,
+  withData: true,
+};
+
+interface RoutingEntry {
+  settings: SettingsView;
+  hasVersionPolicy: boolean;
+  /**
+   * The ids of the instances that have weight 0 or were restored from a backup, for which routing
+   * may change the weights.
+   */
+  readonly toRoute: Set<string>;
+}
+
+const weightsById = memoizeWeak(
+  (instances: readonly Instance[]) => new Map(instances.map(({ id, weight }) => [id, weight])),
+);
+
+const getRegionLists = memoizeWeak(
+  (_: readonly Instance[]) => new Map<string | undefined, readonly Instance[]>(),
+);
+
+/** Memoized, because routing results are cached by the identity of the list. */
+function getRegionList(instances: readonly Instance[], region: string | undefined) {
+  const lists = getRegionLists(instances);
+  if (!lists.has(region)) lists.set(region, applyFilter(instances, { region }));
+  return lists.get(region)!;
+}
+
+export class RoutingIndex {
+  readonly #state: State;
+  /**
+   * The routing state of each indexed service, keyed by the path of its node. Deleted services are
+   * removed.
+   */
+  readonly #services = new Map<string, RoutingEntry>();
+  /**
+   * LRU cache of the decoded instances of services that need routing, keyed by service path, least
+   * recently read first.
+   */
+  readonly #lists = new Map<string, InstanceList>();
+  /** The results of `explainRoute`, by the identity of a decoded list. */
+  readonly #explainers = new WeakMap<readonly Instance[], ReturnType<typeof explainRoute>>();
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  onApplied(events: readonly TreeEvent[]): void {
+    if (this.#services.size === 0) return;
+    for (const event of events) {
+      if (isInstanceOrCopyPath(event.path)) this.#instanceChanged(event);
+      else this.#serviceChanged(event);
+    }
+  }
+
+  /** Drops the index. Must be called when the state machine is replaced. */
+  clear(): void {
+    this.#services.clear();
+    this.#lists.clear();
+  }
+
+  /**
+   * Returns each instance's weight after routing, by instance id. Returns undefined if routing
+   * leaves the service's instances unchanged.
+   */
+  weights(
+    service: string,
+    filter: InstanceFilter | undefined,
+  ): ReadonlyMap<string, number> | undefined {
+    const path = servicePath(service);
+    const list = this.#lists.get(path);
+    this.#lists.delete(path);
+    const entry = this.#getOrCreateEntry(path);
+    if (entry === undefined || (!entry.hasVersionPolicy && entry.toRoute.size === 0))
+      return undefined;
+    const region =
+      filter?.region && this.#state.tree.regions.resolve(extractNamespaceRoot(path), filter.region);
+    if (region instanceof RollcallError) return undefined;
+    const instanceList = list ?? this.#decode(path);
+    this.#lists.set(path, instanceList);
+    const { settings } = entry;
+    return weightsById(
+      getEffectiveInstances(
+        { instances: getRegionList(instanceList.instances, region), settings },
+        filter,
+      ),
+    );
+  }
+
+  /** Explains an instance for the default lookup. `listed` is its decoded node, if it has one. */
+  explain(service: string, instance: Instance, listed: Instance | undefined): TrafficExplanation {
+    const path = servicePath(service);
+    const entry = this.#getOrCreateEntry(path);
+    const dependsOnOthers =
+      entry && (entry.hasVersionPolicy || entry.toRoute.size > 0 || needsRouting(instance));
+    if (!dependsOnOthers) return explainRoute(applyFilter(listed ? [listed] : [], {}))(instance);
+    const list = this.#lists.get(path) ?? this.#decode(path);
+    this.#lists.delete(path);
+    this.#lists.set(path, list);
+    const instances = getRegionList(list.instances, undefined);
+    if (!this.#explainers.has(instances))
+      this.#explainers.set(instances, explainRoute(instances, parseVersionPolicy(entry.settings)));
+    return this.#explainers.get(instances)!(instance);
+  }
+
+  #getOrCreateEntry(path: string): RoutingEntry | undefined {
+    const cachedEntry = this.#services.get(path);
+    if (cachedEntry !== undefined) return cachedEntry;
+    const node = this.#state.tree.get(path);
+    if (node === undefined) return undefined;
+    const candidates = decodeInstances(this.#listInstanceNodes(path).filter(mayNeedRouting));
+    const settings = readSettingsView(node);
+    const entry = {
+      settings,
+      hasVersionPolicy: parseVersionPolicy(settings) !== undefined,
+      toRoute: new Set(candidates.filter(needsRouting).map(({ id }) => id)),
+    };
+    this.#services.set(path, entry);
+    return entry;
+  }
+
+  #listInstanceNodes(path: string): readonly TreeNode[] {
+    return this.#state.tree.children(path, UNLIMITED_LISTING)?.nodes ?? [];
+  }
+
+  /**
+   * Decodes a service's instances, and evicts the least recently read lists to stay within the
+   * cache limit.
+   */
+  #decode(path: string): InstanceList {
+    const instances = decodeInstances(this.#listInstanceNodes(path));
+    let cachedInstanceCount = instances.length;
+    for (const list of this.#lists.values()) cachedInstanceCount += list.instances.length;
+    for (const [oldestPath, list] of this.#lists) {
+      if (cachedInstanceCount <= CATALOG_CACHE_INSTANCES_MAX) break;
+      cachedInstanceCount -= list.instances.length;
+      this.#lists.delete(oldestPath);
+    }
+    return new InstanceList(instances);
+  }
+
+  #instanceChanged(event: TreeEvent): void {
+    const path = parentPath(event.path)!;
+    const entry = this.#services.get(path);
+    if (entry === undefined) return;
+    const id = lastPathSegment(event.path);
+    const list = this.#lists.get(path);
+    const needsDecoding = event.type !== 'deleted' && (list !== undefined || mayNeedRouting(event));
+    const instance = needsDecoding ? decodeInstance(event) : undefined;
+    if (instance !== undefined && needsRouting(instance)) entry.toRoute.add(id);
+    else entry.toRoute.delete(id);
+    if (instance === undefined) list?.delete(id);
+    else list?.set(instance);
+  }
+
+  #serviceChanged(event: TreeEvent): void {
+    const { path } = event;
+    const entry = this.#services.get(path);
+    if (entry === undefined) return;
+    if (event.type === 'deleted') {
+      this.#services.delete(path);
+      this.#lists.delete(path);
+      return;
+    }
+    entry.settings = readSettingsView(event);
+    entry.hasVersionPolicy = parseVersionPolicy(entry.settings) !== undefined;
+    // Replace the list object, because routing results are cached by list identity and the new
+    // settings may change them.
+    const list = this.#lists.get(path);
+    if (list !== undefined) this.#lists.set(path, new InstanceList(list.instances));
+  }
+}

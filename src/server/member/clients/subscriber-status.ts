@@ -1,0 +1,177 @@
+/**
+ * Reports which clients watch services on this member, and whether they are up to date. Only those
+ * of the default namespace are listed.
+ */
+
+import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
+import { NO_SESSION } from '../../../common/model/id-types.js';
+import { qualifyName, resolveNamespaceRoot } from '../../../common/model/namespace.js';
+import { ROOT } from '../../../common/model/path.js';
+import {
+  CALLER_SERVICES_MAX,
+  type Caller,
+  type CallerCounts,
+  type CallerState,
+  type CallerStatus,
+  type CallersPage,
+} from '../../../common/model/subscribers.js';
+import type { State } from '../../state/state-machine.js';
+import type { AttachOptions, MemberApi } from '../member-api.js';
+import {
+  getWatchedService,
+  type WatchHub,
+  watchesAllServices,
+} from '../watches/watch-dispatcher.js';
+import { ClientConnection } from './connection.js';
+
+/**
+ * Maximum number of watches to scan per connection. Some clients watch 100,000 nodes and no
+ * service.
+ */
+const SCANNED_WATCHES_MAX = 1_000;
+const ADDRESS_PREFIX = 'ip:';
+
+/** A client that is served from shared views. See `MemberApi.trackCaller`. */
+export interface TrackedCaller {
+  readonly principal: Pick<AttachOptions, 'identities' | 'namespace'>;
+  getStatus(): CallerStatus;
+}
+
+interface SubscriberDeps {
+  readonly connections: Iterable<ClientConnection>;
+  readonly trackedCallers: Iterable<TrackedCaller>;
+  readonly watches: Pick<WatchHub, 'watchersOf'>;
+  readonly state: State;
+  /** Without a quorum, the shared views are stale, and so are the tracked callers. */
+  readonly hasQuorum: boolean;
+}
+
+/** A subscriber of either kind. Its details are computed only if it is listed. */
+interface Subscriber extends Pick<Caller, 'state' | 'behindMs'> {
+  readonly root: string;
+  describe(): Omit<Caller, 'name' | 'state' | 'behindMs'>;
+}
+
+export function countSubscribers(deps: SubscriberDeps, nowMs: number): CallerCounts {
+  return countByState(findSubscribers(deps, '', nowMs));
+}
+
+/** Returns the subscribers in the namespace at `root`. An empty `service` matches every service. */
+export function findNamespaceSubscribers(
+  deps: SubscriberDeps,
+  { root, service }: { readonly root: string; readonly service: string },
+  nowMs: number,
+): Subscriber[] {
+  return findSubscribers(deps, service, nowMs, root).filter(
+    (subscriber) => subscriber.root === root,
+  );
+}
+
+export function listSubscribers(
+  deps: SubscriberDeps,
+  { service, limit }: Parameters<MemberApi['callers']>[0],
+  nowMs: number,
+): Omit<CallersPage, 'calls'> {
+  const subscribers = findNamespaceSubscribers(deps, { root: ROOT, service }, nowMs);
+  const callers = subscribers
+    .sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs)
+    .slice(0, limit)
+    .map(({ state, behindMs, describe }) => {
+      const details = describe();
+      return { ...details, name: getCallerName(details), state, behindMs };
+    });
+  return { counts: countByState(subscribers), callers };
+}
+
+const WORST_FIRST: readonly CallerState[] = ['stale', 'behind', 'current'];
+const rank = ({ state }: Subscriber): number => WORST_FIRST.indexOf(state);
+
+function countByState(subscribers: readonly Subscriber[]): CallerCounts {
+  const counts = { current: 0, behind: 0, stale: 0, behindMs: 0 };
+  for (const { state, behindMs } of subscribers) {
+    counts[state]++;
+    counts.behindMs = Math.max(counts.behindMs, behindMs);
+  }
+  return counts;
+}
+
+/** Returns the subscribers of a service, or of any service if the name is empty. */
+function findSubscribers(
+  deps: SubscriberDeps,
+  service: string,
+  nowMs: number,
+  root = ROOT,
+): Subscriber[] {
+  const watchers =
+    service === ''
+      ? [...deps.connections].filter(({ instanceWatchCount }) => instanceWatchCount > 0)
+      : deps.watches.watchersOf(qualifyName(root, service));
+  const subscribers: Subscriber[] = [];
+  for (const connection of watchers) {
+    if (!(connection instanceof ClientConnection)) continue;
+    const { protocol, isStale, behindSinceMs, binding } = connection;
+    if (protocol === undefined) continue;
+    subscribers.push({
+      ...getFreshness(isStale, behindSinceMs, nowMs),
+      root: binding.root,
+      describe: () => ({ protocol, ...describeConnection(connection, deps.state) }),
+    });
+  }
+  for (const { principal, getStatus } of deps.trackedCallers) {
+    const { services, behindSinceMs, ...details } = getStatus();
+    if (service === '' ? services.size === 0 : !services.has(service)) continue;
+    subscribers.push({
+      ...getFreshness(!deps.hasQuorum, behindSinceMs, nowMs),
+      root: resolveNamespaceRoot(principal),
+      describe: () => ({
+        ...details,
+        identities: principal.identities,
+        session: NO_SESSION,
+        services: [...services].slice(0, CALLER_SERVICES_MAX),
+        watches: services.size,
+      }),
+    });
+  }
+  return subscribers;
+}
+
+function getFreshness(
+  isStale: boolean,
+  behindSinceMs: number | undefined,
+  nowMs: number,
+): Pick<Caller, 'state' | 'behindMs'> {
+  const behindMs = Math.max(0, nowMs - (behindSinceMs ?? nowMs));
+  if (isStale) return { state: 'stale', behindMs };
+  return { state: behindSinceMs === undefined ? 'current' : 'behind', behindMs };
+}
+
+export function getCallerName({ label, identities }: Pick<Caller, 'label' | 'identities'>): string {
+  const address = identities.find((identity) => identity.startsWith(ADDRESS_PREFIX)) ?? '';
+  const credentials = identities.filter(
+    (identity) => identity !== address && identity !== LOCAL_MEMBER_IDENTITY,
+  );
+  return label || credentials.join(' ') || address.slice(ADDRESS_PREFIX.length);
+}
+
+function listWatchedServices({ watches }: ClientConnection): ReadonlySet<string> {
+  const services = new Set<string>();
+  let scannedCount = 0;
+  for (const { channel } of watches.values()) {
+    const service = watchesAllServices(channel) ? '*' : getWatchedService(channel);
+    if (service !== undefined) services.add(service);
+    if (++scannedCount >= SCANNED_WATCHES_MAX) break;
+  }
+  return services;
+}
+
+function describeConnection(connection: ClientConnection, { tree }: State) {
+  const { identities, session } = connection.binding;
+  return {
+    identities,
+    session,
+    label: tree.sessionInfo(session)?.label ?? connection.label,
+    userAgent: '',
+    services: [...listWatchedServices(connection)].slice(0, CALLER_SERVICES_MAX),
+    watches: connection.instanceWatchCount,
+  };
+}

@@ -1,0 +1,373 @@
+/**
+ * Startup recovery: loads the checkpoint, verifies its digest, and opens the log that follows it. A
+ * damaged checkpoint or log is never served or repaired by guessing. It is set aside, and the
+ * member starts in quarantine with whatever is intact, possibly nothing. A member that may have
+ * lost a vote does not start at all.
+ */
+
+import { decodeCheckpointMeta, decodeRows } from '../../../common/codec/checkpoint.js';
+import { getRequiredVersion } from '../../../common/codec/command.js';
+import { decodeConfiguration } from '../../../common/codec/log-batch.js';
+import type { Logger, Time } from '../../../common/lib/environment.js';
+import { withTimeout } from '../../../common/lib/time/timeout.js';
+import {
+  assertConfigurationReadable,
+  newerVersionError,
+} from '../../../common/model/cluster-version.js';
+import { RollcallError } from '../../../common/model/errors.js';
+import type { Revision } from '../../../common/model/id-types.js';
+import type {
+  CheckpointMeta,
+  CheckpointRow,
+  LogBatch,
+  SnapshotMeta,
+} from '../../../common/model/raft-log.js';
+import type { SnapshotInstallRequest } from '../../raft/raft.js';
+import type { EventHistoryOptions } from '../../state/event-history.js';
+import { Tree, type TreeLoader } from '../../state/state-machine.js';
+import type {
+  CheckpointInstall,
+  CheckpointStore,
+  RowDigest,
+} from '../../storage/checkpoint-store.js';
+import type { MemberStorage, OpenedLog } from '../../storage/open-storage.js';
+import { StateDamage } from '../../storage/state-database.js';
+import type { LogStore, RecoveredLog } from '../../storage/wal.js';
+import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX } from '../../transport/limits.js';
+import { asUint8Array } from '../../transport/link/frame.js';
+import type { CheckpointChunk, Transport } from '../../transport/transport.js';
+import type { Tuning } from '../tuning-parameters.js';
+import type { Checkpointer } from './checkpointer.js';
+
+interface RecoveryDeps {
+  readonly storage: Pick<MemberStorage, 'openLog' | 'startOver'>;
+  readonly tuning: Tuning;
+  readonly logger: Logger;
+}
+
+interface RecoveredState {
+  readonly meta: SnapshotMeta;
+  readonly time: number;
+  readonly tree: Tree;
+}
+
+const LOST_VOTE_HINT =
+  'remove this member from the cluster, empty its data directory, and add it as a new one; if the other members have no quorum, keep the directory and see `rollcall recover --help`';
+
+/**
+ * Recovers a member's state and log from disk. Rejects with CORRUPT if a vote may be lost, in which
+ * case only a new member ID is safe. Rejects with NEWER_VERSION, without changing anything, if a
+ * newer build wrote the data.
+ */
+export async function recoverMember(deps: RecoveryDeps) {
+  const openedLog = await deps.storage.openLog();
+  ensureSupportedVersion(openedLog, deps.tuning.maxSupportedVersion);
+  ensureVoteIntact(openedLog.recovered);
+  const loadedState = await loadState(openedLog, deps.tuning);
+  const usableData =
+    typeof loadedState === 'string'
+      ? await discardAndReload(deps, loadedState)
+      : { opened: openedLog, loaded: loadedState };
+  const { log, recovered, checkpoints } = usableData.opened;
+  logRecovery(deps.logger, recovered);
+  /** If set, the reason why this member must not vote until it has refetched its state. */
+  const quarantine = recovered.damage;
+  return { log, recovered, checkpoints, state: usableData.loaded, quarantine };
+}
+
+/**
+ * Throws NEWER_VERSION if the checkpoint or log on disk needs a newer build. Uncommitted entries
+ * are checked too, because an entry is proposed only after all members have claimed support for its
+ * version.
+ */
+export function ensureSupportedVersion(
+  { recovered, checkpoint }: OpenedLog,
+  maxSupportedVersion: number,
+): void {
+  const requiredVersion = checkpoint?.formatVersion ?? 0;
+  if (requiredVersion > maxSupportedVersion)
+    throw newerVersionError('the state on this disk', {
+      needed: requiredVersion,
+      known: maxSupportedVersion,
+    });
+  assertConfigurationReadable(recovered.base.configuration);
+  for (const run of recovered.runs)
+    if (run.kind === 'configuration') assertConfigurationReadable(decodeConfiguration(run.bytes)!);
+    else ensureSupportedEntries(run, maxSupportedVersion);
+}
+
+function ensureSupportedEntries(
+  { first, count, offsets, bytes }: LogBatch,
+  maxSupportedVersion: number,
+): void {
+  // A no-op has no bytes.
+  for (let i = 0; i < count && bytes.length > 0; i++) {
+    const requiredVersion = getRequiredVersion(bytes, offsets[i]);
+    if (requiredVersion > maxSupportedVersion)
+      throw newerVersionError(`entry ${first + i} on this disk`, {
+        needed: requiredVersion,
+        known: maxSupportedVersion,
+      });
+  }
+}
+
+function ensureVoteIntact({ damage, hardStateIntact }: RecoveredLog): void {
+  if (hardStateIntact) return;
+  const reason = damage ?? 'the record of the last vote is missing';
+  throw new RollcallError('CORRUPT', `${reason}; a vote may have been lost: ${LOST_VOTE_HINT}`);
+}
+
+function logRecovery(logger: Logger, { damage, cutBytes }: RecoveredLog): void {
+  if (cutBytes > 0)
+    logger.warn(
+      { event: 'log.truncated', bytes: cutBytes },
+      'truncated a torn write at the end of the log; it was never acknowledged',
+    );
+  if (damage !== undefined)
+    logger.error(
+      { event: 'quarantine.started', reason: damage },
+      'quarantined: the damaged data was set aside, and this member will not vote or serve clients ' +
+        'until it has refetched the state from the leader',
+    );
+}
+
+async function discardAndReload(
+  { storage, tuning }: RecoveryDeps,
+  reason: string,
+): Promise<{ readonly opened: OpenedLog; readonly loaded: RecoveredState }> {
+  const openedLog = await storage.startOver(reason);
+  const loadedState = await loadState(openedLog, tuning);
+  if (typeof loadedState === 'string') throw new RollcallError('CORRUPT', loadedState);
+  return { opened: openedLog, loaded: loadedState };
+}
+
+/** Loads the state from the checkpoint, or returns the reason why it is unusable. */
+async function loadState(openedLog: OpenedLog, tuning: Tuning): Promise<RecoveredState | string> {
+  if (openedLog.stateDamage !== undefined) return openedLog.stateDamage;
+  try {
+    return await readState(openedLog, tuning);
+  } catch (error) {
+    if (error instanceof StateDamage) return `the checkpoint cannot be read: ${error.message}`;
+    throw error;
+  }
+}
+
+export async function readState(
+  openedLog: OpenedLog,
+  tuning: Tuning,
+): Promise<RecoveredState | string> {
+  const { base } = openedLog.recovered;
+  const storedCheckpoint = await openedLog.checkpoints.load();
+  if (storedCheckpoint === undefined) {
+    if (base.index === 0)
+      return {
+        meta: base,
+        time: 0,
+        tree: Tree.createForNewCluster(openedLog.firstVersion, tuning),
+      };
+    return 'the checkpoint that precedes the log is missing';
+  }
+  const { snapshot, digest, time } = storedCheckpoint.meta;
+  if (base.index > snapshot.index)
+    return 'there is a gap between the latest checkpoint and the start of the log';
+  const treeLoader = new LoadingTree(snapshot.index, tuning);
+  for await (const rows of storedCheckpoint.rows) treeLoader.add(rows);
+  if (treeLoader.finish() !== digest || treeLoader.tree === undefined)
+    return 'the checkpoint does not match its digest';
+  return { meta: snapshot, time, tree: treeLoader.tree };
+}
+
+/**
+ * Builds the state machine from checkpoint rows as they are read, and computes the digest for
+ * verification. Used both for loading and for installing a checkpoint.
+ */
+export class LoadingTree implements RowDigest {
+  readonly #loader: TreeLoader;
+  /** Set by `finish`, unless the rows do not form a valid state. */
+  tree: Tree | undefined;
+
+  constructor(revision: Revision, options: EventHistoryOptions) {
+    this.#loader = Tree.load(revision, options);
+  }
+
+  add(rows: readonly CheckpointRow[]): void {
+    this.#loader.add(rows.map(([key, value]) => ({ key, value })));
+  }
+
+  /**
+   * Completes the tree and returns its digest, or an empty string if the rows do not form a valid
+   * state.
+   */
+  finish(): string {
+    this.tree = this.#loader.finish();
+    return this.tree?.digest() ?? '';
+  }
+}
+
+export interface InstallerOptions {
+  readonly store: CheckpointStore;
+  readonly log: LogStore;
+  readonly transport: Transport;
+  readonly tuning: Tuning;
+  readonly checkpointer: Checkpointer;
+  readonly clock: Time;
+}
+
+export interface InstalledCheckpoint {
+  readonly meta: CheckpointMeta;
+  readonly tree: Tree;
+}
+
+/** Maximum wait between two chunks of a checkpoint transfer. */
+const CHUNK_TIMEOUT_MS = 3_000;
+/** Maximum number of fragments of one batch of rows. */
+const FRAGMENTS_MAX = PEER_FRAME_BYTES_MAX / PEER_CHUNK_BYTES;
+/** Maximum number of consecutive retries of a transfer that make no progress. */
+const RESUMES_MAX = 5;
+
+/**
+ * Installs a checkpoint from another member (Raft's snapshot installation) when this member has
+ * fallen behind the leader's log. The rows are written to a fresh directory, synced and verified
+ * against the digest. Only then is the log reset and the current checkpoint switched, so a crash
+ * leaves either the old state or the new one.
+ */
+export class CheckpointInstaller {
+  readonly #options: InstallerOptions;
+  #transfer: CheckpointTransfer | undefined;
+
+  constructor(options: InstallerOptions) {
+    this.#options = options;
+  }
+
+  /** Bytes received in the current or most recent transfer, or 0 if there was none. */
+  get receivedBytes(): number {
+    return this.#transfer?.receivedBytes ?? 0;
+  }
+
+  /**
+   * Fetches and installs a checkpoint. Rejects with a RollcallError if the fetch fails, and with
+   * any other error if the local disk fails.
+   */
+  async install(installRequest: SnapshotInstallRequest): Promise<InstalledCheckpoint> {
+    const transfer = new CheckpointTransfer(this.#options);
+    this.#transfer = transfer;
+    try {
+      return await this.#activate(await transfer.run(installRequest));
+    } catch (error) {
+      await transfer.abort();
+      throw error;
+    }
+  }
+
+  async #activate({ install, meta, tree }: FetchedCheckpoint): Promise<InstalledCheckpoint> {
+    const { log, checkpointer } = this.#options;
+    await checkpointer.suspend();
+    await log.reset(meta.snapshot, install.name);
+    await install.switchTo();
+    return { meta, tree };
+  }
+}
+
+/** A checkpoint that has been fetched and verified but not activated yet. */
+interface FetchedCheckpoint extends InstalledCheckpoint {
+  readonly install: CheckpointInstall;
+}
+
+/** One checkpoint transfer, which resumes after interruptions. */
+class CheckpointTransfer {
+  receivedBytes = 0;
+  readonly #options: InstallerOptions;
+  #meta: CheckpointMeta | undefined;
+  #install: CheckpointInstall | undefined;
+  #lastKey: Uint8Array | undefined;
+  /** The fragments received so far of the current batch of rows. */
+  #fragments: Uint8Array[] = [];
+
+  constructor(options: InstallerOptions) {
+    this.#options = options;
+  }
+
+  async run(installRequest: SnapshotInstallRequest): Promise<FetchedCheckpoint> {
+    for (let resumeCount = 0; ; resumeCount++) {
+      const startKey = this.#lastKey;
+      try {
+        await this.#fetch(installRequest);
+        return await this.#verify();
+      } catch (error) {
+        if (this.#lastKey !== startKey) resumeCount = 0;
+        const shouldGiveUp = resumeCount >= RESUMES_MAX || this.#lastKey === undefined;
+        if (shouldGiveUp || !(error instanceof RollcallError) || !error.retryable) throw error;
+      }
+    }
+  }
+
+  async abort(): Promise<void> {
+    await this.#install?.abort();
+  }
+
+  async #fetch(installRequest: SnapshotInstallRequest): Promise<void> {
+    const { index, term } = this.#meta?.snapshot ?? installRequest.snapshot;
+    const request = { index, term, afterKey: this.#lastKey };
+    const chunks = this.#options.transport.fetchCheckpoint(installRequest.from, request);
+    this.#fragments = [];
+    const iterator = chunks[Symbol.asyncIterator]();
+    try {
+      for (;;) {
+        const nextChunk = await this.#next(iterator);
+        if (nextChunk.done === true) return;
+        await this.#add(nextChunk.value);
+      }
+    } finally {
+      // Close the chunk stream without awaiting it, because on a dead connection the promise may
+      // never settle.
+      iterator.return?.().catch(() => {});
+    }
+  }
+
+  /**
+   * Reads the next chunk with a timeout, so that an unresponsive source cannot block this member
+   * forever.
+   */
+  async #next(chunks: AsyncIterator<CheckpointChunk>): Promise<IteratorResult<CheckpointChunk>> {
+    const nextChunk = await withTimeout(this.#options.clock, CHUNK_TIMEOUT_MS, chunks.next());
+    if (nextChunk !== undefined) return nextChunk;
+    throw new RollcallError('TIMEOUT', 'timed out waiting for the next checkpoint chunk');
+  }
+
+  async #add(chunk: CheckpointChunk): Promise<void> {
+    if (chunk.meta !== undefined) await this.#begin(chunk.meta);
+    this.receivedBytes += chunk.rows.length;
+    this.#fragments.push(chunk.rows);
+    if (chunk.partial && this.#fragments.length < FRAGMENTS_MAX) return;
+    const rows = decodeRows(asUint8Array(Buffer.concat(this.#fragments.splice(0))));
+    if (rows === undefined || this.#install === undefined)
+      throw new RollcallError('CORRUPT', 'a checkpoint chunk cannot be decoded');
+    await this.#install.add(rows);
+    this.#lastKey = rows.at(-1)?.[0] ?? this.#lastKey;
+  }
+
+  async #begin(bytes: Uint8Array): Promise<void> {
+    const meta = decodeCheckpointMeta(bytes);
+    if (meta === undefined)
+      throw new RollcallError('CORRUPT', 'the checkpoint metadata cannot be decoded');
+    const [needed, known] = [meta.formatVersion, this.#options.tuning.maxSupportedVersion];
+    if (needed > known) throw newerVersionError("the other members' state", { needed, known });
+    this.#meta = meta;
+    this.#install = await this.#options.store.beginInstall(meta);
+  }
+
+  /**
+   * Reads the stored rows back, builds the tree from them, and checks its digest against the
+   * checkpoint metadata.
+   */
+  async #verify(): Promise<FetchedCheckpoint> {
+    if (this.#install === undefined || this.#meta === undefined)
+      throw new RollcallError('CORRUPT', 'the checkpoint arrived without its metadata');
+    const { snapshot } = this.#meta;
+    const treeLoader = new LoadingTree(snapshot.index, this.#options.tuning);
+    const isVerified = await this.#install.finish(treeLoader);
+    if (!isVerified || treeLoader.tree === undefined)
+      throw new RollcallError('CORRUPT', 'the fetched state does not match its digest');
+    return { install: this.#install, meta: this.#meta, tree: treeLoader.tree };
+  }
+}

@@ -1,0 +1,88 @@
+/** Follows the applied events for the services that have a version policy. Others cost a lookup. */
+import { parseRollout, summarizeRollout } from '../../../common/catalog/rollout.js';
+import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { isInstancePath, isServicePath, servicePath } from '../../../common/codec/instance.js';
+import { decodeSettings } from '../../../common/codec/service-settings.js';
+import { SHORTAGE_FIELD } from '../../../common/codec/version-fields.js';
+import type { Clock } from '../../../common/lib/environment.js';
+import type { TreeEvent } from '../../../common/model/event.js';
+import { extractNamespaceRoot, qualifyName } from '../../../common/model/namespace.js';
+import { lastPathSegment, parentPath, validateName } from '../../../common/model/path.js';
+import type { ServiceRollout } from '../../../common/model/rollout.js';
+import { NO_SETTINGS } from '../../../common/model/settings.js';
+import type { VersionSummary } from '../../../common/model/split.js';
+import type { State } from '../../state/state-machine.js';
+import { VersionedService } from './versioned-service.js';
+
+const ALL_NODES = {
+  limit: Number.POSITIVE_INFINITY,
+  bytesMax: Number.POSITIVE_INFINITY,
+  withData: true,
+};
+
+export class VersionTracker {
+  readonly #state: State;
+  readonly #clock: Clock;
+  /** By the path of the service's node. */
+  readonly services = new Map<string, VersionedService>();
+
+  constructor(state: State, clock: Clock) {
+    this.#state = state;
+    this.#clock = clock;
+    this.reload();
+  }
+
+  /** Reads all services again. Called when the state machine is replaced. */
+  reload(): void {
+    this.services.clear();
+    for (const path of this.#state.tree.pathsWithSettings()) this.#readSettings(path);
+  }
+
+  onApplied(events: readonly TreeEvent[]): void {
+    for (const event of events) {
+      const { path } = event;
+      if (isServicePath(path)) this.#readSettings(path);
+      else if (this.services.size > 0 && isInstancePath(path)) {
+        const service = this.services.get(parentPath(path)!);
+        if (event.type === 'deleted')
+          service?.removeInstance(path, event.cause, this.#clock.nowMs());
+        else service?.setInstance(event, this.#clock.nowMs());
+      }
+    }
+  }
+
+  /** Reports the idle and unapproved instances of the service with this namespace-qualified name. */
+  summarize(service: string): VersionSummary | undefined {
+    return this.services.get(servicePath(service))?.summarize();
+  }
+
+  /** Lists the rollouts in progress in the namespace with this root. */
+  listRollouts(root: string): ServiceRollout[] {
+    return [...this.services].flatMap(([path, { rollout }]) => {
+      const summary = extractNamespaceRoot(path) === root && summarizeRollout(rollout);
+      return summary ? { service: lastPathSegment(path), ...summary } : [];
+    });
+  }
+
+  #readSettings(path: string): void {
+    // A node can have a longer name than a service, and no command could carry it.
+    if (validateName(lastPathSegment(path)) !== undefined) return;
+    const { tree } = this.#state;
+    const node = tree.get(path);
+    const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
+    const needsLeader =
+      SHORTAGE_FIELD in settings.fields || parseRollout(settings)?.pendingUndo !== undefined;
+    if (parseVersionPolicy(settings) === undefined && !needsLeader)
+      return void this.services.delete(path);
+    const known = this.services.get(path);
+    const service =
+      known ?? new VersionedService(qualifyName(extractNamespaceRoot(path), lastPathSegment(path)));
+    service.setSettings(settings, node!.stat.modifyRevision);
+    if (known !== undefined) return;
+    this.services.set(path, service);
+    // These instances joined at an unknown, earlier time.
+    for (const child of tree.children(path, ALL_NODES)!.nodes)
+      if (isInstancePath(child.path)) service.setInstance(child, Number.NEGATIVE_INFINITY);
+    service.sample(this.#clock.nowMs());
+  }
+}

@@ -1,0 +1,294 @@
+/**
+ * What a member has observed of a service that has a version policy: the condition of its instances,
+ * their failures during the current rollout, and the recent size of its active versions. Every member
+ * records this, so that a new leader knows it too.
+ */
+import {
+  isRollbackTarget,
+  isRolloutFinished,
+  parseFinishedSplit,
+  parseRollout,
+} from '../../../common/catalog/rollout.js';
+import type { VersionCounts } from '../../../common/catalog/rollout-step.js';
+import { isRoutable } from '../../../common/catalog/routing.js';
+import { DEPARTURE_WINDOW_MS } from '../../../common/catalog/service-health.js';
+import {
+  formatVersionTag,
+  getNamedSide,
+  getStageKey,
+  hasVersion,
+  type Side,
+} from '../../../common/catalog/traffic-split.js';
+import {
+  getPool,
+  getWinningSide,
+  parseVersionPolicy,
+  selectVersions,
+  type VersionedInstance,
+} from '../../../common/catalog/version-policy.js';
+import { decodeInstance } from '../../../common/codec/instance.js';
+import { LEAVE_REASONS } from '../../../common/codec/leave-reason.js';
+import { SHORTAGE_FIELD } from '../../../common/codec/version-fields.js';
+import { isLoss } from '../../../common/model/cluster-events.js';
+import type { Cause } from '../../../common/model/event.js';
+import type { Revision, SessionId } from '../../../common/model/id-types.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { hasReason, type StatusReason } from '../../../common/model/instance-status.js';
+import type { TreeNode } from '../../../common/model/node.js';
+import { lastPathSegment } from '../../../common/model/path.js';
+import type { Rollout } from '../../../common/model/rollout.js';
+import type { ServiceSettings } from '../../../common/model/settings.js';
+import type { Split, VersionSummary } from '../../../common/model/split.js';
+
+const NEVER = Number.NEGATIVE_INFINITY;
+/** A replacement can register this long before the cluster detects the crash that caused it. */
+const REPLACEMENT_LEAD_MS = 60_000;
+
+interface ObservedInstance
+  extends Pick<Instance, 'id' | 'tags' | 'suspect' | 'createRevision' | 'incarnation'> {
+  /** An `excused` instance is drained or in maintenance mode. */
+  readonly condition: 'healthy' | 'starting' | 'failing' | 'excused';
+  readonly isRestored: boolean;
+  readonly isAvailable: boolean;
+  readonly hasWeight: boolean;
+  readonly owner: SessionId;
+  /** When it last failed or recovered from a failure. A first start is not a recovery. */
+  failedAtMs: number;
+  /** When it joined its version, if that was during the rollout. */
+  joinedAtMs: number;
+}
+
+interface Census extends VersionSummary {
+  /** The healthy instances that share the traffic. */
+  readonly serving: number;
+  /** The number of instances that the service evidently runs with. */
+  readonly size: number;
+  /** The sides of the split that have a registered instance. */
+  readonly sides: ReadonlySet<Side | undefined>;
+  /** True if the approved version is healthy, and is not the one that the split has chosen. */
+  readonly isSplitOverruled: boolean;
+}
+
+export class VersionedService {
+  /** The namespace-qualified name. */
+  readonly name: string;
+  settings!: ServiceSettings;
+  /** The revision at which the settings last changed. */
+  revision!: Revision;
+  /** The rollout that is in progress. */
+  rollout: Rollout | undefined;
+  /** The rollout whose `pendingUndo` is set. It may be finished. */
+  undoneRollout: Rollout | undefined;
+  /** The last revision at which the rollout was paused, however briefly. */
+  pausedRevision: Revision | undefined;
+  readonly #instances = new Map<string, ObservedInstance>();
+  /** The instances that crashed during the rollout. Each new one of their version replaces one. */
+  readonly #lost: Record<Side, Map<string, ObservedInstance>> = { old: new Map(), new: new Map() };
+  /** The split that a finished rollout has left. */
+  #finishedSplit: Split | undefined;
+  /** When each of its versions last had an instance, or else when the rollout finished. */
+  readonly #usedAtMs = new Map<Side, number>();
+  #census: Census | undefined;
+  #peak = { size: 0, atMs: NEVER };
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  setSettings(settings: ServiceSettings, revision: Revision): void {
+    const recorded = parseRollout(settings);
+    const rollout = recorded && !isRolloutFinished(recorded) ? recorded : undefined;
+    if (rollout?.split.seed !== this.rollout?.split.seed) {
+      for (const lost of Object.values(this.#lost)) lost.clear();
+      for (const instance of this.#instances.values())
+        Object.assign(instance, { failedAtMs: NEVER, joinedAtMs: NEVER });
+    }
+    this.settings = settings;
+    this.revision = revision;
+    this.rollout = rollout;
+    this.undoneRollout = recorded?.pendingUndo === undefined ? undefined : recorded;
+    if (rollout?.state === 'paused') this.pausedRevision = revision;
+    this.#census = undefined;
+    const [previous, split] = [this.#finishedSplit, parseFinishedSplit(settings)];
+    if (!previous || !split || getStageKey(previous) !== getStageKey(split)) this.#usedAtMs.clear();
+    this.#finishedSplit = split;
+  }
+
+  setInstance(node: TreeNode, nowMs: number): void {
+    const decoded = decodeInstance(node);
+    if (decoded === undefined) return this.removeInstance(node.path, 'client', nowMs);
+    const { id, tags, weight, suspect, createRevision, incarnation } = decoded;
+    const instance = {
+      id,
+      tags,
+      createRevision,
+      incarnation,
+      ...(suspect && { suspect }),
+      condition: classify(decoded),
+      isRestored: hasReason(decoded, 'restored'),
+      isAvailable: isRoutable(decoded),
+      hasWeight: weight > 0,
+      owner: node.stat.owner,
+      failedAtMs: NEVER,
+      joinedAtMs: nowMs,
+    };
+    const side = this.#getSide(instance);
+    const previous = this.#instances.get(id);
+    if (previous !== undefined && this.#getSide(previous) === side) {
+      instance.joinedAtMs = previous.joinedAtMs;
+      instance.failedAtMs = isFailureOrRecovery(previous, instance) ? nowMs : previous.failedAtMs;
+    } else if (side !== undefined && this.#replaceLost(side, id)) instance.failedAtMs = nowMs;
+    // An old instance that returns with another version was upgraded, and excuses no failure.
+    this.#lost.old.delete(id);
+    this.#instances.set(id, instance);
+    this.#census = undefined;
+  }
+
+  removeInstance(path: string, cause: Cause, nowMs: number): void {
+    const id = lastPathSegment(path);
+    const instance = this.#instances.get(id);
+    if (instance === undefined) return;
+    this.#instances.delete(id);
+    this.#census = undefined;
+    const reason = LEAVE_REASONS[cause];
+    const side = this.#getSide(instance);
+    if (side === undefined || instance.condition === 'excused' || cause === 'operator') return;
+    if (!isLoss({ reason }) && instance.condition !== 'failing') return;
+    const replacement = side === 'new' && this.#findEarlyReplacement(instance, nowMs);
+    if (replacement) replacement.failedAtMs = nowMs;
+    else this.#lost[side].set(id, { ...instance, condition: 'failing', failedAtMs: nowMs });
+  }
+
+  /** Returns the healthy instances that would take the traffic after a rollback. */
+  listRollbackTargets(rollout: Rollout): readonly ObservedInstance[] {
+    return [...this.#instances.values()].filter(
+      (it) => it.condition === 'healthy' && isRollbackTarget(it, this.settings, rollout),
+    );
+  }
+
+  /** Counts one version of the rollout. A failure since `sinceMs` makes an instance unhealthy. */
+  count(side: Side, sinceMs: number): VersionCounts {
+    const instances = [...this.#instances.values(), ...this.#lost[side].values()].filter(
+      (instance) => instance.condition !== 'excused' && this.#getSide(instance) === side,
+    );
+    const healthy = instances.filter(({ condition }) => condition === 'healthy');
+    return {
+      total: instances.length,
+      isWeightless: !healthy.some(({ hasWeight }) => hasWeight),
+      serving: countServing(healthy),
+      unhealthy: instances.length - healthy.filter((it) => it.failedAtMs < sinceMs).length,
+    };
+  }
+
+  /** Updates the recent size and the use of a finished split. Called about once per second. */
+  sample(nowMs: number): void {
+    const { size, idle, sides } = this.#getCensus();
+    // The size cannot fall while instances are idle, because they may be meant to replace the rest.
+    if (size >= this.#peak.size || (idle === 0 && nowMs > this.#peak.atMs + DEPARTURE_WINDOW_MS))
+      this.#peak = { size, atMs: nowMs };
+    else if (idle > 0) this.#peak.atMs = nowMs;
+    if (this.#finishedSplit === undefined) return;
+    for (const side of ['old', 'new'] as const)
+      if (sides.has(side) || !this.#usedAtMs.has(side)) this.#usedAtMs.set(side, nowMs);
+  }
+
+  /**
+   * Returns the earlier number of serving instances, if fewer than half remain beside idle ones, or
+   * if only an unapproved version serves.
+   */
+  findShortage(): number | undefined {
+    const { serving, idle, unapproved } = this.#getCensus();
+    const earlier = Math.max(1, this.#peak.size, Number(this.settings.fields[SHORTAGE_FIELD]) || 0);
+    return unapproved !== '' || (idle > 0 && 2 * serving < earlier) ? earlier : undefined;
+  }
+
+  /**
+   * Returns whether the split of a finished rollout is to be removed: one of its versions has had no
+   * instance since `sinceMs`, or an operator has approved another version, which is healthy.
+   */
+  hasSplitEnded(sinceMs: number): boolean {
+    if (this.#finishedSplit === undefined) return false;
+    return Math.min(...this.#usedAtMs.values()) < sinceMs || this.#getCensus().isSplitOverruled;
+  }
+
+  /** Returns undefined if no instance is idle or serves without approval. */
+  summarize(): VersionSummary | undefined {
+    const { idle, requiresRollout, unapproved } = this.#getCensus();
+    return idle > 0 || unapproved !== '' ? { idle, requiresRollout, unapproved } : undefined;
+  }
+
+  #getSide(instance: VersionedInstance): Side | undefined {
+    return this.rollout && getNamedSide(instance, this.rollout.split);
+  }
+
+  /**
+   * Finds the instance that joined in place of a new one before that was removed. Instances that
+   * started at about the same time do not replace each other.
+   */
+  #findEarlyReplacement(lost: ObservedInstance, nowMs: number): ObservedInstance | undefined {
+    const sinceMs = (lost.condition === 'healthy' ? nowMs : lost.failedAtMs) - REPLACEMENT_LEAD_MS;
+    if (lost.joinedAtMs >= sinceMs) return undefined;
+    for (const it of this.#instances.values())
+      if (it.joinedAtMs >= sinceMs && it.failedAtMs === NEVER && this.#getSide(it) === 'new')
+        return it;
+    return undefined;
+  }
+
+  #replaceLost(side: Side, id: string): boolean {
+    const lost = this.#lost[side];
+    const [oldest = ''] = lost.keys();
+    return lost.delete(id) || lost.delete(oldest);
+  }
+
+  #getCensus(): Census {
+    this.#census ??= takeCensus([...this.#instances.values()], this.settings);
+    return this.#census;
+  }
+}
+
+function takeCensus(instances: readonly ObservedInstance[], settings: ServiceSettings): Census {
+  const policy = parseVersionPolicy(settings) ?? {};
+  const { split, approved } = policy;
+  const getSide = (instance: VersionedInstance) => split && getNamedSide(instance, split);
+  const { isIdle, unapproved } = selectVersions(
+    instances.filter((it) => it.isAvailable),
+    policy,
+  );
+  const healthy = instances.filter(({ condition }) => condition === 'healthy');
+  const running = [...healthy, ...instances.filter(({ isRestored }) => isRestored)];
+  // A canary is additional capacity, and the old version at 100 % had all traffic before.
+  const regular = running.filter((it) => !isIdle(it) && getPool(it, policy) !== 'canary');
+  const replaced = split?.weight === 100 ? running.filter((it) => getSide(it) === 'old') : [];
+  return {
+    serving: countServing(healthy.filter((it) => !isIdle(it))),
+    idle: healthy.filter(isIdle).length,
+    requiresRollout: approved !== undefined,
+    unapproved: unapproved ? formatVersionTag(unapproved) : '',
+    size: Math.max(countServing(regular), countServing(replaced)),
+    sides: new Set(instances.map(getSide)),
+    isSplitOverruled:
+      split !== undefined &&
+      approved?.tag === split.tag &&
+      healthy.some((it) => hasVersion(it, approved) && getSide(it) !== getWinningSide(split)),
+  };
+}
+
+/** An instance with weight 0 receives traffic only if all have weight 0. */
+function countServing(instances: readonly ObservedInstance[]): number {
+  return instances.filter(({ hasWeight }) => hasWeight).length || instances.length;
+}
+
+function classify({ reasons = [] }: Instance): ObservedInstance['condition'] {
+  const hasAny = (...names: StatusReason[]) => names.some((name) => reasons.includes(name));
+  if (reasons.length === 0) return 'healthy';
+  if (hasAny('drained', 'host_drained', 'reported_draining', 'maintenance', 'no_port'))
+    return 'excused';
+  return hasAny('reported_starting', 'restored') ? 'starting' : 'failing';
+}
+
+function isFailureOrRecovery(previous: ObservedInstance, next: ObservedInstance): boolean {
+  if (previous.condition === 'excused' || next.condition === 'excused') return false;
+  if (previous.condition !== 'healthy') return previous.failedAtMs !== NEVER;
+  // A process that restarts before its session has ended takes over its own registration.
+  return next.condition !== 'healthy' || next.owner !== previous.owner;
+}

@@ -1,0 +1,231 @@
+/**
+ * Applies the commands that change the records of hosts. They touch no instance:
+ * `annotations/host-annotations.ts` derives the effect on those at the end of the log entry.
+ */
+
+import type { HostRow, StoredAgent } from '../../../common/codec/host-row.js';
+import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { isSameReport } from '../../../common/model/agent-problems.js';
+import type {
+  DoneOutcome,
+  Outcome,
+  RejectedOutcome,
+} from '../../../common/model/command-outcome.js';
+import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
+import type {
+  AnnounceHost,
+  DrainHost,
+  ExpireHost,
+  RemoveHost,
+  UndrainHost,
+} from '../../../common/model/host-commands.js';
+import { ALL_SERVICES, coversService, selectCoveredServices } from '../../../common/model/hosts.js';
+import { qualifyName, qualifyPath } from '../../../common/model/namespace.js';
+import { WRITE } from '../../../common/model/node.js';
+import { lastPathSegment } from '../../../common/model/path.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { checkCapacity, checkReplacement } from '../drain-guard.js';
+import {
+  findHostRow,
+  listCurrentAddresses,
+  listReachedInstances,
+} from '../hosts/host-resolution.js';
+import {
+  findAgents,
+  getAgentExpiry,
+  getExpiry,
+  isAgentUp,
+  isReplaced,
+} from '../hosts/host-table.js';
+import { AGENTS_PER_HOST_MAX, HOSTS_MAX } from '../limits.js';
+import type { NodeRecord } from '../node-table.js';
+import { denyMember, isSentBy } from './managed-instances.js';
+
+/** Any client that may register a service may run an agent. */
+export function authorizeAnnounce(
+  _: AnnounceHost,
+  { state, envelope, root }: ApplyContext,
+): RejectedOutcome | undefined {
+  if (state.rbac.mayRegisterBelow(envelope.identities, qualifyPath(root, SERVICES_ROOT)))
+    return undefined;
+  return rejected('DENIED', 'announcing a host needs the permission to register a service');
+}
+
+/**
+ * Requires `operate` on all that the host's present drain covers and, except to lift that drain, on
+ * the service of every instance that a drain reaches. The denial names no service, because the
+ * sender may not be allowed to read it.
+ */
+export function authorizeHostOperation(
+  { kind, host }: DrainHost | UndrainHost | RemoveHost,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { state, envelope, root } = context;
+  const operated = state.rbac.listOperatedServices(envelope.identities, root);
+  if (operated.includes(ALL_SERVICES)) return undefined;
+  if (operated.length > 0) {
+    const row = findHostRow(state, { root, name: host });
+    const nodes = kind === 'undrainHost' ? [] : [...listReachedInstances(state, row)];
+    const services = nodes
+      .map(({ parent }) => lastPathSegment(parent!.path))
+      .filter((service) => service !== HOSTS_SERVICE);
+    const needed = [...services, ...(row.drain?.services ?? [])];
+    if (needed.every((service) => coversService(operated, service))) return undefined;
+  }
+  const text = `this needs the permission "operate" on every service on host ${host}, and on every service that its drain covers`;
+  return rejected('DENIED', text);
+}
+
+export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Outcome {
+  const { state, root, session, time, revision } = context;
+  const { host: name, agentId: id, address, problems, refusals } = body;
+  if (session === undefined) return rejected('NO_SESSION', name);
+  const previous = state.hosts.get(root, name);
+  const announced = state.hosts.findBySession(session.id);
+  if (announced !== undefined && announced !== previous)
+    return rejected('INVALID_ARGUMENT', `the session is already that of host ${announced.name}`);
+  const denial = denyMember(context) ?? checkOwner(previous, context);
+  if (denial !== undefined) return denial;
+  const own = previous?.agents.find((agent) => agent.session === session.id);
+  if (own?.id === id && own.address === address && isSameReport(own, body)) return DONE;
+  const others = previous?.agents.filter((agent) => isAgentUp(agent) && agent !== own) ?? [];
+  if (others.length >= AGENTS_PER_HOST_MAX) {
+    const text = `${others.length} agents already run as host ${name}: give each machine a name of its own`;
+    return rejected('TOO_LARGE', text);
+  }
+  const [earlier] = isSentBy(previous, context) ? findAgents(previous, address) : [];
+  const agent: StoredAgent = {
+    id,
+    address,
+    session: session.id,
+    since: own?.since ?? time,
+    revision: earlier?.revision ?? revision,
+    problems,
+    refusals,
+  };
+  const identities = context.userIdentities!;
+  const agents = [...others, agent];
+  const row: HostRow = { ...previous, table: 'host', root, name, agents, identities };
+  const drain = row.drain?.agentIds.length === 0 && { ...row.drain, agentIds: [id] };
+  return storeHost(drain ? { ...row, drain } : row, context) ?? DONE;
+}
+
+/** Another identity may take a host over only if its agent is down and it is not drained. */
+function checkOwner(row: HostRow | undefined, context: ApplyContext): RejectedOutcome | undefined {
+  if (row === undefined || row.agents.length === 0 || isSentBy(row, context)) return undefined;
+  const subject = `host ${row.name} belongs to an agent with another token or certificate`;
+  if (row.agents.some(isAgentUp))
+    return rejected('DENIED', `${subject}: stop that agent, or choose another name`);
+  if (row.drain === undefined) return undefined;
+  return rejected('DENIED', `${subject}, and is drained: undrain or remove it first`);
+}
+
+function storeHost(row: HostRow, { state: { hosts } }: ApplyContext): RejectedOutcome | undefined {
+  if (hosts.get(row.root, row.name) === undefined && !hosts.hasCapacity(row)) {
+    const text = `there are ${hosts.size} hosts, and this client has its share of the limit of ${HOSTS_MAX}: remove hosts that are down`;
+    return rejected('TOO_LARGE', text);
+  }
+  hosts.set(row);
+  return undefined;
+}
+
+/** A host that an operator has named, with the instances that its drain reaches. */
+export interface HostTarget {
+  readonly row: HostRow;
+  readonly nodes: readonly NodeRecord[];
+}
+
+/** Rejects a sender without the permission in a service's ACL that an instance drain needs. */
+function findTarget(
+  name: string,
+  context: ApplyContext,
+  isAffected?: (path: string) => boolean,
+): HostTarget | RejectedOutcome {
+  const row = findHostRow(context.state, { root: context.root, name });
+  const nodes = [...listReachedInstances(context.state, row, { isCandidate: isAffected })];
+  if (nodes.every(({ parent }) => context.hasPermission(WRITE, parent!))) return { row, nodes };
+  return rejected('DENIED', `the ACL of a service on host ${row.name} does not allow this`);
+}
+
+/** Like `findTarget`, but an unknown host needs `force`, because its name is probably mistyped. */
+export function findDrainTarget(
+  { host, force }: Pick<DrainHost, 'host' | 'force'>,
+  context: ApplyContext,
+): HostTarget | RejectedOutcome {
+  const target = findTarget(host, context);
+  if ('type' in target || force || target.nodes.length > 0) return target;
+  return isStored(target.row) ? target : rejected('NO_NODE', `host ${host}`);
+}
+
+function isStored({ agents, drain }: HostRow): boolean {
+  return agents.length > 0 || drain !== undefined;
+}
+
+function listDrainedServices(
+  { row, nodes }: HostTarget,
+  { state: { rbac }, envelope, root }: ApplyContext,
+): readonly string[] {
+  const operated =
+    rbac.mode === 'enforce' ? rbac.listOperatedServices(envelope.identities, root) : [ALL_SERVICES];
+  if (row.agents.length > 0) return operated;
+  const present = nodes
+    .map(({ parent }) => lastPathSegment(parent!.path))
+    .filter((service) => coversService(operated, service));
+  return selectCoveredServices(present, row.drain?.services) ?? operated;
+}
+
+export function applyDrainHost(body: DrainHost, context: ApplyContext): Outcome {
+  const { state, revision } = context;
+  const { identities } = context.envelope;
+  const target = findDrainTarget(body, context);
+  if ('type' in target) return target;
+  const { row, nodes } = target;
+  const { actor, reason, until } = body;
+  const services = listDrainedServices(target, context);
+  const addresses = listCurrentAddresses(state, row);
+  const agentIds = row.agents.map(({ id }) => id);
+  const drain = { actor, reason, until, revision, services, identities, addresses, agentIds };
+  const warning = body.force
+    ? undefined
+    : (checkReplacement(`host ${row.name}`, row.drain, until) ?? checkCapacity(state, nodes));
+  const rejection = warning ?? storeHost({ ...row, drain }, context);
+  if (rejection !== undefined) return rejection;
+  context.audit('hostDrain', row.name, body);
+  return DONE;
+}
+
+/** Like the undrain of an instance, it succeeds if there is no drain, so that it can be repeated. */
+export function applyUndrainHost(body: UndrainHost, context: ApplyContext): Outcome {
+  const isDrained = (path: string) =>
+    context.state.extensions.get(path)?.health.annotations?.drainedHost !== undefined;
+  const target = findTarget(body.host, context, isDrained);
+  if ('type' in target) return target;
+  const { drain, ...row } = target.row;
+  if (drain === undefined) return DONE;
+  context.state.hosts.set(row);
+  context.audit('hostUndrain', row.name, body);
+  return DONE;
+}
+
+export function applyRemoveHost(body: RemoveHost, context: ApplyContext): Outcome {
+  const target = findTarget(body.host, context);
+  if ('type' in target) return target;
+  const { drain: _, ...row } = target.row;
+  if (!isStored(target.row)) return rejected('NO_NODE', `the record of host ${body.host}`);
+  if (row.agents.some(isAgentUp))
+    return rejected('INVALID_ARGUMENT', `host ${row.name} has a running agent: stop it first`);
+  context.state.hosts.set({ ...row, agents: [] });
+  context.audit('hostRemove', row.name, body);
+  return DONE;
+}
+
+export function applyExpireHost({ root, host }: ExpireHost, context: ApplyContext): DoneOutcome {
+  const { state, time } = context;
+  const stored = state.hosts.get(root, host);
+  if (stored === undefined || getExpiry(stored) > time) return DONE;
+  const { drain, ...row } = stored;
+  state.hosts.set({ ...row, agents: row.agents.filter((agent) => getAgentExpiry(agent) > time) });
+  const author = isReplaced(stored) ? { actor: '', reason: 'the host has a new agent ID' } : drain;
+  if (author !== undefined) context.audit('hostDrainExpired', qualifyName(root, row.name), author);
+  return DONE;
+}

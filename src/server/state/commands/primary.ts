@@ -1,0 +1,53 @@
+/** Applies the commands with which an operator decides the primary of a service. */
+import { instancePath, servicePath } from '../../../common/codec/instance.js';
+import type { Promote, ResetPrimary } from '../../../common/model/command.js';
+import type { DoneOutcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
+import { extractNamespaceRoot } from '../../../common/model/namespace.js';
+import { WRITE } from '../../../common/model/node.js';
+import { electPrimary, readClaimant } from '../annotations/primary.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { PRIMARY_RECORDS_MAX } from '../limits.js';
+
+/**
+ * Records an instance as the primary. It must have the tag, because only its owner can say that it
+ * accepts writes.
+ */
+export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome | RejectedOutcome {
+  const { nodes, primaries } = context.state;
+  const path = instancePath(body.service, body.id);
+  const node = nodes.get(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  const service = node.parent!;
+  if (!context.hasPermission(WRITE, service)) return rejected('DENIED', path);
+  if (readClaimant(node, context.state) === undefined) {
+    const text = `${path} does not have the tag role=primary: give it the tag first`;
+    return rejected('INVALID_ARGUMENT', text);
+  }
+  if (
+    primaries.get(service.path) === undefined &&
+    !primaries.hasCapacity(extractNamespaceRoot(path))
+  ) {
+    const text = `${primaries.size} services have a primary record, and ${PRIMARY_RECORDS_MAX} is the limit: reset those of unused services first`;
+    return rejected('TOO_LARGE', text);
+  }
+  primaries.set(service.path, body.id);
+  electPrimary(service.path, context);
+  context.audit('promote', `${body.service}/${body.id}`, body);
+  return DONE;
+}
+
+/** Removes a service's record, so that its present claims decide. */
+export function applyResetPrimary(
+  body: ResetPrimary,
+  context: ApplyContext,
+): DoneOutcome | RejectedOutcome {
+  const path = servicePath(body.service);
+  const service = context.state.nodes.get(path);
+  if (service !== undefined && !context.hasPermission(WRITE, service))
+    return rejected('DENIED', path);
+  if (!context.state.primaries.removeAt(path))
+    return rejected('NO_NODE', `the primary record of ${path}`);
+  electPrimary(path, context);
+  context.audit('resetPrimary', body.service, body);
+  return DONE;
+}

@@ -1,0 +1,54 @@
+/**
+ * Sets and removes quotas. Existing nodes are counted once when a quota is added, and may already
+ * exceed it.
+ */
+import type { SetQuota } from '../../../common/model/command.js';
+import type { DoneOutcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
+import { countSubtree, type QuotaRecord } from '../quotas.js';
+
+export function applySetQuota(
+  body: SetQuota,
+  context: ApplyContext,
+): DoneOutcome | RejectedOutcome {
+  const { path, limits } = body;
+  const existingQuota = context.state.quotas.get(path);
+  const isRemoval = limits.nodes === 0 && limits.bytes === 0;
+  if (existingQuota === undefined && isRemoval) return DONE;
+  const rejection =
+    existingQuota === undefined
+      ? addQuota(body, context)
+      : updateQuota(existingQuota, body, context);
+  if (rejection !== undefined) return rejection;
+  context.audit('quota', path, body);
+  return DONE;
+}
+
+function updateQuota(
+  existingQuota: QuotaRecord,
+  { limits }: SetQuota,
+  context: ApplyContext,
+): undefined {
+  if (limits.nodes === 0 && limits.bytes === 0)
+    context.state.quotas.removeAt(existingQuota.row.path);
+  else context.state.quotas.updateLimits(existingQuota, limits);
+}
+
+function addQuota({ path, limits }: SetQuota, context: ApplyContext): RejectedOutcome | undefined {
+  const { quotas, nodes } = context.state;
+  if (!quotas.hasCapacity(context.root))
+    return rejected(
+      'TOO_LARGE',
+      `there are ${quotas.size} quotas, and ${QUOTAS_MAX} is the limit: remove some first`,
+    );
+  const subtreeRoot = nodes.get(path);
+  const count =
+    subtreeRoot === undefined ? { nodes: 0, bytes: 0 } : countSubtree(subtreeRoot, quotas);
+  if (count === undefined) {
+    const message = `${path} contains more than ${SUBTREE_WALK_NODES_MAX} nodes that are not under a quota`;
+    return rejected('TOO_LARGE', `${message}: set quotas on its subtrees first`);
+  }
+  quotas.add(path, limits, count);
+  return undefined;
+}

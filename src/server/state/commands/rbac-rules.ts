@@ -1,0 +1,175 @@
+/**
+ * Applies the commands that set and remove access rules. Each namespace has its own rules. While
+ * rules are enforced, at least one identity must remain a cluster admin, so that operators cannot
+ * lock themselves out.
+ */
+import {
+  builtInGrants,
+  type NamedRule,
+  type Rule,
+  type RuleKind,
+  type TokenRule,
+} from '../../../common/model/access.js';
+import type { RemoveRule, SetRule } from '../../../common/model/command.js';
+import type { Outcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
+import { RULES_MAX } from '../../../common/model/limits.js';
+import { toNamespaceName } from '../../../common/model/namespace.js';
+import { ROOT } from '../../../common/model/path.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+
+const TOKEN_IDENTITY_PREFIX = 'token:';
+
+export function applySetRule(body: SetRule, context: ApplyContext): Outcome {
+  const resolvedRule = resolveRule(body, context);
+  if ('type' in resolvedRule) return resolvedRule;
+  const { name, rule } = resolvedRule;
+  const rejection =
+    checkRule({ name, rule }, context) ?? checkAdminLockout({ name, rule }, context);
+  if (rejection !== undefined) return rejection;
+  const ruleToStore = rule.kind === 'token' ? withResetRevision(name, rule, context) : rule;
+  context.state.rbac.set(context.root, { name, rule: ruleToStore });
+  context.audit('access', formatAuditSubject(rule, name), body);
+  return DONE;
+}
+
+export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcome {
+  const { root } = context;
+  const { ruleKind, name } = resolveRuleRemoval(body, root);
+  const { rbac } = context.state;
+  const subject = name === '' ? ruleKind : `${ruleKind} ${name}`;
+  if (!rbac.has(root, ruleKind, name)) return rejected('NO_NODE', subject);
+  const mayLockOut = root === ROOT && rbac.mode === 'enforce' && ruleKind !== 'mode';
+  if (mayLockOut && !rbac.hasOtherAdmin(ruleKind, name))
+    return rejected('INVALID_ARGUMENT', describeAdminLockout(ruleKind, name));
+  rbac.remove(root, ruleKind, name);
+  context.audit('access', `${subject} removed`, body);
+  return DONE;
+}
+
+/**
+ * Returns the kind and name of the access rule to remove. A request to remove the role binding of
+ * `token:NAME` removes the token itself, because a token's roles are stored in its own rule.
+ */
+export function resolveRuleRemoval(
+  { ruleKind, name }: RemoveRule,
+  root: string,
+): Pick<RemoveRule, 'ruleKind' | 'name'> {
+  const token = ruleKind === 'holder' ? parseLocalTokenName(name, root) : undefined;
+  return token === undefined ? { ruleKind, name } : { ruleKind: 'token', name: token };
+}
+
+/**
+ * Returns the access rule to store for a `setRule` command. Binding roles to `token:NAME` updates
+ * the token's own rule instead, because a token's roles are stored there and a separate binding
+ * could only add to them.
+ */
+export function resolveRule(
+  { name, rule }: SetRule,
+  { root, state }: Pick<ApplyContext, 'root' | 'state'>,
+): NamedRule | RejectedOutcome {
+  const token = rule.kind === 'holder' ? parseLocalTokenName(name, root) : undefined;
+  if (rule.kind === 'token')
+    return { name, rule: withPreviousSecret(rule, state.rbac.getLocalToken(root, name)) };
+  if (rule.kind !== 'holder' || token === undefined) return { name, rule };
+  const existingToken = state.rbac.token(name.slice(TOKEN_IDENTITY_PREFIX.length));
+  if (existingToken === undefined)
+    return rejected(
+      'INVALID_ARGUMENT',
+      `token "${token}" does not exist: create it with these roles`,
+    );
+  return { name: token, rule: { ...existingToken, roles: rule.roles } };
+}
+
+/**
+ * Returns the token rule with the hash of the old secret filled in after a rotation. The old secret
+ * stays valid for the requested overlap period, but never beyond its original expiry. Retrying the
+ * rotation changes nothing.
+ */
+function withPreviousSecret(
+  { previous, ...rule }: TokenRule,
+  existingToken: TokenRule | undefined,
+): TokenRule {
+  if (previous === undefined || existingToken === undefined) return rule;
+  if (existingToken.hash === rule.hash)
+    return { ...rule, ...(existingToken.previous && { previous: existingToken.previous }) };
+  const expiresAt =
+    existingToken.expiresAt === 0
+      ? previous.expiresAt
+      : Math.min(previous.expiresAt, existingToken.expiresAt);
+  return { ...rule, previous: { hash: existingToken.hash, expiresAt } };
+}
+
+/**
+ * Returns the token rule with `resetRevision` set to the current revision if the token's secret is
+ * being replaced with no overlap period for the old secret. Any other change keeps the existing
+ * `resetRevision`.
+ */
+function withResetRevision(name: string, rule: TokenRule, context: ApplyContext): TokenRule {
+  const { rbac } = context.state;
+  const existingToken = rbac.getLocalToken(context.root, name);
+  if (existingToken === undefined) return rule;
+  const isReset = existingToken.hash !== rule.hash && rule.previous === undefined;
+  const resetRevision =
+    isReset && rbac.mode === 'enforce' ? context.revision : existingToken.resetRevision;
+  return resetRevision === undefined ? rule : { ...rule, resetRevision };
+}
+
+/**
+ * Returns the token name if the identity is a single token of this namespace. Returns undefined for
+ * any other identity or a wildcard.
+ */
+function parseLocalTokenName(identity: string, root: string): string | undefined {
+  const prefix =
+    root === ROOT ? TOKEN_IDENTITY_PREFIX : `${TOKEN_IDENTITY_PREFIX}${toNamespaceName(root)}/`;
+  const name = identity.startsWith(prefix) ? identity.slice(prefix.length) : '';
+  return name === '' || name.endsWith('*') || name.includes('/') ? undefined : name;
+}
+
+function checkRule(
+  { name, rule }: NamedRule,
+  { root, state }: ApplyContext,
+): RejectedOutcome | undefined {
+  const { rbac } = state;
+  // Members fetch an issuer's keys from the URL in its rule, so only cluster admins may set issuer
+  // rules.
+  if (root !== ROOT && (rule.kind === 'mode' || rule.kind === 'issuer'))
+    return rejected(
+      'INVALID_ARGUMENT',
+      `a rule of kind ${rule.kind} applies to all namespaces: set it in the default namespace`,
+    );
+  if (!rbac.has(root, rule.kind, name) && !rbac.hasCapacity(root))
+    return rejected(
+      'TOO_LARGE',
+      `${rbac.size} of ${RULES_MAX} access rules are in use, most of them in this namespace: remove some`,
+    );
+  if (rule.kind === 'role' && name === 'admin')
+    return rejected('INVALID_ARGUMENT', 'the admin role has all permissions and cannot be changed');
+  const roles = 'roles' in rule ? rule.roles : [];
+  const isRole = (role: string) =>
+    rbac.has(root, 'role', role) || builtInGrants(role) !== undefined;
+  const unknownRole = roles.find((role) => !isRole(role));
+  if (unknownRole === undefined) return undefined;
+  return rejected('INVALID_ARGUMENT', `role "${unknownRole}" does not exist: create it first`);
+}
+
+function checkAdminLockout(
+  { name, rule }: NamedRule,
+  { root, state }: ApplyContext,
+): RejectedOutcome | undefined {
+  const { rbac } = state;
+  const mode = rule.kind === 'mode' ? rule.mode : rbac.mode;
+  const isAdmin = 'roles' in rule && rule.roles.includes('admin');
+  if (root !== ROOT || mode !== 'enforce' || isAdmin) return undefined;
+  if (rbac.hasOtherAdmin(rule.kind, name)) return undefined;
+  return rejected('INVALID_ARGUMENT', describeAdminLockout(rule.kind, name));
+}
+
+function describeAdminLockout(kind: RuleKind, name: string): string {
+  return kind === 'mode'
+    ? 'no identity has the admin role: grant it to an identity first'
+    : `${name} is the only identity with the admin role: grant it to another identity first`;
+}
+
+function formatAuditSubject(rule: Rule, name: string): string {
+  return rule.kind === 'mode' ? `mode ${rule.mode}` : `${rule.kind} ${name}`;
+}

@@ -1,0 +1,99 @@
+/**
+ * Finds instances by the host that they name and by their address. The index is derived from the
+ * nodes and is not replicated. A namespace is indexed when it is first searched, and a changed
+ * instance is decoded at the next search, so a write costs no decoding.
+ */
+import { decodeLocation, isInstancePath, SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { MultiMap } from '../../../common/lib/collections/multi-map.js';
+import type { TreeEvent } from '../../../common/model/event.js';
+import { toHostKey } from '../../../common/model/hosts.js';
+import { extractNamespaceRoot, qualifyPath } from '../../../common/model/namespace.js';
+import {
+  iterateChildren,
+  iterateInstances,
+  type NodeRecord,
+  type NodeTable,
+} from '../node-table.js';
+
+/** An instance's host field, or else its address; and its address. Both are as by `toHostKey`. */
+type Keys = readonly [location: string, address: string];
+
+class NamespaceIndex {
+  readonly pathsByKey = new MultiMap<string, string>();
+  readonly keysByPath = new Map<string, Keys>();
+  /** The paths of the nodes that have changed since they were indexed. */
+  readonly pending = new Set<string>();
+
+  add(path: string, keys: Keys): void {
+    this.keysByPath.set(path, keys);
+    for (const key of keys) this.pathsByKey.add(key, path);
+  }
+
+  remove(path: string): void {
+    for (const key of this.keysByPath.get(path) ?? []) this.pathsByKey.delete(key, path);
+    this.keysByPath.delete(path);
+    this.pending.delete(path);
+  }
+}
+
+export class HostIndex {
+  /**
+   * By namespace root, the host of each entry of `_hosts`, because an event does not name the host
+   * that an entry has left. Without it all hosts are evaluated, which has the same result.
+   */
+  readonly hostsByEntry = new WeakMap<NodeRecord, Map<string, string>>();
+  readonly #nodes: NodeTable;
+  readonly #byRoot = new Map<string, NamespaceIndex>();
+
+  constructor(nodes: NodeTable) {
+    this.#nodes = nodes;
+  }
+
+  /** Must be called with the events of every log entry, once they are final. */
+  onEvents(events: readonly TreeEvent[]): void {
+    if (this.#byRoot.size === 0) return;
+    for (const { type, path } of events) {
+      if (type === 'overridden' || type === 'healthChanged' || !isInstancePath(path)) continue;
+      const index = this.#byRoot.get(extractNamespaceRoot(path));
+      if (type === 'deleted') index?.remove(path);
+      else index?.pending.add(path);
+    }
+  }
+
+  /**
+   * Returns the paths of the instances that have this name as their host or address, in unspecified
+   * order. During a log entry, it may or may not reflect the changes of that entry.
+   */
+  find(root: string, name: string): Iterable<string> {
+    return this.#update(root).pathsByKey.get(toHostKey(name));
+  }
+
+  /** Returns the keys of all host fields and addresses in a namespace, in unspecified order. */
+  keys(root: string): Iterable<string> {
+    return this.#update(root).pathsByKey.keys();
+  }
+
+  removeWithin(root: string): void {
+    this.#byRoot.delete(root);
+  }
+
+  #update(root: string): NamespaceIndex {
+    const index = this.#byRoot.get(root) ?? this.#create(root);
+    for (const path of index.pending) {
+      index.remove(path);
+      const node = this.#nodes.get(path);
+      const location = node && decodeLocation(node.data);
+      if (location === undefined) continue;
+      index.add(path, [toHostKey(location.host || location.address), toHostKey(location.address)]);
+    }
+    return index;
+  }
+
+  #create(root: string): NamespaceIndex {
+    const index = new NamespaceIndex();
+    for (const service of iterateChildren(this.#nodes.get(qualifyPath(root, SERVICES_ROOT))))
+      for (const { path } of iterateInstances(service)) index.pending.add(path);
+    if (this.#nodes.get(root) !== undefined) this.#byRoot.set(root, index);
+    return index;
+  }
+}

@@ -1,0 +1,158 @@
+/** Lists hosts and their instances, in pages. */
+
+import type { HostRow } from '../../../common/codec/host-row.js';
+import { decodeInstance } from '../../../common/codec/instance.js';
+import { AGENT_PROBLEMS, isKnownProblem } from '../../../common/model/agent-problems.js';
+import { estimateHealthBytes } from '../../../common/model/health-check.js';
+import {
+  getHostName,
+  type Host,
+  type HostAgent,
+  listAgentProblems,
+  toHostKey,
+} from '../../../common/model/hosts.js';
+import type { Instance } from '../../../common/model/instance.js';
+import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
+import { qualifyPath, toClientPath } from '../../../common/model/namespace.js';
+import { comparePaths } from '../../../common/model/path.js';
+import { toTreeNode } from '../instance-nodes.js';
+import type { NodeRecord } from '../node-table.js';
+import type { TreeState } from '../state-tables.js';
+import { findHostRow, listReachedInstances } from './host-resolution.js';
+import { isAgentUp } from './host-table.js';
+
+/** The key of the last host on a page, and the client's path of its last instance there, if any. */
+export type HostCursor = readonly [key: string, path: string];
+
+export interface HostsQuery {
+  /**
+   * If not empty, only this host is listed, also with other instances at its addresses. Otherwise
+   * each instance is listed once, under its own host.
+   */
+  readonly name: string;
+  /** If true, only the hosts that have a record are listed, without their instances. */
+  readonly recordsOnly: boolean;
+  /** If set, only the hosts whose agent reports a refused registration of this service are listed. */
+  readonly refusedService?: string | undefined;
+  readonly after: HostCursor | undefined;
+  /** Maximum number of hosts and instances together. */
+  readonly limit: number;
+}
+
+export interface HostsRequest extends HostsQuery {
+  readonly root: string;
+  /** If false, a host is listed only if the client may read one of its instances or refusals. */
+  readonly seesAllHosts: boolean;
+  isVisible(path: string): boolean;
+  isServiceVisible(service: string): boolean;
+}
+
+export interface HostsPage {
+  /** Sorted by name. The last host may continue on the next page. */
+  readonly hosts: readonly Host[];
+  /** Undefined on the last page. */
+  readonly next: HostCursor | undefined;
+}
+
+export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
+  const { root, after, limit, recordsOnly, seesAllHosts } = request;
+  const hosts: Host[] = [];
+  let [count, bytes] = [0, 0];
+  let next: HostCursor | undefined;
+  const isFull = () => count >= limit || bytes >= PAGE_BYTES_MAX;
+  for (const key of listKeys(state, request)) {
+    const isContinued = key === after?.[0];
+    if (isContinued && after[1] === '') continue;
+    const row = state.hosts.get(root, key);
+    const agents = listAgents(row, (service) => request.isServiceVisible(service));
+    const refused = agents.flatMap(({ refusals }) => refusals.map(({ service }) => service));
+    if (request.refusedService && !refused.includes(request.refusedService)) continue;
+    const seesRow = row !== undefined && (seesAllHosts || refused.length > 0);
+    const entries = readInstances(state, key, request, isContinued ? after[1] : '');
+    let entry = recordsOnly && seesAllHosts ? undefined : entries.next().value;
+    if (entry === undefined && (isContinued || !seesRow)) continue;
+    if (isFull()) return { hosts, next };
+    const instances: Instance[] = [];
+    const isOwn = entry !== undefined && toHostKey(getHostName(entry.instance)) === key;
+    hosts.push(
+      toHost(row?.name ?? (isOwn ? getHostName(entry!.instance) : key), row, { agents, instances }),
+    );
+    count++;
+    bytes += row === undefined ? 0 : JSON.stringify(row).length;
+    for (; entry !== undefined && !recordsOnly; entry = entries.next().value) {
+      if (instances.length > 0 && isFull()) return { hosts, next };
+      const { node, instance } = entry;
+      instances.push(instance);
+      count++;
+      bytes += node.dataLength + estimateHealthBytes(state.extensions.get(node.path)?.health);
+      next = [key, toClientPath(node.path)];
+    }
+    next = [key, ''];
+  }
+  return { hosts, next: undefined };
+}
+
+/** Returns the sorted keys that may be those of hosts, from the cursor on. */
+function listKeys(state: TreeState, { root, name, after, recordsOnly }: HostsRequest): string[] {
+  if (name !== '') return [toHostKey(findHostRow(state, { root, name }).name)];
+  const keys = [...state.hosts.keys(root), ...(recordsOnly ? [] : state.hostIndex.keys(root))];
+  return [...new Set(keys.filter((key) => after === undefined || key >= after[0]))].sort();
+}
+
+/** Yields the visible instances of a host that follow the client's path `after`, in path order. */
+function* readInstances(
+  state: TreeState,
+  key: string,
+  { root, name, isVisible }: HostsRequest,
+  after: string,
+): Generator<{ readonly node: NodeRecord; readonly instance: Instance }, undefined> {
+  const cursor = after === '' ? undefined : qualifyPath(root, after);
+  const isCandidate = (path: string) =>
+    (cursor === undefined || comparePaths(path, cursor) > 0) && isVisible(path);
+  for (const node of listReachedInstances(
+    state,
+    { root, name: key },
+    { isCandidate, withAddress: true },
+  )) {
+    const instance = decodeInstance(toTreeNode(node, state))!;
+    if (name !== '' || toHostKey(getHostName(instance)) === key) yield { node, instance };
+  }
+}
+
+function listAgents(
+  row: HostRow | undefined,
+  isVisible: (service: string) => boolean,
+): HostAgent[] {
+  return (row?.agents ?? []).map((agent) => {
+    const { address, since, problems } = agent;
+    const refusals = agent.refusals.filter(({ service }) => isVisible(service));
+    return { address, isUp: isAgentUp(agent), since, problems, refusals };
+  });
+}
+
+/**
+ * Counts the hosts of all namespaces by their agents' problems. Unknown reasons count as `other`.
+ * The agent of a drained host is expected to go down, and is then not counted.
+ */
+export function countAgentProblems(state: TreeState): Record<string, number> {
+  const counts = Object.fromEntries(
+    [...Object.keys(AGENT_PROBLEMS), 'other'].map((key) => [key, 0]),
+  );
+  for (const { row } of state.hosts.records()) {
+    if (row.drain !== undefined && !row.agents.some(isAgentUp)) continue;
+    const problems = listAgentProblems({ agents: listAgents(row, () => false) });
+    for (const reason of new Set(problems.map((name) => (isKnownProblem(name) ? name : 'other'))))
+      counts[reason]!++;
+  }
+  return counts;
+}
+
+function toHost(
+  name: string,
+  row: HostRow | undefined,
+  { agents, instances }: Pick<Host, 'agents' | 'instances'>,
+): Host {
+  if (row?.drain === undefined) return { name, agents, instances };
+  const { identities: _, addresses: __, agentIds: ___, ...drain } = row.drain;
+  return { name, agents, drain, instances };
+}

@@ -1,0 +1,199 @@
+/**
+ * Finds the sessions and instances to remove after the access rules change: sessions whose owner
+ * has no role left, and instances that their owner may no longer register. A session's owner is the
+ * set of identities recorded when it last connected or registered an instance.
+ */
+
+import type { RemoveRule, ReviewSession, SetRule } from '../../../common/model/command.js';
+import type { ReviewInstance } from '../../../common/model/health-commands.js';
+import {
+  extractNamespaceRoot,
+  toNamespaceName,
+  toNamespaceRoot,
+} from '../../../common/model/namespace.js';
+import { lastPathSegment, ROOT } from '../../../common/model/path.js';
+import { isTtlSessionName } from '../../../common/model/session.js';
+import { resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
+import { isInstance, type NodeRecord } from '../node-table.js';
+import type { SessionRecord } from '../sessions.js';
+import type { TreeState } from '../state-tables.js';
+import type { RbacPolicy } from './policy.js';
+
+export interface RevokedResources {
+  /** True if the whole session is revoked, including all its nodes. */
+  readonly isSessionRevoked: boolean;
+  readonly nodes: readonly NodeRecord[];
+}
+
+const NOTHING_REVOKED: RevokedResources = { isSessionRevoked: false, nodes: [] };
+
+const TOKEN_IDENTITY_PREFIX = 'token:';
+/**
+ * The timestamp used when previewing a rule change. No token has expired at time 0, so the preview
+ * shows only the effect of the change.
+ */
+const BEFORE_ANY_EXPIRY = 0;
+
+/**
+ * Returns the parts of a session that the policy no longer allows. `time` is in Unix milliseconds.
+ */
+export function findRevokedResources(
+  session: SessionRecord,
+  policy: RbacPolicy,
+  time: number,
+): RevokedResources {
+  const { identities, namespace, ephemerals } = session;
+  // A session without recorded identities has not created any nodes.
+  if (policy.mode !== 'enforce' || identities.length === 0) return NOTHING_REVOKED;
+  // Check the token here only for sessions that have no connection (placeholder and TTL sessions).
+  // For all other sessions, the member closes the connection when the token becomes invalid.
+  const isConnectionless =
+    session.placeholderKind !== undefined || isTtlSessionName(session.secretHash);
+  const isUnauthenticated =
+    isConnectionless && hasInvalidToken({ identities, revision: session.id }, policy, time);
+  if (isUnauthenticated || !policy.hasAnyRole(identities, toNamespaceRoot(namespace)))
+    return { isSessionRevoked: true, nodes: [...ephemerals] };
+  const nodes: NodeRecord[] = [];
+  for (const node of ephemerals)
+    if (isInstance(node) && !canKeepInstance(node.path, identities, policy)) nodes.push(node);
+  return nodes.length === 0 ? NOTHING_REVOKED : { isSessionRevoked: false, nodes };
+}
+
+/**
+ * Returns whether one of the identities, which were authenticated at `revision`, is a token that
+ * has since been revoked or replaced without an overlap period, or has expired by `time`.
+ */
+export function hasInvalidToken(
+  { identities, revision }: { readonly identities: readonly string[]; readonly revision: number },
+  policy: RbacPolicy,
+  time: number,
+): boolean {
+  const isRevoked = (identity: string): boolean => {
+    if (!identity.startsWith(TOKEN_IDENTITY_PREFIX)) return false;
+    const token = policy.token(identity.slice(TOKEN_IDENTITY_PREFIX.length));
+    return token === undefined || revision < (token.resetRevision ?? 0);
+  };
+  return identities.some(isRevoked) || policy.hasExpiredToken(identities, time);
+}
+
+/**
+ * Returns whether the owner may keep an instance. A `write` grant also suffices, because it allows
+ * creating the node directly.
+ */
+export function canKeepInstance(
+  path: string,
+  identities: readonly string[],
+  policy: RbacPolicy,
+): boolean {
+  return (
+    policy.isAllowed(identities, 'register', path) || policy.isAllowed(identities, 'write', path)
+  );
+}
+
+/** Returns whether the path holds a managed instance that the policy no longer allows. */
+export function isRevokedInstance(
+  path: string,
+  { extensions, nodes }: TreeState,
+  { policy, time }: { readonly policy: RbacPolicy; readonly time: number },
+): boolean {
+  const identities = extensions.get(path)?.owner?.identities;
+  if (policy.mode !== 'enforce' || identities === undefined) return false;
+  const revision = nodes.get(path)!.stat.incarnation;
+  return (
+    hasInvalidToken({ identities, revision }, policy, time) ||
+    !canKeepInstance(path, identities, policy)
+  );
+}
+
+/**
+ * Yields, for each session and each instance extension, the command that removes what the policy no
+ * longer allows, or undefined if there is nothing to remove.
+ */
+export function* reviewOwners(state: TreeState, time: number): Iterable<OwnerReview> {
+  const { sessions, extensions, rbac: policy } = state;
+  for (const session of sessions.values()) {
+    const { isSessionRevoked, nodes } = findRevokedResources(session, policy, time);
+    const hasRevocations = isSessionRevoked || nodes.length > 0;
+    yield hasRevocations ? { kind: 'reviewSession', session: session.id } : undefined;
+  }
+  for (const { row } of extensions.records()) {
+    const { path } = row;
+    const isRevoked = isRevokedInstance(path, state, { policy, time });
+    yield isRevoked ? { kind: 'reviewInstance', path } : undefined;
+  }
+}
+
+export type OwnerReview = ReviewSession | ReviewInstance | undefined;
+
+export type RuleChange = SetRule | RemoveRule;
+
+/** The number of instances of a service that a rule change would deregister, out of its total. */
+export interface ServiceImpact {
+  /**
+   * The service name. Outside the default namespace it is prefixed with its namespace, as in
+   * "staging/web".
+   */
+  readonly service: string;
+  readonly instances: number;
+  readonly leaving: number;
+}
+
+/** Previews which instances a rule change would deregister, without applying it. */
+export function previewRule(state: TreeState, root: string, change: RuleChange): ServiceImpact[] {
+  const newPolicy = simulateRuleChange(state, root, change);
+  const revokedCounts = new Map<NodeRecord, number>();
+  for (const session of state.sessions.values()) {
+    // Skip the sessions of other namespaces. This namespace's rules cannot affect them, and
+    // scanning them would make previews, which are not rate limited, expensive.
+    if (root !== ROOT && toNamespaceRoot(session.namespace) !== root) continue;
+    const { nodes } = findRevokedResources(session, newPolicy, BEFORE_ANY_EXPIRY);
+    if (nodes.length === 0) continue;
+    // Exclude instances that are revoked regardless of this change.
+    const alreadyRevoked = new Set(
+      findRevokedResources(session, state.rbac, BEFORE_ANY_EXPIRY).nodes,
+    );
+    for (const node of nodes)
+      if (isInstance(node) && !alreadyRevoked.has(node))
+        revokedCounts.set(node.parent!, (revokedCounts.get(node.parent!) ?? 0) + 1);
+  }
+  const time = BEFORE_ANY_EXPIRY;
+  const roots = root === ROOT ? [ROOT, ...state.nodes.roots.map(({ path }) => path)] : [root];
+  for (const path of roots.flatMap((other) => state.extensions.findManaged(other, {}))) {
+    if (!isRevokedInstance(path, state, { policy: newPolicy, time })) continue;
+    if (isRevokedInstance(path, state, { policy: state.rbac, time })) continue;
+    const service = state.nodes.get(path)!.parent!;
+    revokedCounts.set(service, (revokedCounts.get(service) ?? 0) + 1);
+  }
+  return [...revokedCounts]
+    .map(([service, count]) => {
+      return {
+        service: formatServiceName(service),
+        instances: state.regions.countLocal(service.path),
+        leaving: count,
+      };
+    })
+    .sort((a, b) => (a.service < b.service ? -1 : 1));
+}
+
+function simulateRuleChange(state: TreeState, root: string, change: RuleChange): RbacPolicy {
+  if (change.kind === 'removeRule') {
+    const { ruleKind, name } = resolveRuleRemoval(change, root);
+    return state.rbac.withRuleChanged(root, ruleKind, name);
+  }
+  const resolvedRule = resolveRule(change, { root, state });
+  // The change would be rejected and have no effect.
+  if ('type' in resolvedRule) return state.rbac;
+  return state.rbac.withRuleChanged(
+    root,
+    resolvedRule.rule.kind,
+    resolvedRule.name,
+    resolvedRule.rule,
+  );
+}
+
+function formatServiceName({ path }: NodeRecord): string {
+  const root = extractNamespaceRoot(path);
+  return root === ROOT
+    ? lastPathSegment(path)
+    : `${toNamespaceName(root)}/${lastPathSegment(path)}`;
+}
