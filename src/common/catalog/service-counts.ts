@@ -1,8 +1,7 @@
 /**
  * Counts the instances of a service by everything that routing reads: region, version, status and
  * zero weight. Routing and the fallback then run on the groups, so the cost of a change does not
- * depend on the size of the service, except when the oldest instance of an unapproved version
- * changes. Pure.
+ * depend on the size of the service. Pure.
  */
 
 import { groupBy } from '../lib/collections/group-by.js';
@@ -73,13 +72,16 @@ export class ServiceCounts {
     return this.#groupById.get(id)?.key;
   }
 
-  /** Returns the groups in unspecified order. Their `instances` are valid until the next change. */
-  listGroups(): InstanceGroup[] {
+  /**
+   * Returns the groups in unspecified order, valid until the next change. `withAges` lets `route`
+   * find the longest-running version, which may cost a scan of a group.
+   */
+  listGroups({ withAges = false } = {}): InstanceGroup[] {
     const groups = [...this.#groups.values()];
     const isActive = ({ sample }: Group) =>
       isCapacity(sample) && !sample.region && hasActiveVersion(sample, this.#versions);
     const selectsByAge =
-      this.#versions?.approved !== undefined && groups.length > 1 && !groups.some(isActive);
+      withAges && this.#versions?.approved && groups.length > 1 && !groups.some(isActive);
     return groups.map((group) => {
       const { key, sample, instances } = group;
       if (selectsByAge && isRoutable(sample) && !hasActiveVersion(sample, this.#versions))
