@@ -1,7 +1,4 @@
-/**
- * Explains why a service's suspects (timed-out instances that may still be alive) do or do not
- * receive traffic, using the same rule as the leader. All functions are pure.
- */
+/** Explains why the fallback does or does not serve a suspect. Pure. */
 
 import type { Instance, RememberedSuspect } from '../client/index.js';
 import {
@@ -28,18 +25,14 @@ export function getInstancesUnderPolicy(
 ): readonly Instance[] {
   const ids = new Set(snapshot.suspects.map(({ instance }) => instance.id));
   const nonSuspects = snapshot.instances.filter(({ id }) => !ids.has(id));
-  const suspects = snapshot.suspects.map(({ instance, source, timedOutAt }) => ({
+  const suspects = snapshot.suspects.map(({ instance, timedOutAt }) => ({
     ...instance,
-    source,
     timedOutAt,
   }));
   return [...nonSuspects, ...listServedSuspects(nonSuspects, suspects, policy)];
 }
 
-/**
- * Returns lines that explain a suspect (a timed-out instance): what timed out, why it does or does
- * not receive traffic, and how long it is kept.
- */
+/** Says what timed out, why the suspect is served or not, and how long it is kept. */
 export function describeSuspect(
   suspect: RememberedSuspect,
   snapshot: ServiceSnapshot,

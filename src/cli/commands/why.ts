@@ -210,7 +210,7 @@ function toWhyJson(details: InstanceDetails, now: number): object {
     instance: current === undefined ? null : toInstanceJson(current.instance),
     joinedTime: current === undefined ? null : toIsoTime(current.joinedTime),
     session: current?.session ?? null,
-    suspect: details.suspect === undefined ? null : toSuspectJson(details.suspect.suspectRecord),
+    suspect: details.suspect === undefined ? null : toSuspectJson(details.suspect),
     override: override === undefined ? null : toOverrideJson(override),
     explanation: describeWhy(details, now),
     hint: chooseHint(details, now) ?? null,
@@ -243,11 +243,11 @@ function describeRestored({ instance, session, restored }: CurrentInstance, now:
       'It is a suspect: it was restored from a backup, and none of its checks has had a response or a heartbeat since.',
     ];
   if (restored === undefined) return [];
-  const { label, until } = restored;
+  const until = restored.openedAt + restored.timeoutMs;
   const deadlineText =
     until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
   return [
-    `It ${label}, and its server has not re-registered since: unless it does, it is deregistered ${deadlineText}.`,
+    `It ${restored.label}, and its server has not re-registered since: unless it does, it is deregistered ${deadlineText}.`,
   ];
 }
 
@@ -264,11 +264,8 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...explainXdsExclusion(current?.serviceInstances ?? [], current?.versions, details.id),
     ...describeEndpointSharers(current?.endpointSharers),
     ...(current === undefined ? [] : describeRestored(current, now)),
-    // Say here whether the instance is a suspect (timed out, but possibly alive), unless it has
-    // left: then that follows the description of how it left.
-    ...(current === undefined && lastDeparture !== undefined
-      ? []
-      : describeSuspicion(details, now)),
+    // If it has left, this follows the description of how it left.
+    ...(current || !lastDeparture ? describeSuspicion(details, now) : []),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...describeHostDrain(details.drainedHost, now),
     ...describeAgentDown(details.host, now),
@@ -282,7 +279,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
 
 function describeSuspicion({ suspect, traffic }: InstanceDetails, now: number): string[] {
   if (suspect === undefined || traffic === undefined) return [];
-  return describeSuspect(suspect.suspectRecord, suspect.service, traffic.receivesTraffic, now);
+  return describeSuspect(suspect, suspect.service, traffic.receivesTraffic, now);
 }
 
 function describePresence({ service, id, current, traffic }: InstanceDetails, now: number): string {
@@ -350,7 +347,7 @@ function chooseHint(
   if (leftOnTokenExpiry(lastDeparture)) return getDepartureHint(lastDeparture);
   if (rejections.length > 0) return REJECTED_HINT;
   const hasLostSession = isLoss(lastDeparture) && lastDeparture.session !== 0;
-  const lossTime = suspect?.suspectRecord.timedOutAt ?? lastDeparture.time;
+  const lossTime = suspect?.timedOutAt ?? lastDeparture.time;
   const agentHint = hasLostSession ? getAgentHint(host, lossTime) : undefined;
   return agentHint ?? getDepartureHint(lastDeparture);
 }
@@ -382,13 +379,10 @@ function describeLastDeparture(
 const RELISTED_MESSAGE =
   'The cluster relisted it as a suspect; its server has not registered again.';
 
-/**
- * Returns whether the leader put the instance back in the catalog as a suspect (possibly alive)
- * after it timed out, without its server registering again.
- */
+/** Returns whether the leader has listed the instance again as a suspect. */
 function isRelisted({ current, suspect }: InstanceDetails): boolean {
   if (current === undefined || suspect === undefined) return false;
-  return current.joinedTime >= suspect.suspectRecord.timedOutAt;
+  return current.joinedTime >= suspect.timedOutAt;
 }
 
 function describeReturn(
@@ -448,10 +442,7 @@ interface ServiceDepartures {
   readonly service: string;
   /** IDs of the registered instances. */
   readonly registeredIds: ReadonlySet<string>;
-  /**
-   * Number of registered instances that are suspects (timed out, but possibly alive). Defaults to
-   * 0.
-   */
+  /** Number of registered instances that are suspects. Default: 0. */
   readonly suspects?: number;
   /** The service's recorded departures, oldest first. */
   readonly departures: readonly DepartureView[];
@@ -523,7 +514,7 @@ export interface InstanceDetails extends InstanceName {
   /** The host whose drain covers the instance. */
   readonly drainedHost?: Host | undefined;
   /** Set while the instance is tracked as a suspect after a timeout. */
-  readonly suspect?: SuspectDetails | undefined;
+  readonly suspect?: (RememberedSuspect & { readonly service: ServiceSnapshot }) | undefined;
   /** The instance's recorded departures, oldest first. */
   readonly departures: readonly DepartureView[];
   /**
@@ -539,15 +530,6 @@ export interface InstanceDetails extends InstanceName {
   readonly lostTokens: readonly AuditView[];
   /** Reasons why members rejected clients from the instance's address shortly before it left. */
   readonly rejections: readonly string[];
-}
-
-interface SuspectDetails {
-  readonly suspectRecord: RememberedSuspect;
-  /**
-   * The service's settings and instances, used to explain why the timed-out instance does or does
-   * not receive traffic.
-   */
-  readonly service: ServiceSnapshot;
 }
 
 /** Diagnostics for an instance that has not reported UP yet. */
@@ -575,22 +557,8 @@ interface CurrentInstance {
   readonly session: number;
   /** Set only while the instance is STARTING. */
   readonly starting?: StartingDetails | undefined;
-  /**
-   * Set only if the instance was restored from a backup and its server has not registered again
-   * yet.
-   */
-  readonly restored?: RestoredPlaceholder | undefined;
-}
-
-/**
- * The temporary session that keeps an instance restored from a backup listed until its server
- * registers again.
- */
-interface RestoredPlaceholder {
-  /** The label of the placeholder session, which says why the instance is retained. */
-  readonly label: string;
-  /** Approximate time at which the instance is removed, in milliseconds since the Unix epoch. */
-  readonly until: number;
+  /** The placeholder session that keeps a restored instance listed. Its label says why. */
+  readonly restored?: { label: string; openedAt: number; timeoutMs: number } | undefined;
 }
 
 /**
@@ -619,14 +587,14 @@ export async function fetchInstanceDetails(
   ]);
   const instance = node && snapshot.instances.find((it) => it.id === id);
   const suspectRecord = snapshot.suspects.find((it) => it.instance.id === id);
-  const suspect = suspectRecord && { suspectRecord, service: snapshot };
+  const suspect = suspectRecord && { ...suspectRecord, service: snapshot };
   const isEnd = (it: DepartureView) => it.id === id && it.incarnation === instance?.incarnation;
   // The instance left or joined between the concurrent reads, so they are inconsistent. Read again.
   if (instance && (traffic === undefined || serviceDepartures.some(isEnd)))
     return fetchInstanceDetails(client, name);
   const currentInstance =
     node && instance && (await fetchCurrentInstance(client, node, instance, snapshot));
-  const knownInstance = instance ?? suspect?.suspectRecord.instance;
+  const knownInstance = instance ?? suspect?.instance;
   const departures = serviceDepartures.filter((departure) => departure.id === id);
   const lastDeparture = departures.at(-1);
   // A server whose requests are rejected cannot deregister cleanly, so look for authentication
@@ -681,18 +649,8 @@ async function fetchCurrentInstance(
     session: owner,
     starting: await diagnoseStarting(client, instance, owner),
     restored:
-      hasReason(instance, 'restored') && owner !== 0
-        ? await fetchRestoredPlaceholder(client, owner)
-        : undefined,
+      hasReason(instance, 'restored') && owner ? await client.admin.session(owner) : undefined,
   };
-}
-
-async function fetchRestoredPlaceholder(
-  client: Client,
-  owner: number,
-): Promise<RestoredPlaceholder | undefined> {
-  const session = await client.admin.session(owner);
-  return session && { label: session.label, until: session.openedAt + session.timeoutMs };
 }
 
 async function diagnoseStarting(

@@ -30,17 +30,12 @@ export interface CallWindow {
 }
 
 export interface HealthInput {
-  /**
-   * The number of UP instances, excluding suspects (timed-out instances that are still being
-   * served).
-   */
+  /** The number of UP instances, excluding suspects. */
   readonly up: number;
   readonly starting: number;
   readonly draining: number;
   readonly down: number;
-  /**
-   * The number of instances that timed out but are still being served because they may be alive.
-   */
+  /** The number of instances that are served although they are not healthy. */
   readonly suspect: number;
   /** The expected number of UP instances, or 0 if not set. */
   readonly expected: number;

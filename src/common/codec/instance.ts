@@ -303,11 +303,9 @@ export function decodeSpec(
   data: Uint8Array,
 ): StoredInstanceSpec | undefined {
   const json = parseObject(data);
-  if (json === undefined) return undefined;
-  const address = asString(json.address) ?? '';
-  const sslPort = parsePort(json.sslPort);
-  const port = parsePort(json.port) ?? sslPort;
-  if (address === '' || port === undefined) return undefined;
+  const hostPort = json && readHostPort(json);
+  if (json === undefined || hostPort === undefined) return undefined;
+  const { address, port } = hostPort;
   const protocol = parsePort(json.port) === undefined ? 'https' : FIELD_DEFAULTS.protocol;
   return {
     service,

@@ -9,8 +9,9 @@ import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
 import { CHECK_STATUSES } from '../model/health-check.js';
 import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/id-types.js';
 import { CHECK_ID_BYTES_MAX, PATH_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
-import type { CallCount, CheckHeartbeat } from '../model/peer-messages.js';
 import {
+  type CallCount,
+  type CheckHeartbeat,
   type MemberTime,
   PEER_AUTH_MODES,
   type PeerHello,

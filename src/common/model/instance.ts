@@ -152,10 +152,7 @@ export function toPublicInstance(instance: Instance): Instance {
   return publicFields;
 }
 
-/**
- * Returns whether an instance counts as UP. A suspect (timed-out or restored) instance never does,
- * even while it receives traffic.
- */
+/** Returns whether an instance counts as UP. A suspect never does, even with traffic. */
 export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'>): boolean {
   return state === 'UP' && suspect !== true;
 }
@@ -174,10 +171,7 @@ export interface RememberedSuspect {
   readonly instance: Instance;
   /** `session` if the instance's session or lease timed out, and `probe` if a check did. */
   readonly source: SuspectSource;
-  /**
-   * Whether this timed-out instance is currently included in the instance lists returned to
-   * clients.
-   */
+  /** Whether the leader lists it in the catalog. */
   readonly served: boolean;
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;

@@ -10,8 +10,7 @@ import type {
   InRegion,
   ServiceState,
 } from '../../common/catalog/catalog-reader.js';
-import type { RegionNames } from '../../common/catalog/region-lookup.js';
-import { toLocalCatalog } from '../../common/catalog/region-lookup.js';
+import { type RegionNames, toLocalCatalog } from '../../common/catalog/region-lookup.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { Time } from '../../common/lib/environment.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';

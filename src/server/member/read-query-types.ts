@@ -99,10 +99,7 @@ export type Query =
    * `service` is empty. The page cursor `after` has the form "service/id".
    */
   | (ServiceQuery<'overrides'> & PageParams)
-  /**
-   * A query for a service's suspects (timed-out instances that may still be alive), sorted by ID.
-   * The page cursor `after` is an instance ID.
-   */
+  /** A query for a service's suspects, sorted by ID. The cursor `after` is an instance ID. */
   | (ServiceQuery<'suspects'> & PageParams)
   /** A query for whether instances receive traffic: those with `ids`, or else a page sorted by ID. */
   | (ServiceQuery<'traffic'> & PageParams & { readonly ids?: readonly string[] })

@@ -43,10 +43,8 @@ export function toSuspectInstance(state: InstanceTables, row: SuspectRow): Insta
     modifyRevision: revision,
     incarnation: claimRevision,
   };
-  return buildInstance(Object.assign(spec, { marker: source }), {
-    stat,
-    ...readSuspectHealth(state, row),
-  });
+  const marked = Object.assign(spec, { marker: source });
+  return buildInstance(marked, { stat, ...readSuspectHealth(state, row) });
 }
 
 /** After a session timeout the row decides, so that listing a suspect cannot change its status. */

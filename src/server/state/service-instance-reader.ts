@@ -28,10 +28,7 @@ export interface SuspectInfo extends Pick<Instance, 'id' | 'state' | 'tags' | 'r
   readonly source: SuspectRow['source'];
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
-  /**
-   * Whether the timed-out instance is currently in the catalog, and therefore returned by
-   * discovery.
-   */
+  /** Whether the leader lists it in the catalog. */
   readonly isListed: boolean;
 }
 

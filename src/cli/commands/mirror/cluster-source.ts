@@ -3,8 +3,7 @@
 import { findTls } from '../../../client/find-endpoints.js';
 import { type Client, type ClientOptions, connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
-import type { Instance } from '../../../common/model/instance.js';
-import { getDisplayState } from '../../../common/model/instance.js';
+import { getDisplayState, type Instance } from '../../../common/model/instance.js';
 import {
   CatalogReplica,
   type MirrorSource,

@@ -6,12 +6,12 @@
 import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
 import type { InstanceChange } from '../../../common/catalog/instance-changes.js';
 import { applyFilter } from '../../../common/catalog/instance-filter.js';
-import type { SettingsView } from '../../../common/catalog/service-view.js';
 import {
   type NodeChange,
   readSettingsView,
   ServiceNodes,
   ServiceView,
+  type SettingsView,
 } from '../../../common/catalog/service-view.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
 import {

@@ -10,8 +10,10 @@ import {
   type TimelineEvent,
   withChanges,
 } from '../../../common/format/cluster-events.js';
-import type { DisplayedAuditEntry } from '../../../common/model/audit-records.js';
-import { HOST_AUDIT_ACTIONS } from '../../../common/model/audit-records.js';
+import {
+  type DisplayedAuditEntry,
+  HOST_AUDIT_ACTIONS,
+} from '../../../common/model/audit-records.js';
 import { getHealthEventKey } from '../../../common/model/cluster-events.js';
 import { NO_INDEX } from '../../../common/model/id-types.js';
 import type { EventRow, EventsView } from '../../../common/model/ui-views.js';

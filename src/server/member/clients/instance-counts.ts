@@ -73,14 +73,8 @@ export class InstanceCounts {
   getCounts(service: string, reason?: HealthReason): StateCounts {
     const counts = this.#getOrCount(service);
     const { up, starting, draining, down, suspect } = counts;
-    return {
-      up,
-      starting,
-      draining,
-      down,
-      suspect,
-      since: counts.getConditionStart(reason) ?? counts.since,
-    };
+    const since = counts.getConditionStart(reason) ?? counts.since;
+    return { up, starting, draining, down, suspect, since };
   }
 
   getUpCount(service: string): Pick<ServiceHistory, 'up' | 'upCountedSince'> {

@@ -41,11 +41,7 @@ const UNLIMITED_LISTING = {
 
 interface RoutingEntry {
   settings: SettingsView;
-  hasVersionPolicy: boolean;
-  /**
-   * The ids of the instances that have weight 0 or were restored from a backup, for which routing
-   * may change the weights.
-   */
+  /** The IDs of the instances for which `needsRouting` holds. */
   readonly toRoute: Set<string>;
 }
 
@@ -109,7 +105,7 @@ export class RoutingIndex {
     const list = this.#lists.get(path);
     this.#lists.delete(path);
     const entry = this.#getOrCreateEntry(path);
-    if (entry === undefined || (!entry.hasVersionPolicy && entry.toRoute.size === 0))
+    if (entry === undefined || (!parseVersionPolicy(entry.settings) && entry.toRoute.size === 0))
       return undefined;
     const region =
       filter?.region && this.#state.tree.regions.resolve(extractNamespaceRoot(path), filter.region);
@@ -130,7 +126,8 @@ export class RoutingIndex {
     const path = servicePath(service);
     const entry = this.#getOrCreateEntry(path);
     const dependsOnOthers =
-      entry && (entry.hasVersionPolicy || entry.toRoute.size > 0 || needsRouting(instance));
+      entry &&
+      (parseVersionPolicy(entry.settings) || entry.toRoute.size > 0 || needsRouting(instance));
     if (!dependsOnOthers) return explainRoute(applyFilter(listed ? [listed] : [], {}))(instance);
     const list = this.#lists.get(path) ?? this.#decode(path);
     this.#lists.delete(path);
@@ -147,10 +144,8 @@ export class RoutingIndex {
     const node = this.#state.tree.get(path);
     if (node === undefined) return undefined;
     const candidates = decodeInstances(this.#listInstanceNodes(path).filter(mayNeedRouting));
-    const settings = readSettingsView(node);
     const entry = {
-      settings,
-      hasVersionPolicy: parseVersionPolicy(settings) !== undefined,
+      settings: readSettingsView(node),
       toRoute: new Set(candidates.filter(needsRouting).map(({ id }) => id)),
     };
     this.#services.set(path, entry);
@@ -201,7 +196,6 @@ export class RoutingIndex {
       return;
     }
     entry.settings = readSettingsView(event);
-    entry.hasVersionPolicy = parseVersionPolicy(entry.settings) !== undefined;
     // Replace the list object, because routing results are cached by list identity and the new
     // settings may change them.
     const list = this.#lists.get(path);
