@@ -30,7 +30,7 @@ const TRACED_SECONDS = 1;
  */
 const STAGES = [
   [/^src|^dist\/(.*\/)?(protocols|rpc)\//, 'protocol adapters'],
-  [/^dist\/.*\/?(server)\//, 'server'],
+  [/^dist\/server\/member\//, 'server'],
   [/^dist\/.*\/?(raft|state|codec|lib|model|admission|catalog)\//, 'raft, tree, codec'],
   [/^dist\/.*\/?storage\//, 'storage'],
   [/^dist\/.*\/?transport\//, 'transport'],

@@ -47,7 +47,7 @@ const ENTRY_POINTS = [
   'src/ui/main.tsx',
 ];
 /** Matches the in-memory fakes of I/O interfaces, which only tests use. */
-const IN_MEMORY_FAKE_PATTERN = /^src\/\w+\/memory-[\w-]+\.ts$/;
+const IN_MEMORY_FAKE_PATTERN = /^src\/(server\/)?\w+\/memory-[\w-]+\.ts$/;
 const TOP_DOCUMENTS = [
   'README.md',
   'ARCHITECTURE.md',

@@ -51,7 +51,7 @@ test.each([
     expect(await ended).toEqual([0, null]);
     const loaded = output().split('\n');
     expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
-    const serverModulePattern = /\/dist\/(client|server|cli|raft|storage|transport|state)\//;
+    const serverModulePattern = /\/dist\/(client(?!\/integrations)|server|cli)\//;
     expect(
       loaded.filter((url) => unneededPattern.test(url) || serverModulePattern.test(url)),
     ).toEqual([]);

@@ -89,6 +89,7 @@ test('importing integrations/servers loads no framework and no client code other
   expect(loaded.some((url) => url.includes('/dist/client/integrations/servers/serve.js'))).toBe(
     true,
   );
-  const unneededPattern = /\/node_modules\/|\/dist\/client\/(?!core\/(log|async-context)\.js)/;
+  const unneededPattern =
+    /\/node_modules\/|\/dist\/client\/(?!integrations\/|lifecycle\/|core\/(log|async-context)\.js)/;
   expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
 });

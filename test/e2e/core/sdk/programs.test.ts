@@ -39,7 +39,7 @@ test('importing the SDK loads no server, CLI or metrics code', async () => {
   expect(loaded.some((url) => url.includes('/dist/client/connect.js'))).toBe(true);
   const packages =
     /\/node_modules\/(level|classic-level|commander|prom-client|@opentelemetry|hono|@hono|pino|valibot)\//;
-  const serverDirs = /\/dist\/(server|protocols|cli|raft|storage|transport|state)\//;
+  const serverDirs = /\/dist\/(server|protocols|cli)\//;
   expect(loaded.filter((url) => packages.test(url) || serverDirs.test(url))).toEqual([]);
 });
 
@@ -49,7 +49,7 @@ test('importing the CLI program definition loads no server, SDK or gRPC code', a
   const loaded = output().split('\n');
   expect(loaded.some((url) => url.includes('/dist/cli/program.js'))).toBe(true);
   const unneededPattern =
-    /\/node_modules\/(?!commander\/)|\/dist\/(server|protocols|raft|storage|transport|state|client\/core)\//;
+    /\/node_modules\/(?!commander\/)|\/dist\/(server|protocols|client\/core)\//;
   expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
 });
 
