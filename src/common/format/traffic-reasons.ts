@@ -11,7 +11,7 @@ import { describeInactiveCause } from './version-policy.js';
 
 export interface TrafficContext {
   readonly versions?: VersionPolicy | undefined;
-  /** The regions that may receive the service's traffic, including the local one. */
+  /** The regions that may receive the service's traffic, the local one first. */
   readonly regions?: readonly string[];
   /** Absent for the default namespace. */
   readonly namespace?: string;
@@ -107,18 +107,12 @@ function describeReport({ service, id, region }: Subject, state: string): Text {
 
 function describeStandby(subject: Subject): Text {
   const { service, region, regions = [], annotations } = subject;
-  const setRegions = (...args: string[]) =>
-    run(subject, 'services', 'set', service, '--regions', ...args);
-  if (region === undefined)
-    return [
-      `the service has failed over to region ${annotations?.failover}`,
-      `${setRegions('')} to turn failover off`,
-    ];
-  const order = [...new Set([region, ...regions])].join();
-  return [
-    `its region ${region} is on standby`,
-    `${setRegions(order, '--region-minimum', '1')} to prefer that region`,
-  ];
+  const order = [...new Set([region ?? regions[0], ...regions])].join();
+  const args = ['services', 'set', service, '--regions', order, '--region-minimum', '1'];
+  const cause = region
+    ? `its region ${region} is on standby`
+    : `the service has failed over to region ${annotations?.failover}`;
+  return [cause, `${run(subject, ...args)} to prefer its region`];
 }
 
 /** A version can be idle because of the split, for lack of approval, or both. */

@@ -106,7 +106,9 @@ test('`rollcall why` names the commands that move the traffic to a standby regio
   for (const name of ['web/@west:w1', 'web/e1']) {
     const { reasons, remedies } = JSON.parse(await east.run(`why ${name} -o json`));
     expect(reasons).toEqual(['standby_region']);
-    await east.run(/`rollcall (.*)`/.exec(remedies[0])![1]!.replace(" ''", '='));
+    await east.run(/`rollcall (.*)`/.exec(remedies[0])![1]!);
+    // Turning failover off could leave callers without an instance.
+    expect(remedies[0]).toMatch(/--regions (east,west|west,east) /);
     expect(await east.run(`why ${name}`)).toContain(`${name} receives traffic.`);
   }
 });
