@@ -165,7 +165,7 @@ function addSet(group: Command): void {
     )
     .option(
       '--minimum-healthy <percent>',
-      'also serve suspects while the healthy share of healthy and suspect instances is below this; 0: only if none is healthy',
+      'also serve suspects while the healthy share of healthy and suspect instances is below this; 0: only if three timed out and none is healthy',
       parsePercent,
     )
     .option(

@@ -194,7 +194,7 @@ const LABELLED: MetricTable = {
   },
   instances: {
     type: 'gauge',
-    help: 'Registered instances, by service and state. SUSPECT: it timed out, or has not registered again since a restore, and is served as a last resort.',
+    help: 'Registered instances, by service and state. SUSPECT: it timed out, fails open or has not registered again since a restore, and is served as a last resort.',
     values: ({ instances }) => toSamples(instances),
   },
   health_checks: {
