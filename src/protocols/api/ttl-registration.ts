@@ -431,7 +431,7 @@ async function registerInSession(
 ): Promise<RegisteredInstance> {
   const { takeover } = config;
   const { existing, revision } = await readRegistration(client, config.spec);
-  const previous = existing?.session.id === session ? existing.node.extension : undefined;
+  const own = existing?.session.id === session ? existing : undefined;
   // No write is needed if the registration is already stored: only the TTL changed, or the same
   // request has succeeded through another member.
   if (isUnchanged(existing, config)) {
@@ -439,11 +439,21 @@ async function registerInSession(
     return { instance: existing.instance, revision };
   }
   const spec = config.merge(config.spec, existing && toStoredSpec(existing));
+  // A new registration has no earlier health, so a check that timed out would not make it a suspect.
+  if (own && isStored({ ...spec, checks: toStoredSpec(own).checks ?? [] }, own)) {
+    const { service, id, incarnation, registeredAt } = own.instance;
+    const update = { service, id, incarnation, extension: { checks: spec.checks ?? [] } };
+    const data = encodeInstance({ ...spec, registeredAt });
+    await client.write({ kind: 'updateInstance', ...update, data }, lastSeq + 1);
+    const updated = await readRegistration(client, spec);
+    return { instance: (updated.existing ?? own).instance, revision: updated.revision };
+  }
   const body = toCommand(spec, takeover);
   const result = await client.write(body, lastSeq + 1);
   const outcome = expectOutcome(result, 'registered');
   const stamp = { revision: result.revision, time: outcome.stat.modifyTime };
-  const extension = body.extension && applyExtensionSpec(previous, body.extension, stamp);
+  const extension =
+    body.extension && applyExtensionSpec(own?.node.extension, body.extension, stamp);
   return {
     instance: buildInstance(spec, { ...outcome, ...(extension && { extension }) }),
     revision: result.revision,
@@ -461,8 +471,10 @@ function isStored(spec: TtlSpec, stored: Pick<TtlRegistration, 'instance' | 'nod
     checks: checks.map((check) => ({ ...check, output: '' })),
     ...(protocolData && { protocolData }),
   });
+  // The node of a served suspect has a marker that the owner did not write.
+  const data = stored.instance.suspect ? encodeInstance(toStoredSpec(stored)) : stored.node.data;
   return (
-    matchesStoredSpec(spec, { instance: stored.instance, data: stored.node.data }) &&
+    matchesStoredSpec(spec, { instance: stored.instance, data }) &&
     isSameExtensionSpec(withoutOutput(spec), withoutOutput(toStoredSpec(stored)))
   );
 }
