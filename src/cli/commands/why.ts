@@ -48,7 +48,7 @@ import { getHostName } from '../../common/model/hosts.js';
 import { getDisplayState } from '../../common/model/instance.js';
 import { hasReason } from '../../common/model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../common/model/limits.js';
-import { getCopyRegion, LOCAL_ONLY } from '../../common/model/regions.js';
+import { getCopyRegion, LOCAL_ONLY, toOriginalId } from '../../common/model/regions.js';
 import type { VersionPolicy } from '../../common/model/split.js';
 import { callEachMember } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
@@ -167,7 +167,9 @@ async function explainService(client: Client, service: string, output: Output): 
 /** Counts the instances that receive traffic, and explains the others once for each cause. */
 function describeServiceTraffic(service: string, all: readonly InstanceTraffic[]): string[] {
   const excluded = all.filter(({ receivesTraffic }) => !receivesTraffic);
-  const groups = [...groupBy(excluded, ({ explanation }) => explanation).values()];
+  const toKey = ({ id, explanation, remedies }: InstanceTraffic) =>
+    explanation + remedies.join().replaceAll(`${service}/${toOriginalId(id)}`, '');
+  const groups = [...groupBy(excluded, toKey).values()];
   const served = all.length - excluded.length;
   const omitted = groups.slice(LISTED_MAX).flatMap((group) => group.map(({ id }) => id));
   return [
