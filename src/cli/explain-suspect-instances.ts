@@ -1,10 +1,10 @@
 /** Explains why the fallback does or does not serve a suspect. Pure. */
 
-import type { Instance, RememberedSuspect } from '../client/index.js';
+import type { RememberedSuspect } from '../client/index.js';
 import {
   type FallbackPolicy,
-  listServedSuspects,
   parseFallbackPolicy,
+  predictInstances,
 } from '../common/catalog/fallback.js';
 import { isCapacity } from '../common/catalog/routing.js';
 import { parseVersionPolicy } from '../common/catalog/version-policy.js';
@@ -13,24 +13,6 @@ import { describeInactiveCause } from '../common/format/version-policy.js';
 import { getCondition } from '../common/model/instance-status.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../common/model/limits.js';
 import type { ServiceSnapshot } from './service-settings.js';
-
-/**
- * Returns the instance list that callers would see under `policy`, which decides which timed-out
- * instances still receive traffic. Timed-out instances that the leader lists only temporarily are
- * left out.
- */
-export function getInstancesUnderPolicy(
-  snapshot: ServiceSnapshot,
-  policy: FallbackPolicy,
-): readonly Instance[] {
-  const ids = new Set(snapshot.suspects.map(({ instance }) => instance.id));
-  const nonSuspects = snapshot.instances.filter(({ id }) => !ids.has(id));
-  const suspects = snapshot.suspects.map(({ instance, timedOutAt }) => ({
-    ...instance,
-    timedOutAt,
-  }));
-  return [...nonSuspects, ...listServedSuspects(nonSuspects, suspects, policy)];
-}
 
 /** Says what timed out, why the suspect is served or not, and how long it is kept. */
 export function describeSuspect(
@@ -66,7 +48,7 @@ function isSelected(
   changes: Partial<FallbackPolicy>,
 ) {
   const policy = { ...parseFallbackPolicy(snapshot.settings), ...changes };
-  return getInstancesUnderPolicy(snapshot, policy).some(({ id }) => id === instance.id);
+  return predictInstances(snapshot, policy).some(({ id }) => id === instance.id);
 }
 
 function explainServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot): string {

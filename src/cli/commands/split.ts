@@ -5,7 +5,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import type { Client } from '../../client/index.js';
-import { parseFallbackPolicy } from '../../common/catalog/fallback.js';
+import { parseFallbackPolicy, predictInstances } from '../../common/catalog/fallback.js';
 import { isCapacity, route } from '../../common/catalog/routing.js';
 import { getNamedSide, type Side } from '../../common/catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
@@ -21,7 +21,6 @@ import {
 } from '../../common/format/traffic-split.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
-import { getInstancesUnderPolicy } from '../explain-suspect-instances.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { isDataFormat, parseName, parseTag } from '../option-parsers.js';
 import { note, printable, printObject, printText } from '../output.js';
@@ -80,10 +79,9 @@ async function runSplit(
     settings = flags.dryRun
       ? applySplitUpdate(serviceState, settings, splitUpdate)
       : await changeSplit(client, serviceState, { next: splitUpdate, reason: flags.reason });
-  // Recompute the instance list after a change, because the split determines which suspects receive
-  // traffic.
+  // The split determines which suspects receive traffic.
   const instances = splitUpdate
-    ? getInstancesUnderPolicy(serviceState, parseFallbackPolicy(settings))
+    ? predictInstances(serviceState, parseFallbackPolicy(settings))
     : serviceState.instances;
   const updatedSnapshot = { ...serviceState, instances, settings };
   // At 0% and 100%, callers get the instances of only one version.

@@ -5,6 +5,7 @@
  */
 
 import { FAIL_OPEN_FIELD, ON } from '../codec/balancing-fields.js';
+import type { Instance, RememberedSuspect } from '../model/instance.js';
 import { type Condition, getCondition, hasReason, hasTimeout } from '../model/instance-status.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSettings } from '../model/settings.js';
@@ -145,6 +146,25 @@ export function listServedSuspects<S extends Suspect>(
   ];
   const served = new Set(selectFallback(candidates, policy, findBurstSuspects(suspects)).timedOut);
   return suspects.filter((suspect) => served.has(suspect));
+}
+
+/** Returns the list that callers would see under another policy, without the leader's holds. */
+export function predictInstances(
+  service: { instances: readonly Instance[]; suspects: readonly RememberedSuspect[] },
+  policy: FallbackPolicy,
+): Instance[] {
+  const suspects = service.suspects.map((it) => ({ ...it.instance, timedOutAt: it.timedOutAt }));
+  const all = [...new Map([...service.instances, ...suspects].map((it) => [it.id, it])).values()];
+  const { timedOut, failOpen } = selectFallback(all, policy, findBurstSuspects(suspects));
+  const served = new Set([
+    ...timedOut,
+    ...failOpen.filter((it) => !hasReason(it, 'session_timeout')),
+  ]);
+  return all.flatMap((it): Instance | [] => {
+    if (served.has(it)) return { ...it, state: 'UP', suspect: true };
+    if (hasTimeout(it) && !it.region) return [];
+    return it.annotations?.failOpen ? { ...it, state: 'DOWN' } : it;
+  });
 }
 
 function rulesOutFallback(

@@ -1,6 +1,6 @@
 /** Determines the old version of a traffic split, for the CLI and the web UI alike. Pure. */
 import { groupBy } from '../lib/collections/group-by.js';
-import type { Instance } from '../model/instance.js';
+import type { Instance, RememberedSuspect } from '../model/instance.js';
 import type { ServiceSettings } from '../model/settings.js';
 import type { Split, Version } from '../model/split.js';
 import { isRoutable, route } from './routing.js';
@@ -11,7 +11,7 @@ export interface ServiceVersions {
   readonly settings: ServiceSettings;
   readonly instances: readonly Instance[];
   /** The instances that timed out, whether or not they are also listed in `instances`. */
-  readonly suspects: readonly { readonly instance: Instance }[];
+  readonly suspects: readonly RememberedSuspect[];
 }
 
 /** Returns the tag's other values on the instances meant to have traffic, most frequent first. */

@@ -1,5 +1,6 @@
 /** Describes a traffic split and the risk of changing it, for the CLI and the web UI. */
 
+import { parseFallbackPolicy, predictInstances } from '../catalog/fallback.js';
 import type { ServiceVersions } from '../catalog/old-version.js';
 import { isCapacity, isRoutable, route } from '../catalog/routing.js';
 import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
@@ -93,20 +94,16 @@ export function countSuspectsIfNoneHealthy(
   split: Split,
   side: Side,
 ): number {
-  const allInstances = [...instances, ...suspects.map(({ instance }) => instance)];
   // At any weight between 0 and 100, the active instances are those that serve their side.
-  const policy = parseVersionPolicy(withSplit(settings, { ...split, weight: 50 }));
-  const sideInstances = allInstances.filter(
-    (it) => getSide(it, split) === side && hasActiveVersion(it, policy),
+  const { versions, failOpen } = parseFallbackPolicy(withSplit(settings, { ...split, weight: 50 }));
+  const widest = { versions: undefined, minimumHealthy: 100, failOpen };
+  const sideInstances = predictInstances({ instances, suspects }, widest).filter(
+    (it) => getSide(it, split) === side && hasActiveVersion(it, versions),
   );
-  if (sideInstances.some(isCapacity)) return 0;
-  return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
+  return sideInstances.some(isCapacity) ? 0 : route(sideInstances).endpoints.length;
 }
 
-/**
- * Returns a warning if changing the traffic split sends more traffic to a version whose instances
- * have all timed out.
- */
+/** Returns a warning if a change sends more traffic to a version that has only suspects. */
 export function describeSuspectRisk(
   snapshot: ServiceInstances,
   oldSplit: Split | undefined,
