@@ -6,11 +6,13 @@ import { shellQuote } from '../lib/shell-quote.js';
 import { HOSTS_SERVICE } from '../model/host-checks.js';
 import type { Instance } from '../model/instance.js';
 import { toOriginalId } from '../model/regions.js';
+import type { Rollout } from '../model/rollout.js';
 import type { VersionPolicy } from '../model/split.js';
 import { describeInactiveCause } from './version-policy.js';
 
 export interface TrafficContext {
   readonly versions?: VersionPolicy | undefined;
+  readonly rollout?: Rollout | undefined;
   /** The regions that may receive the service's traffic, the local one first. */
   readonly regions?: readonly string[];
   /** Absent for the default namespace. */
@@ -117,11 +119,17 @@ function describeStandby(subject: Subject): Text {
 
 /** A version can be idle because of the split, for lack of approval, or both. */
 function suggestActivation(subject: Subject): string {
-  const { service, versions: { split, approved } = {} } = subject;
+  const { service, rollout, versions: { split, approved } = {} } = subject;
   const weight = split?.weight === 0 ? SUGGESTED_PERCENT : 100 - SUGGESTED_PERCENT;
   const steps: string[] = [];
-  if (split && !hasActiveVersion(subject, { split }))
-    steps.push(run(subject, 'split', service, formatVersionTag(split), '--weight', `${weight}`));
+  if (split && !hasActiveVersion(subject, { split })) {
+    // A manual split would end the rollout, and with it the automatic rollback.
+    const target = [service, formatVersionTag(split)];
+    if (rollout?.state === 'done') return run(subject, 'rollout', 'undo', service);
+    if (rollout?.state === 'rolled_back') return run(subject, 'rollout', 'start', ...target);
+    if (rollout) return `let the rollout decide; ${run(subject, 'rollout', 'status', service)}`;
+    steps.push(run(subject, 'split', ...target, '--weight', `${weight}`));
+  }
   if (approved && !hasActiveVersion(subject, { approved, split: split && { ...split, weight } })) {
     const value = getTagValue(subject, approved.tag);
     const version = formatVersionTag({ ...approved, value });

@@ -1,4 +1,6 @@
 /** The query that says whether each instance of a service receives traffic. */
+
+import { parseRollout } from '../../../common/catalog/rollout.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
 import { getFailoverPolicy } from '../../../common/codec/balancing-fields.js';
 import { decodeInstance, instancePath, servicePath } from '../../../common/codec/instance.js';
@@ -32,6 +34,7 @@ export function explainTraffic(tree: Tree, query: TrafficQuery, context: Context
   const settings = tree.settings(service)?.settings;
   const trafficContext = {
     versions: parseVersionPolicy(settings),
+    rollout: settings && parseRollout(settings),
     regions: [tree.regions.localName, ...(getFailoverPolicy(settings?.fields)?.regions ?? [])],
     ...(root !== ROOT && { namespace: toNamespaceName(root) }),
   };
