@@ -6,6 +6,7 @@
 
 import { applyFilter, decodeInstances } from '../../../common/catalog/instance-filter.js';
 import {
+  alwaysReceivesTraffic,
   explainRoute,
   getEffectiveInstances,
   needsRouting,
@@ -125,16 +126,16 @@ export class RoutingIndex {
   explain(service: string, instance: Instance, listed: Instance | undefined): TrafficExplanation {
     const path = servicePath(service);
     const entry = this.#getOrCreateEntry(path);
-    const dependsOnOthers =
-      entry &&
-      (parseVersionPolicy(entry.settings) || entry.toRoute.size > 0 || needsRouting(instance));
-    if (!dependsOnOthers) return explainRoute(applyFilter(listed ? [listed] : [], {}))(instance);
+    const versions = parseVersionPolicy(entry?.settings);
+    const hasRouting = entry && (versions || entry.toRoute.size > 0 || needsRouting(instance));
+    if (!hasRouting || alwaysReceivesTraffic(instance, versions))
+      return explainRoute(applyFilter(listed ? [listed] : [], {}))(instance);
     const list = this.#lists.get(path) ?? this.#decode(path);
     this.#lists.delete(path);
     this.#lists.set(path, list);
     const instances = getRegionList(list.instances, undefined);
     if (!this.#explainers.has(instances))
-      this.#explainers.set(instances, explainRoute(instances, parseVersionPolicy(entry.settings)));
+      this.#explainers.set(instances, explainRoute(instances, versions));
     return this.#explainers.get(instances)!(instance);
   }
 

@@ -38,15 +38,21 @@ export function explainTraffic(tree: Tree, query: TrafficQuery, context: Context
     regions: [tree.regions.localName, ...(getFailoverPolicy(settings?.fields)?.regions ?? [])],
     ...(root !== ROOT && { namespace: toNamespaceName(root) }),
   };
-  const instances = ids.flatMap((id) => {
+  const instances = [];
+  let bytes = 0;
+  for (const id of ids) {
     const [path, suspect] = [instancePath(service, id), unserved.get(id)];
     const node = tree.canRead(path, identities) ? tree.get(path) : undefined;
     const listed = node && decodeInstance(node);
     // The node of a suspect that is not served does not show the timeout, or does not exist.
     const instance = suspect ? tree.members.toInstance(suspect.row) : listed;
-    if (instance === undefined) return [];
-    return describeTraffic(instance, routing.explain(service, instance, listed), trafficContext);
-  });
+    if (instance === undefined) continue;
+    const explanation = routing.explain(service, instance, listed);
+    instances.push(describeTraffic(instance, explanation, trafficContext));
+    bytes += Buffer.byteLength(JSON.stringify(instances.at(-1)));
+    if (bytes > PAGE_BYTES_MAX && ids.length > 1)
+      return { type: 'traffic', instances, nextAfter: id };
+  }
   return { type: 'traffic', instances, nextAfter };
 }
 
