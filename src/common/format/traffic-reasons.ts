@@ -127,7 +127,7 @@ function suggestActivation(subject: Subject): string {
     const target = [service, formatVersionTag(split)];
     if (rollout?.state === 'done') return run(subject, 'rollout', 'undo', service);
     if (rollout?.state === 'rolled_back') return run(subject, 'rollout', 'start', ...target);
-    if (rollout) return `let the rollout decide; ${run(subject, 'rollout', 'status', service)}`;
+    if (rollout) return `let the rollout decide; ${run(subject, 'rollout', 'wait', service)}`;
     steps.push(run(subject, 'split', ...target, '--weight', `${weight}`));
   }
   if (approved && !hasActiveVersion(subject, { approved, split: split && { ...split, weight } })) {
