@@ -1,5 +1,6 @@
 /** Tests that the API and `rollcall why` say whether an instance receives traffic, and how to change it. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { PAGE_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
@@ -20,7 +21,13 @@ const explain = async (id: string) =>
   (await harness.call(Catalog.Explain, { service, id })).instances[0];
 
 function toRequest(id: string) {
-  return { service, id, host: `host-${id}`, address: `10.0.0.${++lastPort}`, port: lastPort };
+  return {
+    service,
+    id,
+    host: `host-${id}`,
+    address: `10.0.${++lastPort >> 8}.${lastPort % 256}`,
+    port: lastPort,
+  };
 }
 
 function register(id: string, fields: object = {}) {
@@ -95,4 +102,56 @@ it('`rollcall why` says that weight 0 receives no traffic only beside a weighted
   await rollcall('deregister web/a --reason x');
   expect(await rollcall('why web/b')).toMatch(/^web\/b receives traffic\./);
   expect(await rollcall('why web/a')).toMatch(/^web\/a receives no traffic, because it is not reg/);
+});
+
+it('`rollcall why` does not group instances that need different commands', async () => {
+  await rollcall('services set web --require-rollout version=1');
+  for (const version of '123') await register(`v${version}`, { tags: { version } });
+  expect(await rollcall('why web')).toMatch(/start web version=2.*start web version=3/s);
+});
+
+it('a timeout that a TTL registration reports makes it a suspect, also across renewals', async () => {
+  await rollcall('services set web --minimum-healthy 100');
+  const report = async (check: { status: string; timedOut?: boolean }) => {
+    const target = { service: 'web', id: 'ttl', address: '10.0.0.9', port: 80 };
+    await harness.call(Catalog.RegisterTtl, { ...target, checks: [{ id: 'db', ...check }] });
+    return explain('ttl');
+  };
+  await report({ status: 'passing' });
+  for (let i = 0; i < 2; i++)
+    expect(await report({ status: 'critical', timedOut: true })).toMatchObject({
+      receivesTraffic: true,
+      reasons: ['check_timeout'],
+    });
+  expect(await report({ status: 'critical' })).toMatchObject({ reasons: ['check_failed'] });
+  expect(await report({ status: 'passing' })).toMatchObject({ reasons: [] });
+});
+
+it('`rollcall split` needs --force to move the traffic to a version that would fail open', async () => {
+  await register('b', { tags: { version: '8' } });
+  await rollcall('services set web --fail-open on');
+  await rollcall('split web version=8 --weight 50');
+  await register('a', { takeover: true, checks: [{ id: 'db', status: 'critical' }] });
+  await rollcall('split web version=8 --weight 0').catch(() => {});
+  expect(await explain('b')).toMatchObject({ receivesTraffic: true });
+  expect(await rollcall('split web version=8 --weight 0 --force')).toMatch(/version=7: 1 suspect/);
+  expect(await explain('b')).toMatchObject({ receivesTraffic: false });
+});
+
+it('no remedy replaces a rollout with a manual split, which has no automatic rollback', async () => {
+  await register('b', { tags: { version: '8' } });
+  await rollcall('rollout start web version=8 --detach');
+  expect((await explain('b'))!.remedies.join()).toContain('`rollcall rollout wait web`');
+  await rollcall('rollout undo web --force');
+  expect((await explain('b'))!.remedies).toEqual(['run `rollcall rollout start web version=8`']);
+});
+
+it('a page is limited by the size of its text', async () => {
+  const tags = { version: 'v'.repeat(1_000) };
+  await register('a', { takeover: true, tags });
+  await rollcall(`services set web --require-rollout version=${tags.version}`);
+  for (let i = 0; i < 500; i++) await register(`i${i}`, { tags: { version: `${tags.version}2` } });
+  const { instances, nextAfter } = await harness.call(Catalog.Explain, { service });
+  expect(JSON.stringify(instances).length).toBeLessThan(1.1 * PAGE_BYTES_MAX);
+  expect(nextAfter).toBe(instances.at(-1)!.id);
 });
