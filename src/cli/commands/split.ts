@@ -92,10 +92,7 @@ async function runSplit(
   for (const line of describeSplit(updatedSnapshot)) printText(line);
 }
 
-/**
- * Wraps a change of the traffic split so that it fails without `--force` if it moves traffic to a
- * version whose instances have all timed out. A dry run only warns.
- */
+/** Requires `--force` to move traffic to a version that has only suspects. A dry run only warns. */
 function withConfirmation(splitUpdate: SplitUpdate, { force, dryRun }: SplitFlags): SplitUpdate {
   return (serviceState, oldSplit) => {
     const newSplit = splitUpdate(serviceState, oldSplit);

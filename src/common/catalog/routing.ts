@@ -9,7 +9,7 @@
 
 import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
 import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
-import { hasReason, type StatusReason } from '../model/instance-status.js';
+import { hasReason, type InstanceStatus, type StatusReason } from '../model/instance-status.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
@@ -36,20 +36,9 @@ export const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
 export interface Routable
-  extends Pick<
-    Instance,
-    | 'id'
-    | 'port'
-    | 'state'
-    | 'weight'
-    | 'tags'
-    | 'suspect'
-    | 'reasons'
-    | 'region'
-    | 'annotations'
-    | 'createRevision'
-    | 'incarnation'
-  > {
+  extends InstanceStatus,
+    Pick<Instance, 'id' | 'port' | 'weight' | 'tags' | 'region' | 'annotations'>,
+    Pick<Instance, 'createRevision' | 'incarnation'> {
   /**
    * The number of equivalent instances that this entry represents; default 1. Only valid with
    * `maxWeight: 'none'`.
@@ -297,10 +286,7 @@ export function needsRouting(instance: Routable): boolean {
   );
 }
 
-/**
- * Returns whether an instance from `effectiveInstances` receives traffic: it is UP and has a
- * positive weight. This includes timed-out instances that are still being served.
- */
+/** Returns whether an instance from `effectiveInstances` receives traffic, even as a suspect. */
 export function receivesTraffic({ state, weight }: Pick<Instance, 'state' | 'weight'>): boolean {
   return state === 'UP' && weight > 0;
 }

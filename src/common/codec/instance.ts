@@ -237,10 +237,7 @@ export function buildInstance(
 
 const MAY_NEED_ROUTING = /"(?:(?:weight|port)"\s*:\s*-?0|suspect"\s*:\s*true)/;
 
-/**
- * Returns whether the instance may have weight 0, lack a port, be from a backup or have failed over,
- * the cases that need routing rules applied. This text search is far cheaper than decoding.
- */
+/** A text search that rules out `needsRouting` far more cheaply than decoding. */
 export function mayNeedRouting({ data, extension }: Pick<TreeNode, 'data' | 'extension'>): boolean {
   if (extension?.health.annotations?.failover !== undefined) return true;
   return MAY_NEED_ROUTING.test(UTF8_DECODER.decode(data));

@@ -25,7 +25,6 @@ export interface ServiceMember extends Routable {
 export interface SuspectInfo extends Pick<Instance, 'id' | 'state' | 'tags' | 'reasons'> {
   readonly path: string;
   readonly row: SuspectRow;
-  readonly source: SuspectRow['source'];
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
   readonly timedOutAt: number;
   /** Whether the leader lists it in the catalog. */
@@ -132,7 +131,7 @@ export class ServiceMembers {
     let cached = this.#decodedSuspects.get(row);
     if (cached?.revision !== revision || cached.overrideRevision !== override?.revision) {
       const { id, state, tags, reasons = [] } = this.toInstance(row);
-      const value = { id, state, tags, reasons, path, row, source, timedOutAt, isListed: false };
+      const value = { id, state, tags, reasons, path, row, timedOutAt, isListed: false };
       cached = { revision, overrideRevision: override?.revision, value };
       this.#decodedSuspects.set(row, cached);
       this.decodeCount++;

@@ -1,8 +1,4 @@
-/**
- * Tracks which services need routing (a traffic split, or instances with weight 0 or restored from
- * a backup), and computes their instance weights for paged reads. A service is indexed when it is
- * first read, and is then kept up to date from applied events.
- */
+/** Routes the instances of paged reads. A service is indexed on its first read, then by events. */
 
 import { applyFilter, decodeInstances } from '../../../common/catalog/instance-filter.js';
 import {
