@@ -5,9 +5,9 @@ import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { toNamespaceName } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
-import type { RegionCommand, RegionLink } from '../../common/model/regions.js';
+import type { RegionLink } from '../../common/model/regions.js';
 import { createFaultHandler } from '../../protocols/api/fault-isolation.js';
-import { withLocalClient } from '../../protocols/api/local-client.js';
+import { type LocalClient, withLocalClient } from '../../protocols/api/local-client.js';
 import type { MemberTaskContext } from '../../protocols/api/protocol-adapter.js';
 import { LinkImporter } from './link-importer.js';
 import type { RemoteClient } from './remote-region.js';
@@ -44,6 +44,8 @@ class Importer {
   readonly #links = new Map<string, LinkImporter>();
   /** The term in which this member last proposed its name. */
   #namedInTerm = 0;
+  /** Links wait for a linearizable read, because a new leader may not have applied their epochs. */
+  #barrier = { term: 0, isPassed: false };
   #cancelTick: Cancel | undefined;
 
   constructor(context: ImporterContext, options: ImporterOptions) {
@@ -69,12 +71,23 @@ class Importer {
     this.#cancelTick = time.after(intervalMs, () => this.#tick());
     const term = hasWork && leader === 'self' ? service.status().self.term : 0;
     if (needsName && term > this.#namedInTerm) this.#name(region, term);
-    this.#runLinks(term === 0 ? [] : roots, term);
+    if (term !== this.#barrier.term) this.#startBarrier(term);
+    this.#runLinks(this.#barrier.isPassed ? roots : [], term);
+  }
+
+  #startBarrier(term: number): void {
+    const barrier = { term, isPassed: false };
+    this.#barrier = barrier;
+    if (term === 0) return;
+    this.#call(ROOT, (client) => client.read({ type: 'stat', path: ROOT })).then(
+      () => Object.assign(barrier, { isPassed: true }),
+      () => Object.assign(barrier, { term: 0 }),
+    );
   }
 
   #name(region: string, term: number): void {
     this.#namedInTerm = term;
-    this.#write(ROOT, { kind: 'nameRegion', region }).catch((error) => {
+    this.#call(ROOT, (client) => client.write({ kind: 'nameRegion', region }, 0)).catch((error) => {
       if (!isRollcallError(error, 'INVALID_ARGUMENT')) this.#namedInTerm = 0;
       else this.#context.logger.error({ event: 'config.ignored', region }, error.message);
     });
@@ -97,26 +110,23 @@ class Importer {
   #startLink(root: string, link: RegionLink, term: number): LinkImporter {
     const { service: member, time } = this.#context;
     const { region, endpoints, revision } = link;
+    const header = { kind: 'updateImports', region, term, revision } as const;
     return new LinkImporter(link, {
       time,
       connect: () => this.#options.connect({ region, endpoints, namespace: toNamespaceName(root) }),
       getImport: (service) => member.regions.getImport(root, region, service),
       getDrainWaitMs: (service) => member.readers.waitMs(root, service),
       listCopies: (service) => member.regions.listCopies(root, region, service),
-      write: (batch) =>
-        this.#write(root, { kind: 'updateImports', region, term, revision, ...batch }),
+      write: (batch) => this.#call(root, (client) => client.write({ ...header, ...batch }, 0)),
       // A typed error means that the link or the leader has changed, or that the cluster is busy.
       onError: (error) => void (isRollcallError(error) || this.#onFault(error)),
     });
   }
 
-  #write(root: string, body: RegionCommand): Promise<unknown> {
+  #call(root: string, action: (client: LocalClient) => Promise<unknown>): Promise<unknown> {
     const { service, time: deps } = this.#context;
     const principal = { identities: [LOCAL_MEMBER_IDENTITY], namespace: toNamespaceName(root) };
-    return withLocalClient(
-      { service, deps, onFault: this.#onFault },
-      { principal, timeoutMs: 0 },
-      (client) => client.write(body, 0),
-    );
+    const context = { service, deps, onFault: this.#onFault };
+    return withLocalClient(context, { principal, timeoutMs: 0 }, action);
   }
 }

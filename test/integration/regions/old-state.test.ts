@@ -15,7 +15,15 @@ test('a west from before its restore is accepted only when it is added again', a
   await west.stop();
   await west.boot();
   await west.add('web', 'old');
+  // The importer must also tick after the member's election, and before it has applied its log.
+  const after = east.time.after.bind(east.time);
+  const eager = vi
+    .spyOn(east.time, 'after')
+    .mockImplementation((ms, callback) =>
+      after(/#tick .*importer/.test(new Error().stack!) ? 0 : ms, callback),
+    );
   await east.boot();
+  eager.mockRestore();
   await poll(async () => east.getImport(west).error || (await east.list('west')).join()).toMatch(
     /@west:old|has replaced/,
   );
