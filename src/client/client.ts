@@ -9,6 +9,7 @@ import { servicePath } from '../common/codec/instance.js';
 import type { MembersResponse } from '../common/gen/index.js';
 import type { Random, Time } from '../common/lib/environment.js';
 import type { ServiceReport } from '../common/model/call-stats.js';
+import { check, checkInteger } from '../common/model/check-options.js';
 import { invalidArgument, RollcallError } from '../common/model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../common/model/limits.js';
 import { ROOT, validatePath } from '../common/model/path.js';
@@ -38,13 +39,7 @@ import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
 import { planProbe } from './core/requests.js';
 import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
 import type { UnaryResult } from './core/unary-calls.js';
-import {
-  check,
-  checkInteger,
-  checkOptions,
-  checkServiceWatch,
-  checkSignal,
-} from './core/validate-arguments.js';
+import { checkOptions, checkServiceWatch, checkSignal } from './core/validate-arguments.js';
 import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
 import { CallStatsReporter } from './discovery/call-stats-reporter.js';
 import {

@@ -6,13 +6,14 @@ import { hostname } from 'node:os';
 import { basename, resolve } from 'node:path';
 import type { Backoff } from '../common/lib/backoff.js';
 import { TIMER_MS_MAX } from '../common/lib/time/system-clock.js';
+import { check } from '../common/model/check-options.js';
 import { SESSION_LABEL_BYTES_MAX } from '../common/model/limits.js';
 import { validateNamespaceName } from '../common/model/namespace.js';
 import { ROOT, validatePath } from '../common/model/path.js';
 import { createSafeLogger, LOG_LEVELS } from './core/log.js';
 import { PathPrefix } from './core/path-prefix.js';
 import { RECONNECT_BACKOFF } from './core/timers.js';
-import { check, checkOptions, checkText } from './core/validate-arguments.js';
+import { checkOptions, checkText } from './core/validate-arguments.js';
 import type { ClientLogger, ClientOptions, RetryPolicy, TlsOptions } from './types.js';
 
 /** Validated client configuration with all defaults applied. See `ClientOptions` for the fields. */

@@ -5,6 +5,7 @@ import type { InstanceTraffic } from '../../common/catalog/routing.js';
 import { formatToken, validateTokenCharacters } from '../../common/codec/api-token.js';
 import type * as wire from '../../common/gen/index.js';
 import { type AccessMode, type RuleKind, serviceRole } from '../../common/model/access.js';
+import { check } from '../../common/model/check-options.js';
 import { ignoreErrorCodes, invalidArgument } from '../../common/model/errors.js';
 import type { RememberedSuspect } from '../../common/model/instance.js';
 import { findTokenNamespace, normalizeNamespace } from '../../common/model/namespace.js';
@@ -19,7 +20,7 @@ import {
 import { services } from '../../common/rpc/service-definitions.js';
 import { createAbortableIterator } from '../core/observable.js';
 import { readAllPages } from '../core/responses.js';
-import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
+import { checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 import { createHostMethods } from './host-methods.js';

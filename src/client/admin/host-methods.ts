@@ -1,10 +1,11 @@
 /** The admin methods for hosts, and the dry run of a drain. */
 import type * as wire from '../../common/gen/index.js';
+import { check } from '../../common/model/check-options.js';
 import { type Host, toHostKey } from '../../common/model/hosts.js';
 import { asRevision } from '../../common/model/id-types.js';
 import { fromInstanceMessage } from '../../common/rpc/proto-conversions.js';
 import { services } from '../../common/rpc/service-definitions.js';
-import { check, checkObject, checkOptions } from '../core/validate-arguments.js';
+import { checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 

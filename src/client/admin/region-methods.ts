@@ -1,7 +1,9 @@
 /** The admin methods for the links to other regions. */
+
+import { check } from '../../common/model/check-options.js';
 import type { RegionLink } from '../../common/model/regions.js';
 import { services } from '../../common/rpc/service-definitions.js';
-import { check, checkObject, checkOptions, normalizeEndpoint } from '../core/validate-arguments.js';
+import { checkObject, checkOptions, normalizeEndpoint } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 

@@ -4,6 +4,7 @@
 import type * as wire from '../../common/gen/index.js';
 import type { OperationResponse } from '../../common/gen/index.js';
 import type { Time } from '../../common/lib/environment.js';
+import { check } from '../../common/model/check-options.js';
 import { ignoreErrorCodes, isRollcallError } from '../../common/model/errors.js';
 import type { ProtocolData } from '../../common/model/instance-extension.js';
 import { type AclEntry, NULL_DATA, type TreeNode } from '../../common/model/node.js';
@@ -27,7 +28,6 @@ import {
 import { expectResult, toTreeNode } from './responses.js';
 import {
   type CallName,
-  check,
   checkFunction,
   checkObject,
   checkOptions,

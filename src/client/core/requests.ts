@@ -1,6 +1,7 @@
 /** Validates the requests of a session stream, and builds their operation plans. */
 
 import type { OperationResponse } from '../../common/gen/index.js';
+import { check } from '../../common/model/check-options.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { REQUEST_BYTES_MAX } from '../../common/model/limits.js';
 import type { TreeNode } from '../../common/model/node.js';
@@ -8,7 +9,7 @@ import { codec } from '../../common/rpc/service-definitions.js';
 import type * as api from '../types.js';
 import type { OperationBody, OperationPlan } from './operation.js';
 import { expectResult, toTreeNode } from './responses.js';
-import { check, checkRequest } from './validate-arguments.js';
+import { checkRequest } from './validate-arguments.js';
 
 /** Estimated per-message overhead in addition to its strings and data. */
 const ENVELOPE_BYTES = 32;

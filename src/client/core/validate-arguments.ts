@@ -6,6 +6,7 @@ import { SETTING_RANGES } from '../../common/codec/balancing-fields.js';
 import { parseEndpoint } from '../../common/lib/net/address.js';
 import { TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import {
+  check,
   type OptionSchema,
   type OptionSchemaFor,
   validateOptionNames,
@@ -17,10 +18,6 @@ import { validateString } from '../../common/rpc/protobuf-schema.js';
 import { codec } from '../../common/rpc/service-definitions.js';
 import type { PruneResumedOptions } from '../api/internal.js';
 import type * as api from '../types.js';
-
-export function check(option: string, isValid: boolean, expected: string): asserts isValid {
-  if (!isValid) throw invalidArgument(`option ${option} must be ${expected}`);
-}
 
 /** Throws INVALID_ARGUMENT unless a required argument is an object. */
 export function checkObject(option: string, value: unknown): void {
@@ -63,12 +60,6 @@ export function validateTimeout(timeoutMs: number): string | undefined {
 export function checkTimeout(timeoutMs: number): void {
   const validationError = validateTimeout(timeoutMs);
   if (validationError !== undefined) throw invalidArgument(validationError);
-}
-
-/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from `min` to `max`. */
-export function checkInteger(option: string, value?: number, min = 0, max = TIMER_MS_MAX): void {
-  const isValid = value === undefined || (Number.isInteger(value) && value >= min && value <= max);
-  check(option, isValid, `an integer from ${min} to ${max}`);
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
@@ -131,16 +122,6 @@ export function normalizeEndpoint(text: string): string {
   const endpoint = parseEndpoint(text);
   if (endpoint === undefined) throw invalidArgument(`an endpoint must be HOST:PORT, got "${text}"`);
   return endpoint;
-}
-
-/** Returns a listening server's address. Throws INVALID_ARGUMENT unless it has a TCP port. */
-export function getListenAddress(server: Pick<api.ServerLike, 'address'>) {
-  const hostPort = server.address();
-  if (hostPort === null || typeof hostPort === 'string') {
-    const text = 'the server is not listening on a TCP port; a Unix socket cannot be registered';
-    throw invalidArgument(text);
-  }
-  return { address: hostPort.address, port: hostPort.port };
 }
 
 const CALL_OPTIONS: OptionSchemaFor<api.CallOptions> = {

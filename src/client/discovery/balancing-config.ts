@@ -15,6 +15,7 @@ import {
   type SettingRange,
   SUBSET_REQUIREMENT,
 } from '../../common/codec/balancing-fields.js';
+import { check } from '../../common/model/check-options.js';
 import { POLICY_NAMES } from '../../common/model/settings.js';
 import type {
   BalancingConfig,
@@ -24,7 +25,7 @@ import type {
   RetryConfig,
 } from '../balancers/config.js';
 import { isPolicyName } from '../balancers/policies.js';
-import { check, checkObject } from '../core/validate-arguments.js';
+import { checkObject } from '../core/validate-arguments.js';
 import type { BalancingOptions, DiscoverOptions, ServiceSettingsView } from '../types.js';
 
 type RangeTable<T> = { readonly [K in keyof T]-?: SettingRange };

@@ -6,6 +6,7 @@
 import { isCapacity, isRoutable, isStandby } from '../../common/catalog/routing.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { Random } from '../../common/lib/environment.js';
+import { checkInteger } from '../../common/model/check-options.js';
 import { RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
 import { withDeadline } from '../core/deadline.js';
@@ -14,7 +15,6 @@ import { getCallSite, type WarningEmitter } from '../core/log.js';
 import { createAbortableIterator, wrapListener } from '../core/observable.js';
 import {
   checkFunction,
-  checkInteger,
   checkOptions,
   checkSignal,
   checkText,

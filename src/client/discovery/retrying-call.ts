@@ -6,6 +6,7 @@
 
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { sleep, startTimer } from '../../common/lib/time/timeout.js';
+import { check } from '../../common/model/check-options.js';
 import {
   appendResourceLimitHint,
   classifyError,
@@ -21,7 +22,6 @@ import type { Instance } from '../../common/model/instance.js';
 import { onAbort } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import {
-  check,
   checkFunction,
   checkOptions,
   checkSignal,

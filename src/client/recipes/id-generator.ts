@@ -8,12 +8,13 @@
 import { hostname } from 'node:os';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
+import { check } from '../../common/model/check-options.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import type { NodeStat, TreeNode } from '../../common/model/node.js';
 import { childPath, lastPathSegment } from '../../common/model/path.js';
 import { addCloseHook } from '../core/close-hooks.js';
 import { NOOP_LOGGER } from '../core/log.js';
-import { check, checkName, checkObject, checkOptions } from '../core/validate-arguments.js';
+import { checkName, checkObject, checkOptions } from '../core/validate-arguments.js';
 import type { Client, ClientLogger, Ids, IdsOptions } from '../types.js';
 import { listAllChildren } from './wait-queue.js';
 

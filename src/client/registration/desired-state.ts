@@ -13,13 +13,13 @@ import {
 import { type CheckInput, parseCheck, parseChecks } from '../../common/catalog/reported-checks.js';
 import { validateInstanceUrl } from '../../common/codec/instance-address.js';
 import { isWildcard } from '../../common/lib/net/address.js';
+import { check } from '../../common/model/check-options.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { type CheckReport, isSameResult } from '../../common/model/health-check.js';
 import { type InstanceSpec, pickRegistrationFields } from '../../common/model/instance.js';
 import type { ProtocolData } from '../../common/model/instance-extension.js';
 import { TEXT_BYTES_MAX } from '../../common/model/limits.js';
 import {
-  check,
   checkObject,
   checkOptions,
   checkRequest,

@@ -5,6 +5,7 @@
 
 import type { Random, Time } from '../../common/lib/environment.js';
 import { isLoopback } from '../../common/lib/net/address.js';
+import { check, checkInteger } from '../../common/model/check-options.js';
 import { RollcallError } from '../../common/model/errors.js';
 import {
   DRAIN_WAIT_MS_MIN,
@@ -18,7 +19,7 @@ import type { Connection } from '../core/connection.js';
 import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
-import { check, checkInteger, checkName, checkTimeout } from '../core/validate-arguments.js';
+import { checkName, checkTimeout } from '../core/validate-arguments.js';
 import { getGracefulShutdown } from '../lifecycle/server-drainer.js';
 import { onSignals, SHUTDOWN_SIGNALS } from '../lifecycle/signals.js';
 import type * as api from '../types.js';

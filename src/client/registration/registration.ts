@@ -16,6 +16,7 @@ import {
 import type { Random, Time } from '../../common/lib/environment.js';
 import { TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import { sleep } from '../../common/lib/time/timeout.js';
+import { checkInteger } from '../../common/model/check-options.js';
 import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import type { Instance, InstanceState } from '../../common/model/instance.js';
 import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
@@ -26,13 +27,7 @@ import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError, waitTimeoutError } from '../core/errors.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
-import {
-  checkInteger,
-  checkOptions,
-  checkSignal,
-  checkText,
-  checkTimeout,
-} from '../core/validate-arguments.js';
+import { checkOptions, checkSignal, checkText, checkTimeout } from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
 import {
   planDeregister,

@@ -9,11 +9,12 @@ import { hostname } from 'node:os';
 import { Server as TlsServer } from 'node:tls';
 import { generateCandidateIds } from '../../common/catalog/registration-spec.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
+import { check, getListenAddress } from '../../common/model/check-options.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { FIELD_DEFAULTS } from '../../common/model/instance.js';
 import { withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/errors.js';
-import { check, checkOptions, getListenAddress } from '../core/validate-arguments.js';
+import { checkOptions } from '../core/validate-arguments.js';
 import { isHttpServer } from '../lifecycle/http-drain.js';
 import { isHttp2 } from '../lifecycle/server-drainer.js';
 import type {

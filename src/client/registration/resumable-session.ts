@@ -7,6 +7,7 @@
  */
 import { decodeInstance, instancePath } from '../../common/codec/instance.js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
+import { check } from '../../common/model/check-options.js';
 import { ignoreErrorCodes, RollcallError } from '../../common/model/errors.js';
 import type { InstanceSpec } from '../../common/model/instance.js';
 import type { Connection } from '../core/connection.js';
@@ -14,7 +15,6 @@ import { clientClosedError } from '../core/errors.js';
 import { planGet, planProbe } from '../core/requests.js';
 import { readAllPages } from '../core/responses.js';
 import type { SessionConfig } from '../core/session.js';
-import { check } from '../core/validate-arguments.js';
 import { LINEARIZABLE, planDeregister, planGetSession } from '../discovery/catalog-operations.js';
 import type { CallOptions, ClientLogger, SessionStore, StoredSession } from '../types.js';
 

@@ -1,7 +1,4 @@
-/**
- * Validates option names. Without this check, a misspelled or misplaced option would be silently
- * ignored, and the program would continue as if it had taken effect. Pure.
- */
+/** Validates options. A misspelled or misplaced one would otherwise be silently ignored. Pure. */
 
 import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { invalidArgument } from './errors.js';
@@ -94,4 +91,26 @@ function listOptionPaths(schema: OptionSchema, prefix: string): string[] {
 
 function lastSegment(name: string): string {
   return name.slice(name.lastIndexOf('.') + 1);
+}
+
+export function check(option: string, isValid: boolean, expected: string): asserts isValid {
+  if (!isValid) throw invalidArgument(`option ${option} must be ${expected}`);
+}
+
+/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from `min` to `max`. */
+export function checkInteger(option: string, value?: number, min = 0, max = 2 ** 31 - 1): void {
+  const isValid = value === undefined || (Number.isInteger(value) && value >= min && value <= max);
+  check(option, isValid, `an integer from ${min} to ${max}`);
+}
+
+type ListeningServer = { address(): { address: string; port: number } | string | null };
+
+/** Returns a listening server's address. Throws INVALID_ARGUMENT unless it has a TCP port. */
+export function getListenAddress(server: ListeningServer) {
+  const hostPort = server.address();
+  if (hostPort === null || typeof hostPort === 'string') {
+    const text = 'the server is not listening on a TCP port; a Unix socket cannot be registered';
+    throw invalidArgument(text);
+  }
+  return { address: hostPort.address, port: hostPort.port };
 }

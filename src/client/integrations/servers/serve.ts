@@ -9,11 +9,16 @@ import { Server as SecureServer } from 'node:https';
 import { constants } from 'node:os';
 import { validatePeriodicChecks } from '../../../common/health/local/check-options.js';
 import { PORT_MAX } from '../../../common/lib/net/address.js';
-import { type OptionSchemaFor, validateOptionNames } from '../../../common/model/check-options.js';
+import {
+  check,
+  checkInteger,
+  getListenAddress,
+  type OptionSchemaFor,
+  validateOptionNames,
+} from '../../../common/model/check-options.js';
 import { invalidArgument } from '../../../common/model/errors.js';
 import { REGISTRATION_FIELD_SCHEMA } from '../../../common/model/instance.js';
 import { splitChecks } from '../../../common/model/periodic-check.js';
-import { check, checkInteger, getListenAddress } from '../../core/validate-arguments.js';
 import type { CheckUpdate, Client } from '../../index.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
 import { getGracefulShutdown, registerFastifyInstance } from '../../lifecycle/server-drainer.js';
