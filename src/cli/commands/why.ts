@@ -167,17 +167,17 @@ async function explainService(client: Client, service: string, output: Output): 
 /** Counts the instances that receive traffic, and explains the others once for each cause. */
 function describeServiceTraffic(service: string, all: readonly InstanceTraffic[]): string[] {
   const excluded = all.filter(({ receivesTraffic }) => !receivesTraffic);
-  const toKey = ({ id, explanation, remedies }: InstanceTraffic) =>
-    explanation + remedies.join().replaceAll(`${service}/${toOriginalId(id)}`, '');
+  const toKey = ({ id, explanation, hints }: InstanceTraffic) =>
+    explanation + hints.join().replaceAll(`${service}/${toOriginalId(id)}`, '');
   const groups = [...groupBy(excluded, toKey).values()];
   const served = all.length - excluded.length;
   const omitted = groups.slice(LISTED_MAX).flatMap((group) => group.map(({ id }) => id));
   return [
     `${served} of ${count(all.length, 'instance')} of ${service} ${served === 1 ? 'receives' : 'receive'} traffic.`,
     ...groups.slice(0, LISTED_MAX).flatMap(([first, ...others]) => {
-      const [verdict, advice] = toTrafficSentences(`${service}/${first!.id}`, first!);
+      const [verdict, hint] = toTrafficSentences(`${service}/${first!.id}`, first!);
       const ids = listNames(others.map(({ id }) => id));
-      return [`${verdict}${ids && ` The same applies to ${ids}.`}`, `  ${advice}`];
+      return [`${verdict}${ids && ` The same applies to ${ids}.`}`, `  ${hint}`];
     }),
     ...(omitted.length === 0 ? [] : [`Other causes apply to ${listNames(omitted)}.`]),
   ];
@@ -207,7 +207,7 @@ function toWhyJson(details: InstanceDetails, now: number): object {
     id,
     receivesTraffic: traffic?.receivesTraffic ?? false,
     reasons: traffic?.reasons ?? ['not_registered'],
-    remedies: traffic?.remedies ?? [],
+    hints: traffic?.hints ?? [],
     registered: current !== undefined,
     instance: current === undefined ? null : toInstanceJson(current.instance),
     joinedTime: current === undefined ? null : toIsoTime(current.joinedTime),

@@ -114,7 +114,7 @@ export interface InstanceTraffic extends TrafficExplanation {
   /** "receives traffic", "receives traffic, although …" or "receives no traffic, because …". */
   readonly explanation: string;
   /** The steps that together give it traffic, with commands in backticks. Empty if it has traffic. */
-  readonly remedies: readonly string[];
+  readonly hints: readonly string[];
 }
 
 /**

@@ -20,7 +20,7 @@ export interface TrafficContext {
 }
 
 type Subject = Instance & TrafficContext;
-type Text = readonly [cause: string, remedy: string];
+type Text = readonly [cause: string, hint: string];
 
 const REGISTER_AGAIN = 'have its server register again';
 /** The share that a suggested split gives an idle version. It is small, as it may be faulty. */
@@ -69,8 +69,8 @@ export function describeTraffic(
   const explanation = receivesTraffic
     ? `receives traffic${describeFallback(instance, causes, context)}`
     : `receives no traffic, because ${causes}`;
-  const remedies = receivesTraffic ? [] : [...new Set(texts.map(([, remedy]) => remedy))];
-  return { id: instance.id, receivesTraffic, reasons, explanation, remedies };
+  const hints = receivesTraffic ? [] : [...new Set(texts.map(([, hint]) => hint))];
+  return { id: instance.id, receivesTraffic, reasons, explanation, hints };
 }
 
 function describeFallback(
@@ -86,13 +86,13 @@ function describeFallback(
   return clauses.length === 0 ? '' : `, although ${clauses.join(', and ')}`;
 }
 
-/** Returns the explanation and its remedies as sentences about `subject`, such as "web/a". */
+/** Returns the explanation and its hints as sentences about `subject`, such as "web/a". */
 export function toTrafficSentences(
   subject: string,
-  { explanation, remedies }: Pick<InstanceTraffic, 'explanation' | 'remedies'>,
+  { explanation, hints }: Pick<InstanceTraffic, 'explanation' | 'hints'>,
 ): string[] {
-  const advice = remedies.length === 0 ? [] : [`To change that, ${remedies.join('; and ')}.`];
-  return [`${subject} ${explanation}.`, ...advice];
+  const hint = hints.length === 0 ? [] : [`To change that, ${hints.join('; and ')}.`];
+  return [`${subject} ${explanation}.`, ...hint];
 }
 
 function run({ namespace }: TrafficContext, ...args: string[]): string {

@@ -936,7 +936,7 @@ export interface InstanceTraffic {
   /** "receives traffic", "receives traffic, although ..." or "receives no traffic, because ...". */
   readonly explanation: string;
   /** The steps that together give it traffic, with commands in backticks. Empty if it has traffic. */
-  readonly remedies: readonly string[];
+  readonly hints: readonly string[];
 }
 
 export interface ExplainTrafficResponse {

@@ -112,7 +112,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     Suspect: '{"fields":{"instance":{"type":"Instance","id":1},"source":{"type":"string","id":2},"served":{"type":"bool","id":3},"timedOutAt":{"type":"uint64","id":4},"timeoutMs":{"type":"uint32","id":5},"expiresAt":{"type":"uint64","id":6}}}',
     SuspectsResponse: '{"fields":{"suspects":{"rule":"repeated","type":"Suspect","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
     ExplainTrafficRequest: '{"fields":{"service":{"type":"string","id":1},"consistency":{"type":"Consistency","id":2},"minRevision":{"type":"uint64","id":3},"limit":{"type":"uint32","id":4},"after":{"type":"string","id":5},"id":{"type":"string","id":6}}}',
-    InstanceTraffic: '{"fields":{"id":{"type":"string","id":1},"receivesTraffic":{"type":"bool","id":2},"reasons":{"rule":"repeated","type":"string","id":3},"explanation":{"type":"string","id":4},"remedies":{"rule":"repeated","type":"string","id":5}}}',
+    InstanceTraffic: '{"fields":{"id":{"type":"string","id":1},"receivesTraffic":{"type":"bool","id":2},"reasons":{"rule":"repeated","type":"string","id":3},"explanation":{"type":"string","id":4},"hints":{"rule":"repeated","type":"string","id":5}}}',
     ExplainTrafficResponse: '{"fields":{"instances":{"rule":"repeated","type":"InstanceTraffic","id":1},"revision":{"type":"uint64","id":2},"nextAfter":{"type":"string","id":3}}}',
     DropSuspectsRequest: '{"fields":{"service":{"type":"string","id":1},"actor":{"type":"string","id":2},"reason":{"type":"string","id":3}}}',
     DropSuspectsResponse: '{"fields":{"revision":{"type":"uint64","id":1},"instances":{"type":"uint32","id":2}}}',

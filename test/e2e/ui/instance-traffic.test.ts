@@ -4,7 +4,7 @@ import { useUiFixture } from '../../support/ui/fixture.js';
 
 const uiFixture = useUiFixture();
 
-test('each row says whether it receives traffic, and its details name the remedy', async () => {
+test('each row says whether it receives traffic, and its details name the hint', async () => {
   const { client, open } = uiFixture();
   for (const [i, id] of ['a', 'b', 'c'].entries())
     await client.register(

@@ -52,15 +52,15 @@ it.each([
     ['idle_version'],
     ['services set web --require-rollout version=7', 'split web version=9 --weight 0'],
   ],
-])('the remedies for %j after %j give the instance traffic', async (reasons, commands) => {
+])('the hints for %j after %j give the instance traffic', async (reasons, commands) => {
   await register('b', { tags: { version: '8' } });
   for (const command of commands) await rollcall(command);
   const traffic = await explain('b');
   expect(traffic).toMatchObject({ receivesTraffic: false, reasons });
-  for (const [, command] of traffic!.remedies.join().matchAll(/`rollcall (.*?)`/g))
+  for (const [, command] of traffic!.hints.join().matchAll(/`rollcall (.*?)`/g))
     await rollcall(command!.replace('rollout start', '$& --detach'));
   await harness.advanceUntil(async () => (await explain('b'))!.receivesTraffic);
-  expect(await explain('b')).toMatchObject({ explanation: 'receives traffic', remedies: [] });
+  expect(await explain('b')).toMatchObject({ explanation: 'receives traffic', hints: [] });
 });
 
 it('pages list instances and unserved suspects once each, sorted by ID', async () => {
@@ -138,12 +138,12 @@ it('`rollcall split` needs --force to move the traffic to a version that would f
   expect(await explain('b')).toMatchObject({ receivesTraffic: false });
 });
 
-it('no remedy replaces a rollout with a manual split, which has no automatic rollback', async () => {
+it('no hint replaces a rollout with a manual split, which has no automatic rollback', async () => {
   await register('b', { tags: { version: '8' } });
   await rollcall('rollout start web version=8 --detach');
-  expect((await explain('b'))!.remedies.join()).toContain('`rollcall rollout wait web`');
+  expect((await explain('b'))!.hints.join()).toContain('`rollcall rollout wait web`');
   await rollcall('rollout undo web --force');
-  expect((await explain('b'))!.remedies).toEqual(['run `rollcall rollout start web version=8`']);
+  expect((await explain('b'))!.hints).toEqual(['run `rollcall rollout start web version=8`']);
 });
 
 it('a page is limited by the size of its text', async () => {

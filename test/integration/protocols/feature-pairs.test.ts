@@ -143,11 +143,11 @@ async function expectReadersAgree(
 
 /** Compares the reasons with what the row did to the instance, which also proves that it was done. */
 function expectReasons(instance: Explained): void {
-  const { id, traits, receivesTraffic, reasons, explanation, remedies } = instance;
+  const { id, traits, receivesTraffic, reasons, explanation, hints } = instance;
   expect.soft(explanation, id).toMatch(new RegExp(`^${toVerdict(instance)}`));
   if (!receivesTraffic) {
     expect.soft(reasons, id).not.toEqual([]);
-    expect.soft(remedies, id).not.toEqual([]);
+    expect.soft(hints, id).not.toEqual([]);
   }
   if (traits.includes('remote')) return;
   // A check that times out makes only an otherwise healthy instance a suspect.

@@ -97,18 +97,18 @@ test('`rollcall why` names the commands that move the traffic to a standby regio
         receivesTraffic: true,
         reasons: [],
         explanation: 'receives traffic',
-        remedies: [],
+        hints: [],
       },
     ],
     nextAfter: '',
     revision: expect.any(Number),
   });
   for (const name of ['web/@west:w1', 'web/e1']) {
-    const { reasons, remedies } = JSON.parse(await east.run(`why ${name} -o json`));
+    const { reasons, hints } = JSON.parse(await east.run(`why ${name} -o json`));
     expect(reasons).toEqual(['standby_region']);
-    await east.run(/`rollcall (.*)`/.exec(remedies[0])![1]!);
+    await east.run(/`rollcall (.*)`/.exec(hints[0])![1]!);
     // Turning failover off could leave callers without an instance.
-    expect(remedies[0]).toMatch(/--regions (east,west|west,east) /);
+    expect(hints[0]).toMatch(/--regions (east,west|west,east) /);
     expect(await east.run(`why ${name}`)).toContain(`${name} receives traffic.`);
   }
 });
