@@ -118,14 +118,11 @@ const createTrafficMethods: AdminMethodsFactory<'explain' | 'suspects' | 'dropSu
 ) => ({
   async explain(service, { id = '', ...options } = {}) {
     checkOptions('admin read', options);
-    const instances: InstanceTraffic[] = [];
-    for (let after = ''; ; ) {
+    const pages = await readAllPages((after) => {
       const request = { service, id, after, ...rpc.readOptions(options) };
-      const page = await rpc.read(services.Catalog.Explain, request, options);
-      instances.push(...(page.instances as InstanceTraffic[]));
-      if (page.nextAfter === '') return instances;
-      after = page.nextAfter;
-    }
+      return rpc.read(services.Catalog.Explain, request, options);
+    });
+    return pages.flatMap((page) => page.instances as InstanceTraffic[]);
   },
   async suspects(service, options = {}) {
     checkOptions('admin read', options);

@@ -117,7 +117,7 @@ function writeMessageHeader(writer: ByteWriter, { from, to, term }: RaftMessage)
   writer.varint(term);
 }
 
-export function readMessageHeader(reader: ByteReader) {
+function readMessageHeader(reader: ByteReader) {
   const from = asMemberId(MEMBER_ID.read(reader));
   return { from, to: asMemberId(MEMBER_ID.read(reader)), term: asTerm(reader.varint()) };
 }

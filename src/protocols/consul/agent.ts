@@ -109,7 +109,6 @@ function exclude(instances: readonly Instance[], excluded: readonly InstanceRef[
   return instances.filter((item) => !excluded.some((other) => isSameInstance(item, other)));
 }
 
-/** Ignores the error of a removal that another request has already carried out. */
 /** Returns the checks for an instance that continues `previous` under another catalog path. */
 function inheritChecks(
   { extension, revision }: Instance,
@@ -213,9 +212,9 @@ export class Agent {
     const instances = await this.#listByServiceId(serviceId);
     const superseded = findSuperseded(this.#filterOwn(instances), this.machine);
     for (const instance of superseded)
-      await this.#instances.deregisterIncarnation(instance, this.#caller).catch((error) => {
-        ignoreErrorCodes('REPLACED', 'NO_NODE')(error);
-      });
+      await this.#instances
+        .deregisterIncarnation(instance, this.#caller)
+        .catch(ignoreErrorCodes('REPLACED', 'NO_NODE'));
     return exclude(instances, superseded);
   }
 
