@@ -5,7 +5,6 @@
  */
 
 import { SUMMARY_TEXT_BYTES_MAX } from '../../../common/catalog/rollout.js';
-import { getSuspectTimeoutMs } from '../../../common/codec/balancing-fields.js';
 import {
   instancePath,
   isInstancePath,
@@ -16,9 +15,7 @@ import { unreachable } from '../../../common/lib/assert.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../../common/model/access.js';
 import type { AuditAction, AuditEntry, Departure } from '../../../common/model/audit-records.js';
-import { estimateHealthBytes } from '../../../common/model/health-check.js';
 import { NO_INDEX, type Revision } from '../../../common/model/id-types.js';
-import type { RememberedSuspect } from '../../../common/model/instance.js';
 import {
   PAGE_BYTES_MAX,
   PAGE_NODES_MAX,
@@ -40,7 +37,7 @@ import {
   type TreeNode,
   WRITE,
 } from '../../../common/model/node.js';
-import { compareNames, lastPathSegment, parentPath, ROOT } from '../../../common/model/path.js';
+import { compareNames, parentPath, ROOT } from '../../../common/model/path.js';
 import { NO_SETTINGS } from '../../../common/model/settings.js';
 import type { RecordedDeparture } from '../../state/departed-instances.js';
 import type { Tree } from '../../state/state-machine.js';
@@ -58,7 +55,7 @@ import { listRegions } from './region-queries.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader, VersionReader } from './service-health.js';
-import { canReadSuspect, explainTraffic } from './traffic-queries.js';
+import { explainTraffic, listSuspects } from './traffic-queries.js';
 
 interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
@@ -264,7 +261,11 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       };
     },
   },
-  suspects: { ...SERVICE_QUERY_DEFAULTS, execute: listSuspects },
+  suspects: {
+    ...SERVICE_QUERY_DEFAULTS,
+    execute: (tree, query, context) =>
+      listSuspects(tree, { ...query, limit: pageLimit(query.limit) }, context),
+  },
   traffic: {
     ...SERVICE_QUERY_DEFAULTS,
     execute: (tree, query, context) =>
@@ -542,32 +543,6 @@ function listServices(
     };
   });
   return { type: 'services', services: summaries, more: more || length < services.length };
-}
-
-function listSuspects(
-  tree: Tree,
-  { service, after, limit }: QueryOfType<'suspects'>,
-  { identities }: QueryContext,
-): QueryResult {
-  const suspectsAfterCursor = tree.members
-    .suspects(servicePath(service))
-    .map((suspect) => ({ id: lastPathSegment(suspect.path), suspect }))
-    .filter(({ id }) => compareNames(id, after) > 0)
-    .sort((a, b) => compareNames(a.id, b.id));
-  const rememberMs = getSuspectTimeoutMs(tree.settings(service)?.settings.fields ?? {});
-  const suspects: RememberedSuspect[] = [];
-  let bytes = 0;
-  for (const { suspect } of suspectsAfterCursor) {
-    if (!canReadSuspect(tree, suspect, identities)) continue;
-    const { row, isListed: served, timedOutAt } = suspect;
-    bytes += row.data.length + estimateHealthBytes(tree.extensions.get(row.path)?.health);
-    if (suspects.length === pageLimit(limit) || (bytes > PAGE_BYTES_MAX && suspects.length > 0))
-      return { type: 'suspects', suspects, more: true };
-    const { source, timeoutMs } = row;
-    const [instance, expiresAt] = [tree.members.toInstance(row), timedOutAt + rememberMs];
-    suspects.push({ instance, source, served, timedOutAt, timeoutMs, expiresAt });
-  }
-  return { type: 'suspects', suspects, more: false };
 }
 
 function viewService(

@@ -1,10 +1,12 @@
-/** The query that says whether each instance of a service receives traffic. */
+/** The queries for a service's suspects, and for whether each instance receives traffic. */
 
 import { parseRollout } from '../../../common/catalog/rollout.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
-import { getFailoverPolicy } from '../../../common/codec/balancing-fields.js';
+import { getFailoverPolicy, getSuspectTimeoutMs } from '../../../common/codec/balancing-fields.js';
 import { decodeInstance, instancePath, servicePath } from '../../../common/codec/instance.js';
 import { describeTraffic } from '../../../common/format/traffic-reasons.js';
+import { estimateHealthBytes } from '../../../common/model/health-check.js';
+import type { RememberedSuspect } from '../../../common/model/instance.js';
 import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
 import { toNamespaceName } from '../../../common/model/namespace.js';
 import { READ } from '../../../common/model/node.js';
@@ -75,8 +77,33 @@ function listIds(
   return { ids: pageIds, nextAfter: more || merged.length > limit ? pageIds.at(-1)! : '' };
 }
 
+export function listSuspects(
+  tree: Tree,
+  { service, after, limit }: Query & { readonly type: 'suspects' },
+  { identities }: Context,
+): QueryResult {
+  const suspectsAfterCursor = tree.members
+    .suspects(servicePath(service))
+    .filter(({ id }) => compareNames(id, after) > 0)
+    .sort((a, b) => compareNames(a.id, b.id));
+  const rememberMs = getSuspectTimeoutMs(tree.settings(service)?.settings.fields ?? {});
+  const suspects: RememberedSuspect[] = [];
+  let bytes = 0;
+  for (const suspect of suspectsAfterCursor) {
+    if (!canReadSuspect(tree, suspect, identities)) continue;
+    const { row, isListed: served, timedOutAt } = suspect;
+    bytes += row.data.length + estimateHealthBytes(tree.extensions.get(row.path)?.health);
+    if (suspects.length === limit || (bytes > PAGE_BYTES_MAX && suspects.length > 0))
+      return { type: 'suspects', suspects, more: true };
+    const { source, timeoutMs } = row;
+    const [instance, expiresAt] = [tree.members.toInstance(row), timedOutAt + rememberMs];
+    suspects.push({ instance, source, served, timedOutAt, timeoutMs, expiresAt });
+  }
+  return { type: 'suspects', suspects, more: false };
+}
+
 /** A suspect that is not served may have no node, so this checks the ACL in its record too. */
-export function canReadSuspect(
+function canReadSuspect(
   tree: Tree,
   { path, row }: SuspectInfo,
   identities: readonly string[],
