@@ -38,13 +38,13 @@ export function parseFallbackPolicy(settings: ServiceSettings | undefined): Fall
   };
 }
 
-/** An instance, or a group of `ServiceCounts`. */
+/** One instance, or `multiplicity` equivalent ones as grouped by `ServiceCounts`. */
 type Candidate = Pick<Routable, 'id' | 'tags' | 'reasons' | 'region' | 'multiplicity'>;
 
 export interface Fallback<T> {
-  /** Served in spite of a timeout. */
+  /** The timed-out instances that the leader should list. */
   readonly timedOut: readonly T[];
-  /** Served in spite of a critical check. */
+  /** The instances with a critical check that should get the annotation `failOpen`. */
   readonly failOpen: readonly T[];
 }
 
@@ -69,30 +69,28 @@ export function selectFallback<T extends Candidate>(
   const unhealthy = [...withCondition(local, 'timed_out'), ...failing];
   const selectBeside = (healthy: readonly T[]) =>
     selectInPools(healthy, versions, (isInPool) => {
-      const [healthyCount, pool] = [
-        countInstances(healthy.filter(isInPool)),
-        unhealthy.filter(isInPool),
-      ];
+      const healthyCount = countInstances(healthy.filter(isInPool));
+      const pool = unhealthy.filter(isInPool);
       const isShort =
         healthyCount * PERCENT < minimumHealthy * (healthyCount + countInstances(pool));
       if (isShort) return pool;
       if (healthyCount > 0) return [];
       return pool.filter((it) => burst.has(it) || getCondition(it) === 'failing');
     });
-  // A restored instance is older evidence than a timeout, but is preferred to a known failure.
+  // Restored instances count as healthy for fail-open, but not when selecting timed-out ones.
   const timedOut = withCondition(selectBeside(withCondition(local, 'healthy')), 'timed_out');
   if (!failOpen) return { timedOut, failOpen: [] };
   const passing = withCondition(local, 'healthy', 'unconfirmed');
   if (passing.length + failing.length > 0)
     return { timedOut, failOpen: withCondition(selectBeside(passing), 'failing') };
   const unresponsive = withCondition(local, 'unresponsive');
-  // An instance with both a timeout and a known failure must pass rule 2 as well.
-  const withBoth = unresponsive.filter(
+  // An instance that timed out while failing is listed only if short or in a burst (rule 2).
+  const listed = unresponsive.filter(
     (it) => hasTimeout(it) && (minimumHealthy > 0 || burst.has(it)),
   );
   // A check that timed out has had no response, so rule 4 serves it even outside a burst.
   const timedOutChecks = unhealthy.filter((it) => hasReason(it, 'check_timeout'));
-  return { timedOut: [...timedOut, ...withBoth], failOpen: [...unresponsive, ...timedOutChecks] };
+  return { timedOut: [...timedOut, ...listed], failOpen: [...unresponsive, ...timedOutChecks] };
 }
 
 /** Calls `select` for the versions that should have the traffic, and then for their substitutes. */
@@ -111,11 +109,8 @@ function selectInPools<T extends Candidate>(
   // A healthy inactive version outranks the fallback only if it has had the traffic before.
   const isOutranked =
     split?.weight === 100 && healthy.some((it) => getNamedSide(it, split) === 'old');
-  const served = hasActive
-    ? select(isIn('active'))
-    : isOutranked
-      ? []
-      : select(isIn('active', 'canary'));
+  const preferred = hasActive ? isIn('active') : isIn('active', 'canary');
+  const served = isOutranked && !hasActive ? [] : select(preferred);
   if (approved !== undefined)
     return hasActive || served.length > 0 ? served : select(isIn('inactive'));
   if (split === undefined || isShared(split)) return served;

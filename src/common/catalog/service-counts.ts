@@ -36,7 +36,7 @@ export class ServiceCounts {
     this.#versions = versions;
   }
 
-  /** Groups a list that does not change, which is several times cheaper than `set`. */
+  /** Groups a list that does not change, without building the indexes by ID. */
   static groupOnce(instances: readonly Routable[], versions?: VersionPolicy): Routable[] {
     const groups = groupBy(instances, (instance) => toKey(instance, versions)).values();
     return [...groups].map((group) => ({ ...group[0]!, multiplicity: group.length }));

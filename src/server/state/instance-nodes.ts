@@ -47,7 +47,7 @@ export function toSuspectInstance(state: InstanceTables, row: SuspectRow): Insta
   return buildInstance(marked, { stat, ...readSuspectHealth(state, row) });
 }
 
-/** After a session timeout the row decides, so that listing a suspect cannot change its status. */
+/** Uses the health saved at a session's timeout, so that listing a suspect cannot change it. */
 export function readSuspectHealth(
   state: InstanceTables,
   row: SuspectRow,

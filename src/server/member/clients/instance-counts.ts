@@ -32,7 +32,7 @@ const EMPTY_BYTES = new Uint8Array();
 export class InstanceCounts {
   readonly #state: State;
   /** The counts of each tracked service, by service path. */
-  readonly #countsByPath = new Map<string, HealthTracker>();
+  readonly #countsByPath = new Map<string, HealthCounters>();
   /** The timestamp of the last applied entry. */
   #appliedTime = 0;
 
@@ -106,18 +106,18 @@ export class InstanceCounts {
     return this.#advance(service, this.#getOrCreate(service), limit);
   }
 
-  #getOrCount(service: string): HealthTracker {
+  #getOrCount(service: string): HealthCounters {
     const counts = this.#getOrCreate(service);
     this.#advance(service, counts, Number.POSITIVE_INFINITY);
     return counts;
   }
 
-  #getOrCreate(service: string): HealthTracker {
+  #getOrCreate(service: string): HealthCounters {
     const path = servicePath(service);
     const cachedCounts = this.#countsByPath.get(path);
     if (cachedCounts !== undefined) return cachedCounts;
     const { tree } = this.#state;
-    const counts = new HealthTracker();
+    const counts = new HealthCounters();
     const serviceNode = tree.get(path);
     counts.setSettings(serviceNode?.data ?? EMPTY_BYTES, serviceNode?.stat.modifyTime ?? 0);
     counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
@@ -129,7 +129,7 @@ export class InstanceCounts {
   }
 
   /** Events apply to a partial count too. An instance that is seen twice replaces its own entry. */
-  #advance(service: string, counts: HealthTracker, limit: number): number {
+  #advance(service: string, counts: HealthCounters, limit: number): number {
     const { cursor: after } = counts;
     if (after === undefined) return 0;
     const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
@@ -148,7 +148,7 @@ export class InstanceCounts {
 }
 
 /** The inputs of one service's health, and since when they hold. */
-class HealthTracker implements StateCounts {
+class HealthCounters implements StateCounts {
   up = 0;
   starting = 0;
   draining = 0;

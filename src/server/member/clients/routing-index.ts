@@ -118,7 +118,10 @@ export class RoutingIndex {
     );
   }
 
-  /** Explains an instance for the default lookup. `listed` is its decoded node, if it has one. */
+  /**
+   * Returns whether callers without a filter select the instance, and why not. `listed` is its
+   * catalog entry, which differs or is absent for a suspect that is not served.
+   */
   explain(service: string, instance: Instance, listed: Instance | undefined): TrafficExplanation {
     const path = servicePath(service);
     const entry = this.#getOrCreateEntry(path);
