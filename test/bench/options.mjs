@@ -21,7 +21,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --sessions N        number of sessions for zk-idle (9000)
   --clients N         clients with one instance each in fleet and storm (2000)
-  --millicores N      CPU limit of each member in storm (200); 2.5 times that with TLS
+  --millicores N      CPU limit of each member in storm (200); control should use a third
   --discover N        services that each client discovers in storm (none)
   --per-client N      instances of each of 100 clients in fleet (1000)
   --settle-seconds N  pause before each measurement in fleet (8)

@@ -27,7 +27,11 @@ const CLIENTS_PER_PROTOCOL = 9;
 const SETTLE_SECONDS = 2;
 const BEFORE_SECONDS = 4;
 const OBSERVE_SECONDS_MAX = 60;
-/** The extra CPU that the sizing guide requires for TLS and tokens. */
+/**
+ * The extra CPU per client that the sizing guide requires for TLS and tokens. That case has fewer
+ * clients, not a higher limit: TLS costs the generators as much more, and one that is stalled by the
+ * handshakes of a thousand clients sends no heartbeats for seconds.
+ */
 const SECURED_CPU_FACTOR = 2.5;
 
 const killLeader = ({ cluster, leader }) => cluster.signal(leader, 'SIGKILL');
@@ -72,8 +76,8 @@ function createCases({ name, inject, isSecured }) {
     select: ({ figures, ...usage }) => ({ ...usage, ...figures[key] }),
   }));
   return sharedCases((context) => {
-    const millicores = context.settings.millicores * (isSecured ? SECURED_CPU_FACTOR : 1);
-    return measure({ ...context, settings: { ...context.settings, millicores } }, inject);
+    const clients = Math.ceil(context.settings.clients / (isSecured ? SECURED_CPU_FACTOR : 1));
+    return measure({ ...context, settings: { ...context.settings, clients } }, inject);
   }, metrics);
 }
 
