@@ -108,6 +108,9 @@ groups:
         expr: rollcall_pending_bytes{job="rollcall"} / rollcall_pending_bytes_limit
         labels: { limit: pending changes }
       - record: rollcall:limit_used
+        expr: rollcall_storage_bytes{job="rollcall"} / rollcall_storage_bytes_limit
+        labels: { limit: storage quota }
+      - record: rollcall:limit_used
         expr: rollcall_process_open_fds{job="rollcall"} / rollcall_process_max_fds
         labels: { limit: open files }
       # One thread does most of a member's work, so its CPU limit is about one core.

@@ -371,6 +371,8 @@ tests:
       - { series: 'rollcall_connections_limit{job="rollcall", instance="r1"}', values: '1000x120' }
       - { series: 'rollcall_pending_bytes{job="rollcall", instance="r1"}', values: '900x120' }
       - { series: 'rollcall_pending_bytes_limit{job="rollcall", instance="r1"}', values: '1000x120' }
+      - { series: 'rollcall_storage_bytes{job="rollcall", instance="r1"}', values: '810x120' }
+      - { series: 'rollcall_storage_bytes_limit{job="rollcall", instance="r1"}', values: '1000x120' }
       - { series: 'rollcall_process_open_fds{job="rollcall", instance="r1"}', values: '900x120' }
       - { series: 'rollcall_process_max_fds{job="rollcall", instance="r1"}', values: '1000x120' }
       - { series: 'rollcall_process_cpu_seconds_total{job="rollcall", instance="r1"}', values: '0+14x120' }
@@ -380,7 +382,7 @@ tests:
       - eval_time: 15m
         expr: count by (alertname, severity) (ALERTS{alertstate="firing", severity!="watchdog"})
         exp_samples:
-          - { labels: '{alertname="RollcallNearLimit", severity="ticket"}', value: 6 }
+          - { labels: '{alertname="RollcallNearLimit", severity="ticket"}', value: 7 }
       - eval_time: 15m
         expr: count by (limit) (ALERTS{alertstate="firing", limit=~"disk.*"})
         exp_samples:

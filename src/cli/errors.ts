@@ -101,7 +101,7 @@ const HINTS: Readonly<Record<ErrorCode, string>> = {
   REPLACED: 'two servers use the same ID: give each its own --id',
   DENIED:
     'ask an admin for the permission, or use other credentials: see `rollcall access grant --help`',
-  QUOTA_EXCEEDED: 'delete nodes in that subtree, or raise the quota with `rollcall tree quota set`',
+  QUOTA_EXCEEDED: '`rollcall quota` and `rollcall tree quota` show the quotas and their usage',
   NO_QUORUM: 'start the members that are down: `rollcall status` lists the unreachable ones',
   TIMEOUT: 'see `rollcall status` and `rollcall members`, then try again',
   ABORTED: 'the request was cancelled: try again',

@@ -70,6 +70,7 @@ const COMMAND_GROUPS: Readonly<
   },
   'Advanced:': {
     sessions: async () => (await import('./commands/sessions.js')).addSessions,
+    quota: async () => (await import('./commands/quota.js')).addStorageQuota,
     namespace: async () => (await import('./commands/namespace.js')).addNamespace,
     access: async () => (await import('./commands/access.js')).addAccess,
     context: async () => addContext,

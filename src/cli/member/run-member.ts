@@ -7,8 +7,10 @@
 import { Socket } from 'node:net';
 import { createRepeatSignalDetector } from '../../client/lifecycle/signals.js';
 import type { BufferingLogger } from '../../common/model/log-buffer.js';
+import { computeStorageCapacity } from '../../common/model/storage-quota.js';
 import type { ListenerDefinition } from '../../protocols/listener-definitions.js';
 import { type BackupPlan, BackupSchedule } from '../../server/backup/schedule.js';
+import { readMemory } from '../../server/member/diagnostics/self-check.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/member/main.js';
 import { startProbes } from '../../server/member/probes/start-probes.js';
 import { connectToRegion } from '../../server/regions/connect.js';
@@ -77,7 +79,11 @@ async function start(
 ): Promise<RunningMember> {
   try {
     const config = await buildMemberConfig(options, logger, stopSignal);
-    return await startMember({ ...config, idleMs: () => performance.eventLoopUtilization().idle });
+    return await startMember({
+      ...config,
+      idleMs: () => performance.eventLoopUtilization().idle,
+      storageCapacityBytes: computeStorageCapacity(readMemory()),
+    });
   } catch (error) {
     // The member was asked to stop while it was still waiting for the other initial members.
     if (stopSignal.aborted) {

@@ -223,11 +223,21 @@ const createMemberMethods: AdminMethodsFactory<'changeMember' | 'setVoters' | 'u
   };
 };
 
-const createQuotaMethods: AdminMethodsFactory<'quotas' | 'setQuota'> = (rpc) => ({
+const createQuotaMethods: AdminMethodsFactory<'quotas' | 'setQuota' | 'setStorageQuota'> = (
+  rpc,
+) => ({
   async quotas(options = {}) {
     checkOptions('admin read', options);
     const request = rpc.readOptions(options);
     return (await rpc.read(services.Tree.Quotas, request, options)).quotas;
+  },
+  async setStorageQuota(limitBytes, options = {}) {
+    checkOptions('admin write', options);
+    if (!Number.isSafeInteger(limitBytes) || limitBytes < 0)
+      throw invalidArgument(
+        `limitBytes must be a whole number of bytes, or 0 for the default, got ${limitBytes}`,
+      );
+    return (await rpc.write(services.Tree.SetStorageQuota, { limitBytes }, options)).revision;
   },
   async setQuota(path, limits, options = {}) {
     checkObject('limits', limits);
@@ -451,6 +461,7 @@ function toMemberDiagnostics(response: wire.DiagnoseResponse): api.MemberDiagnos
     },
     peerProbes: response.peerProbes as readonly api.PeerProbe[],
     certificateError: response.certificateError,
+    storageConsumers: response.storageConsumers,
   };
 }
 

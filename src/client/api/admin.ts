@@ -245,6 +245,11 @@ export interface Admin {
    */
   upgrade(options?: UpgradeOptions): Promise<string>;
 
+  /**
+   * Sets the storage quota of the whole cluster in bytes, or restores the default with 0. `status()`
+   * reports it. A limit below the usage deletes nothing, but rejects new instances and sessions.
+   */
+  setStorageQuota(limitBytes: number, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** Lists all quotas with their current usage. */
   quotas(options?: CallOptions): Promise<readonly QuotaView[]>;
   /** Sets the quota of a subtree. If both limits are omitted or 0, the quota is removed. */

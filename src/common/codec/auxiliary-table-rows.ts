@@ -19,6 +19,7 @@ import { AUDIT_CHANGES_BYTES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
 import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
 import type { AclEntry, InstanceOverride, Override, QuotaLimits } from '../model/node.js';
 import { validateName } from '../model/path.js';
+import type { StorageQuota } from '../model/storage-quota.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
 import {
@@ -26,6 +27,7 @@ import {
   COUNT,
   data,
   type Field,
+  FLAG,
   IDENTITIES,
   oneOf,
   QUOTA_LIMITS,
@@ -144,7 +146,12 @@ export interface EpochStartRow {
   readonly time: number;
 }
 
+export interface StorageQuotaRow extends StorageQuota {
+  readonly table: 'storageQuota';
+}
+
 export type RecordRow =
+  | StorageQuotaRow
   | OverrideRow
   | QuotaRow
   | DepartureRow
@@ -273,6 +280,10 @@ const ROW_CODECS: {
   epochStart: [
     { write: () => {}, read: () => ({}) },
     structCodec<Omit<EpochStartRow, 'table'>>({ time: COUNT }),
+  ],
+  storageQuota: [
+    { write: () => {}, read: () => ({}) },
+    structCodec<StorageQuota>({ limitBytes: COUNT, capacityBytes: COUNT, isConfigured: FLAG }),
   ],
   suspect: [
     PATH_KEY,

@@ -144,6 +144,7 @@ const RECORD_TABLES = {
   regionName: 21,
   regionLink: 22,
   import: 23,
+  storageQuota: 24,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 

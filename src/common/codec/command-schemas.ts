@@ -229,6 +229,8 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     clusterId: TEXT,
     updates: IMPORT_UPDATES,
   },
+  setStorageQuota: { limitBytes: COUNT, actor: TEXT, reason: TEXT },
+  setStorageCapacity: { capacityBytes: COUNT },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

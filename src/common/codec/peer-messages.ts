@@ -306,6 +306,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     diskLatencyMs: COUNT,
     hasClients: FLAG,
     sessionStreams: COUNT,
+    storageCapacityBytes: COUNT,
     isSaturated: FLAG,
     isOverloaded: FLAG,
     hasQuorum: FLAG,

@@ -207,6 +207,20 @@ export interface StatusResponse {
   readonly expiringTokenCount: number;
   /** Port of this member's xDS listener, or 0 if it has none. */
   readonly xdsPort: number;
+  /** Absent for callers outside the default namespace. */
+  readonly storage: StorageStatus | undefined;
+}
+
+/** The storage quota, which limits the whole replicated state. */
+export interface StorageStatus {
+  /** Estimated memory of the state. It is the same on every member at the same revision. */
+  readonly usedBytes: number;
+  /** The quota in force. It is 0, for no limit, until the first leader has proposed the default. */
+  readonly limitBytes: number;
+  /** The largest usage that fits the memory of every voter, or 0 if unknown. */
+  readonly capacityBytes: number;
+  /** True if an operator has set the limit. */
+  readonly isConfigured: boolean;
 }
 
 export interface ExpiringToken {
@@ -296,7 +310,7 @@ export interface AuditEntry {
    * - Hosts: hostDrain, hostUndrain, hostDrainExpired, hostRemove.
    * - Regions: regionAdd, regionRemove.
    * - Instances, sessions and settings: drain, deregister, undrain, overrideExpired, revoke,
-   * settings, quota, promote, resetPrimary.
+   * settings, quota, storageQuota, promote, resetPrimary.
    * - Membership: memberAdd, memberPromote, memberDemote, memberRemove, memberMove (address
    * change), memberVoters (target voter count), recover, restore, upgrade (cluster version).
    * - Administration: access, namespace, forget (value history purged).
@@ -575,6 +589,8 @@ export interface DiagnoseResponse {
   readonly certificateError: string;
   /** Duration of the member's current overload. 0 if there is none, or it is under five seconds. */
   readonly overloadedMs: number;
+  /** The five largest parts of the storage quota's usage, largest first. */
+  readonly storageConsumers: readonly StorageConsumer[];
   /** Name of the oneof field that is set. */
   readonly openFilesKnown?: 'openFiles';
   /** Name of the oneof field that is set. */
@@ -585,6 +601,12 @@ export interface DiagnoseResponse {
   readonly diskFreeBytesKnown?: 'diskFreeBytes';
   /** Name of the oneof field that is set. */
   readonly diskBytesKnown?: 'diskBytes';
+}
+
+export interface StorageConsumer {
+  /** A subtree, "namespace NAME", "sessions" or "other". */
+  readonly name: string;
+  readonly bytes: number;
 }
 
 /** Result of a connectivity probe from the responding member to a port of another member. */

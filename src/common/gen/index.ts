@@ -207,6 +207,8 @@ export interface Messages {
   SetServiceResponse: catalog.SetServiceResponse;
   SetStateRequest: catalog.SetStateRequest;
   SetStateResponse: catalog.SetStateResponse;
+  SetStorageQuotaRequest: tree.SetStorageQuotaRequest;
+  SetStorageQuotaResponse: tree.SetStorageQuotaResponse;
   SlowRequest: cluster.SlowRequest;
   SlowRequestsRequest: cluster.SlowRequestsRequest;
   SlowRequestsResponse: cluster.SlowRequestsResponse;
@@ -217,6 +219,8 @@ export interface Messages {
   Stat: tree.Stat;
   StatusRequest: cluster.StatusRequest;
   StatusResponse: cluster.StatusResponse;
+  StorageConsumer: cluster.StorageConsumer;
+  StorageStatus: cluster.StorageStatus;
   StreamItem: sessions.StreamItem;
   StreamOperation: sessions.StreamOperation;
   StreamRequest: sessions.StreamRequest;

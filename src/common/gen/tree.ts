@@ -31,6 +31,11 @@ export type Tree = {
   readonly Quotas: Method<QuotasRequest, QuotasResponse>;
   /** Limits the node count and data size of a subtree. Setting both limits to 0 removes the quota. */
   readonly SetQuota: Method<SetQuotaRequest, SetQuotaResponse>;
+  /**
+   * Sets the storage quota of the whole cluster, which `Cluster.Status` reports. This is an audited
+   * operator action in the default namespace.
+   */
+  readonly SetStorageQuota: Method<SetStorageQuotaRequest, SetStorageQuotaResponse>;
   /** Checks the guards and applies the operations atomically, at one revision. */
   readonly Transact: Method<TransactRequest, TransactResponse>;
   /**
@@ -289,6 +294,18 @@ export interface SetQuotaRequest {
 }
 
 export interface SetQuotaResponse {
+  readonly revision: number;
+}
+
+export interface SetStorageQuotaRequest {
+  /** 0 restores the default, which follows the voters' memory. */
+  readonly limitBytes: number;
+  /** Who made the change, and why, for the audit log. */
+  readonly actor: string;
+  readonly reason: string;
+}
+
+export interface SetStorageQuotaResponse {
   readonly revision: number;
 }
 

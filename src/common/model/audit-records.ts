@@ -135,6 +135,7 @@ export type AuditAction =
   | 'resetPrimary'
   | 'regionAdd'
   | 'regionRemove'
+  | 'storageQuota'
   | 'forget'
   | (typeof HOST_AUDIT_ACTIONS)[number];
 
@@ -165,6 +166,7 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
   'resetPrimary',
   'regionAdd',
   'regionRemove',
+  'storageQuota',
 ];
 
 /**

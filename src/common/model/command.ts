@@ -14,6 +14,7 @@ import type { ExtensionSpec, HealthSpec } from './instance-extension.js';
 import type { LockSessionCommand, SetKey } from './key-locks.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
 import type { RegionCommand } from './regions.js';
+import type { SetStorageCapacity, SetStorageQuota } from './storage-quota.js';
 
 /** An expected version that matches every node version. */
 export const ANY_VERSION = -1;
@@ -395,6 +396,7 @@ export type CommandBody =
   | PurgeHistory
   | SetAcl
   | SetQuota
+  | SetStorageQuota
   | Reap
   | RevokeSession
   | ReviewSession
@@ -402,6 +404,7 @@ export type CommandBody =
   | SetSettings
   | MarkDigest
   | RaiseVersion
+  | SetStorageCapacity
   | Upgrade
   | SetRule
   | RemoveRule
@@ -439,6 +442,7 @@ export type LeaderCommand =
   | UpdateVersions
   | MarkDigest
   | RaiseVersion
+  | SetStorageCapacity
   | Upgrade;
 
 /**

@@ -2,6 +2,7 @@
  * Diagnostics that a member collects on request about its process, its machine and its connectivity
  * to other members.
  */
+import type { StorageConsumer } from './storage-quota.js';
 
 /**
  * The result of a member's self-check. A field is undefined if the operating system does not report
@@ -58,6 +59,8 @@ export interface MemberDiagnostics {
    * files.
    */
   readonly certificateError: string;
+  /** The five largest parts of the storage quota's usage, largest first. */
+  readonly storageConsumers: readonly StorageConsumer[];
 }
 
 /** The result of a connectivity probe from this member to a port of another member. */

@@ -227,6 +227,8 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly hasClients: boolean;
   /** Number of session streams, which the members balance among each other. */
   readonly sessionStreams: number;
+  /** The largest storage quota that fits the member's memory, or 0 if it is unknown. */
+  readonly storageCapacityBytes: number;
   /** True if the member's event loop has almost no idle time. */
   readonly isSaturated: boolean;
   /** True if clients may be waiting for the member. The leader then postpones expiry. */

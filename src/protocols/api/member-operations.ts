@@ -219,6 +219,7 @@ function getStatus(
       .slice(0, EXPIRING_TOKENS_MAX)
       .map(({ identity, expiresAt }) => ({ name: identity.slice('token:'.length), expiresAt })),
     expiringTokenCount: tokens.length,
+    storage: isDefaultNamespace ? status.storage : undefined,
     xdsPort: listenerPorts.xds ?? 0,
     corrupt: status.isCorrupt,
     clusterVersion: service.clusterVersion,

@@ -114,6 +114,10 @@ export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     const limits = { nodes: maxNodes, bytes: maxBytes };
     return { kind: 'setQuota', path, limits, actor, reason };
   }, revisionResponse),
+  SetStorageQuota: writeOperation(
+    ({ limitBytes, actor, reason }) => ({ kind: 'setStorageQuota', limitBytes, actor, reason }),
+    revisionResponse,
+  ),
 };
 
 function toCreateCommand(message: wire.CreateRequest): Create | RollcallError {

@@ -57,7 +57,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   DENIED: 'ask an admin for a role with this permission: see `rollcall access`',
   UNAUTHENTICATED: 'send a valid token: authorization: Bearer rct_…',
   SESSION_EXPIRED: 'see /api/v1/sessions',
-  QUOTA_EXCEEDED: 'delete unneeded nodes, or raise the quota with `rollcall tree quota set`',
+  QUOTA_EXCEEDED: '`rollcall quota` and `rollcall tree quota` show the quotas and their usage',
   CONFIRMATION_REQUIRED: 'to drain anyway, add "force": true',
   WRONG_CLUSTER: 'discard the revisions you have and start again',
   INTERNAL: "this is a bug: please report it with the member's log",

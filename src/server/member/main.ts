@@ -192,6 +192,8 @@ export interface MemberConfig {
    * member has the process to itself and runs on the system clock.
    */
   readonly idleMs?: () => number;
+  /** The largest storage quota that fits the member's memory. Without it, there is no default quota. */
+  readonly storageCapacityBytes?: number;
   /**
    * The protocol servers to start, in order. `listen` is HOST:PORT; after an in-process restart,
    * the same addresses are reused.
@@ -487,6 +489,7 @@ async function assemble(
     pushed: (ms) => metrics.pushLag(ms / 1000),
     ticked: metrics.eventLoopLag,
     idleMs: config.idleMs,
+    storageCapacityBytes: config.storageCapacityBytes,
   });
 }
 

@@ -33,6 +33,7 @@ import {
   type DigestMismatch,
   IntegrityMonitor,
 } from './integrity/divergence-detection.js';
+import { planStorageCapacity } from './leader/default-quota.js';
 import {
   LeaderDuties,
   type LeaderLog,
@@ -142,6 +143,7 @@ export class Core {
       role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
       hasClients: this.parts.clients.connections.size > 0,
       sessionStreams: this.parts.clients.ticker.sessionStreams,
+      storageCapacityBytes: this.#options.storageCapacityBytes ?? 0,
       isSaturated: this.parts.overload.isSaturated,
       isOverloaded: this.parts.overload.isOverloaded,
       hasQuorum: this.hasQuorum,
@@ -256,6 +258,18 @@ export class Core {
     clients.callCounts.refresh();
     this.#broadcastStatus();
     integrity.broadcastDigest();
+    if (leaderDuties.isOpen) this.#proposeStorageCapacity();
+  }
+
+  #proposeStorageCapacity(): void {
+    const { self, storageCapacityBytes = 0 } = this.#options;
+    const capacities = this.raft.configuration.voters.map(({ id }) =>
+      id === self
+        ? storageCapacityBytes
+        : (this.peers.statuses.get(id)?.status.storageCapacityBytes ?? 0),
+    );
+    const command = planStorageCapacity(this.tree.stats.storage, capacities);
+    if (command !== undefined) this.parts.leaderDuties.propose(command);
   }
 
   /** Reports this member's active and disconnected sessions to the leader. */
@@ -549,6 +563,8 @@ export interface CoreOptions extends OverloadDetectorDeps {
   readonly quarantine?: string | undefined;
   readonly clock: Clock;
   readonly tuning: Tuning;
+  /** The largest storage quota that fits this member's memory. */
+  readonly storageCapacityBytes?: number | undefined;
   readonly describeSelf: () => MemberDescription;
   readonly sessionEnded: (cause: string) => void;
   /** Called when a client lacks a grant, whether or not the denial is enforced. */

@@ -315,6 +315,7 @@ export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): 
     diskLatencyMs: 0,
     hasClients: false,
     sessionStreams: 0,
+    storageCapacityBytes: 0,
     isSaturated: false,
     isOverloaded: false,
     hasQuorum: false,

@@ -10,6 +10,7 @@ import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { Revision } from '../../common/model/id-types.js';
 import { ACL_ENTRIES_MAX } from '../../common/model/limits.js';
 import { type AclEntry, ADMIN, READ } from '../../common/model/node.js';
+import { OVERHEAD_BYTES } from './storage-usage.js';
 
 interface CompiledAclEntry {
   readonly permissions: number;
@@ -48,6 +49,14 @@ const IP_PREFIX = 'ip:';
  */
 const SWEEP_THRESHOLD_MIN = 64;
 
+/** Returns the size with which an interned ACL counts against the storage quota. */
+export function measureAcl(entries: readonly AclEntry[]): number {
+  return entries.reduce(
+    (bytes, { scheme, id }) => bytes + OVERHEAD_BYTES.aclEntry + 3 * (scheme.length + id.length),
+    entries.length === 0 ? 0 : OVERHEAD_BYTES.aclEntry,
+  );
+}
+
 /**
  * The table of interned ACLs. Invariant: it contains the ACL of every node and of every event in
  * the event history.
@@ -64,6 +73,8 @@ export class AccessTable {
    * may then depend on the client's address.
    */
   hasSeenIpEntry = false;
+  /** The usage of the storage quota by the ACLs that nodes have. */
+  bytes = 0;
 
   /** The number of interned ACLs, excluding the open ACL. */
   get size(): number {
@@ -94,6 +105,7 @@ export class AccessTable {
   /** Increments the ACL's reference count when a node starts using it. */
   retain(list: AccessList): void {
     if (list === OPEN_ACCESS || list.refCount++ > 0) return;
+    this.bytes += measureAcl(list.entries);
     this.#unreferenced.delete(list);
     this.#byId.set(list.id, list);
     this.#byText.set(list.text, list);
@@ -105,6 +117,7 @@ export class AccessTable {
    */
   release(list: AccessList, compactRevision: Revision): void {
     if (list === OPEN_ACCESS || --list.refCount > 0) return;
+    this.bytes -= measureAcl(list.entries);
     this.#unreferenced.add(list);
     if (this.#unreferenced.size > this.#sweepThreshold) this.#sweep(compactRevision);
   }

@@ -244,39 +244,8 @@ export class ApplyContext {
     );
   }
 
-  /** Returns a rejection if growing a node's data by this many bytes would exceed a quota. */
-  checkQuota(path: string, bytes: number): RejectedOutcome | undefined {
-    if (this.state.quotas.size === 0) return undefined;
-    return this.#checkQuota([path], false, bytes);
-  }
-
-  /**
-   * Returns a rejection if creating these nodes would exceed a quota. Each path is a child of the
-   * previous one, and the last node holds `bytes` bytes.
-   */
-  checkQuotaForCreate(paths: readonly string[], bytes: number): RejectedOutcome | undefined {
-    return this.#checkQuota(paths, true, bytes);
-  }
-
-  /**
-   * Whether any quota exists. Callers check this first to avoid allocating the path array for
-   * `checkQuotaForCreate`.
-   */
-  get hasQuotas(): boolean {
-    return this.state.quotas.size > 0;
-  }
-
-  #checkQuota(
-    paths: readonly string[],
-    isNew: boolean,
-    bytes: number,
-  ): RejectedOutcome | undefined {
-    const exceededQuota = this.state.quotas.findExceeded(paths, isNew, bytes);
-    if (exceededQuota === undefined) return undefined;
-    const { path, limits } = exceededQuota.row;
-    const usageText = `${path} contains ${exceededQuota.nodes} nodes and ${exceededQuota.bytes} bytes`;
-    const quota = `its quota is ${limits.nodes || 'unlimited'} nodes and ${limits.bytes || 'unlimited'} bytes`;
-    return rejected('QUOTA_EXCEEDED', `${paths.at(-1)}: ${usageText}, ${quota}`);
+  get isInTransaction(): boolean {
+    return this.#undo !== undefined;
   }
 
   /**

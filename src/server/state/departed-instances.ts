@@ -68,6 +68,11 @@ class DepartureRecord extends PlainRow {
     return { ...this.details, address, port };
   }
 
+  /** A bounded history is part of the fixed allowance. */
+  measure(): number {
+    return 0;
+  }
+
   asRow(): DepartureRow {
     return { table: 'departure', ...this.departure(), ordinal: this.ordinal };
   }

@@ -12,6 +12,7 @@ import {
 import { assert } from '../../common/lib/assert.js';
 import type { Revision } from '../../common/model/id-types.js';
 import { CHECKPOINT_SLICE_BYTES_MAX } from './limits.js';
+import { type ChargedRow, OVERHEAD_BYTES, StorageUsage, toConsumer } from './storage-usage.js';
 
 /**
  * Computes a 64-bit hash of a row's encoded key and value, as two independent 32-bit halves (`high`
@@ -75,7 +76,7 @@ function finalMix(lane: number): number {
   return (mixed ^ (mixed >>> 16)) >>> 0;
 }
 
-export abstract class TrackedRow {
+export abstract class TrackedRow implements ChargedRow {
   /**
    * A key that is unique across all tables: a node's path, or a table letter followed by the id.
    */
@@ -99,6 +100,13 @@ export abstract class TrackedRow {
    */
   hashHigh = 0;
   hashLow = 0;
+  chargedBytes = 0;
+
+  get consumer(): string {
+    return 'other';
+  }
+
+  abstract measure(writer: ByteWriter): number;
 
   /** Writes the row's key in checkpoint format. */
   abstract writeKey(writer: ByteWriter): void;
@@ -110,6 +118,19 @@ export abstract class TrackedRow {
     hasher.hashRow(this);
   }
 }
+
+/**
+ * The tables that do not count against the storage quota. Histories are bounded and have a fixed
+ * allowance. Suspects have their own bound, or a mass timeout would keep its servers from returning.
+ */
+const UNCHARGED_TABLES: ReadonlySet<StateRow['table']> = new Set([
+  'origin',
+  'version',
+  'epochStart',
+  'storageQuota',
+  'audit',
+  'suspect',
+]);
 
 /**
  * Base class for state rows that are converted to a `StateRow` object (`asRow`) whenever they must
@@ -140,6 +161,19 @@ export class RetainedRow<Row extends StateRow> extends PlainRow {
 
   asRow(): Row {
     return this.row;
+  }
+
+  override get consumer(): string {
+    return 'path' in this.row ? toConsumer(this.row.path) : super.consumer;
+  }
+
+  measure(writer: ByteWriter): number {
+    if (UNCHARGED_TABLES.has(this.row.table)) return 0;
+    writer.clear();
+    this.writeKey(writer);
+    // The metadata of a key is a few numbers, so passing a lock on adds nothing.
+    if (this.row.table !== 'key') this.writeValue(writer);
+    return OVERHEAD_BYTES.row + 2 * writer.length;
   }
 }
 
@@ -330,6 +364,7 @@ const DIRTY_COMPACTION_ROWS_MIN = 1024;
  */
 export class DirtyTracker {
   readonly digest = new Digest();
+  readonly usage = new StorageUsage();
   #generation = 1;
   /**
    * The rows changed since the last checkpoint. Entries whose `dirtyGeneration` is not the current
@@ -350,6 +385,7 @@ export class DirtyTracker {
   touch(row: TrackedRow): void {
     if (row.dirtyGeneration !== this.#generation) this.#mark(row);
     if (!row.isHashStale) this.digest.markChanged(row);
+    this.usage.markChanged(row);
   }
 
   /**
@@ -387,10 +423,11 @@ export class DirtyTracker {
   }
 
   /**
-   * Called after each entry. Hashes the pending rows once there are enough, so that computing the
-   * digest never has much work left.
+   * Called after each entry. Updates the usage, and hashes the pending rows once there are enough,
+   * so that computing the digest never has much work left.
    */
   flush(): void {
+    this.usage.flush();
     const isFlushDue =
       this.digest.pendingCount >= UNHASHED_ROWS_MAX || this.#unhashedBytes >= UNHASHED_BYTES_MAX;
     if (!isFlushDue) return;

@@ -22,8 +22,20 @@ import { EXTENSION_BYTES_MAX, HOSTS_IN_MAINTENANCE_MAX } from './limits.js';
 import { ManagedIndex } from './managed-index.js';
 import type { NodeRecord, NodeTable } from './node-table.js';
 import { PathTable } from './path-keyed-table.js';
+import { OVERHEAD_BYTES } from './storage-usage.js';
 
-type ExtensionRecord = RetainedRow<ExtensionRow>;
+class ExtensionRecord extends RetainedRow<ExtensionRow> {
+  readonly #bytes: number;
+
+  constructor(row: ExtensionRow, bytes: number) {
+    super(`x${row.path}`, row);
+    this.#bytes = bytes;
+  }
+
+  override measure(): number {
+    return this.#bytes;
+  }
+}
 
 /** A check whose timers the leader runs. */
 export interface TimedCheck
@@ -123,6 +135,13 @@ export class ExtensionTable {
     return withinFairShare(usage, () => root === ROOT);
   }
 
+  /** Returns the size that counts against the storage quota. */
+  measure(extension: InstanceExtension | undefined): number {
+    if (extension === undefined) return 0;
+    const checkBytes = extension.health.checks.length * OVERHEAD_BYTES.check;
+    return OVERHEAD_BYTES.row + checkBytes + this.#getChargedBytes(extension);
+  }
+
   /** Sets the extension of a node, or removes it if `extension` is undefined. */
   set(path: string, extension: InstanceExtension | undefined): void {
     const record = this.#byPath.get(path);
@@ -137,7 +156,7 @@ export class ExtensionTable {
   }
 
   load(row: ExtensionRow): TrackedRow {
-    const record = new RetainedRow(`x${row.path}`, row);
+    const record = new ExtensionRecord(row, this.measure(row.extension));
     this.#byPath.set(row.path, record);
     this.#account(row, 1);
     return record;

@@ -71,6 +71,10 @@ export interface RowOwner extends StoredRow {
   readonly isRemoved: boolean;
 }
 
+export function readHeaderLength({ bytes, offset }: StoredRow): number {
+  return readLength(bytes, offset);
+}
+
 export function readDataLength({ bytes, offset }: StoredRow): number {
   return readLength(bytes, offset + 4);
 }

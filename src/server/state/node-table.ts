@@ -22,6 +22,7 @@ import {
   NO_SLAB,
   type RowOwner,
   readDataLength,
+  readHeaderLength,
   readRowData,
   readRowKind,
   readRowStat,
@@ -29,6 +30,10 @@ import {
   type Slab,
   writeStoredRow,
 } from './node-row-allocator.js';
+import { OVERHEAD_BYTES, toConsumer } from './storage-usage.js';
+
+/** The part of a row's header that a node's overhead covers, so that a new version adds nothing. */
+const HEADER_BYTES_INCLUDED = 160;
 
 export class NodeRecord extends TrackedRow implements RowOwner {
   readonly path: string;
@@ -108,6 +113,19 @@ export class NodeRecord extends TrackedRow implements RowOwner {
 
   get ordinal(): number {
     return readStatField(this, 'ordinal');
+  }
+
+  override get consumer(): string {
+    return toConsumer(this.path);
+  }
+
+  measure(): number {
+    const { parent, path, dataLength } = this;
+    const headerBytes = Math.max(0, readHeaderLength(this) - HEADER_BYTES_INCLUDED);
+    const bytes = OVERHEAD_BYTES.node + 2 * path.length + headerBytes + dataLength;
+    // Members also hold instances and settings in decoded form.
+    if (isServicesRoot(parent?.parent?.path)) return bytes + OVERHEAD_BYTES.instance + dataLength;
+    return isServicesRoot(parent?.path) ? bytes + OVERHEAD_BYTES.service + dataLength : bytes;
   }
 
   writeKey(writer: ByteWriter): void {

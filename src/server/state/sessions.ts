@@ -20,6 +20,7 @@ import { SESSION_WINDOW_SEQS_MAX } from '../../common/model/limits.js';
 import { PlainRow, type RowHasher } from './dirty-tracking.js';
 import { SESSION_WINDOW_BYTES_MAX } from './limits.js';
 import type { NodeRecord } from './node-table.js';
+import { OVERHEAD_BYTES } from './storage-usage.js';
 
 interface WindowEntry extends StoredOutcome {
   readonly bytes: number;
@@ -143,6 +144,19 @@ export class SessionRecord extends PlainRow implements SessionFields {
 
   get windowBytes(): number {
     return this.#windowBytes;
+  }
+
+  override get consumer(): string {
+    return 'sessions';
+  }
+
+  /** A placeholder is not charged, so that the client whose session it replaced can open another. */
+  measure(): number {
+    if (this.placeholderKind !== undefined) return 0;
+    return this.identities.reduce(
+      (bytes, { length }) => bytes + length,
+      OVERHEAD_BYTES.session + this.#windowBytes,
+    );
   }
 
   get isFull(): boolean {

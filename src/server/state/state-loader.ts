@@ -57,7 +57,9 @@ export class StateLoader {
     if (decodedRow === undefined || decodedRow.table === 'node') return false;
     if (decodedRow.table === 'session') return this.#addSession(decodedRow);
     const table: { load(row: never): TrackedRow } = this.#state.tables[decodedRow.table];
-    this.#state.tracker.digest.include(table.load(decodedRow as never), row.key, row.value);
+    const record = table.load(decodedRow as never);
+    this.#state.tracker.digest.include(record, row.key, row.value);
+    this.#state.tracker.usage.charge(record);
     return true;
   }
 
@@ -66,6 +68,7 @@ export class StateLoader {
     if (session === undefined) return false;
     this.#state.sessions.add(session);
     this.#state.tracker.digest.markChanged(session);
+    this.#state.tracker.usage.charge(session);
     return true;
   }
 
@@ -74,6 +77,7 @@ export class StateLoader {
     const node = summary && this.#link(summary, value);
     if (node === undefined) return false;
     this.#state.tracker.digest.include(node, key, value);
+    this.#state.tracker.usage.charge(node);
     return true;
   }
 

@@ -43,7 +43,7 @@ import type { DirtyRows } from './dirty-tracking.js';
 import { previewDrain } from './drain-preview.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { endAllLockSessions, endDependentSessions } from './key-locks/session-end.js';
-import { FIRST_REGISTRATION_AGE_MS_MAX } from './limits.js';
+import { FIRST_REGISTRATION_AGE_MS_MAX, SESSION_WINDOW_BYTES_MIN } from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
 import { isInstance } from './node-table.js';
 import { endAllSessions, INTERNAL_ENVELOPE } from './placeholder-sessions.js';
@@ -129,7 +129,6 @@ export class Tree extends TreeView {
     const applyContext = new ApplyContext(this.state, envelope, context);
     const earlyResult = admitRequest(applyContext, bodyHash);
     const commandResult = earlyResult ?? this.#execute(body, bodyHash, applyContext);
-    this.state.tracker.flush();
     return this.#finish(commandResult, applyContext);
   }
 
@@ -286,6 +285,7 @@ export class Tree extends TreeView {
   }
 
   #finish(commandResult: CommandResult, applyContext: ApplyContext): ApplyResult {
+    this.state.tracker.flush();
     const { events, sessionChange, revision, dataBytes, missingGrant, departures } = applyContext;
     if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
     const { lockSessionChanges: lockSessions } = applyContext;
@@ -388,7 +388,15 @@ function admitSequenceNumber(
   // A client that closes its session does not resend the writes that were cancelled before.
   if (seq > session.lastSeq + 1 && kind !== 'closeSession')
     return rejectRequest(applyContext, rejected('SEQ_GAP', `${session.lastSeq}`));
-  return session.isFull ? rejectRequest(applyContext, rejected('WINDOW_FULL', '')) : undefined;
+  if (!isWindowFull(session, applyContext.state)) return undefined;
+  return rejectRequest(applyContext, rejected('WINDOW_FULL', ''));
+}
+
+/** Even rejections are stored, so windows shrink once the usage exceeds the members' memory. */
+function isWindowFull(session: SessionRecord, state: TreeState): boolean {
+  if (session.isFull || session.windowBytes < SESSION_WINDOW_BYTES_MIN) return session.isFull;
+  const { usedBytes, limitBytes, capacityBytes } = state.storage;
+  return capacityBytes > 0 && usedBytes > Math.max(limitBytes, capacityBytes);
 }
 
 function replayStoredOutcome(

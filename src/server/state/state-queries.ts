@@ -43,6 +43,7 @@ import {
 import type { RegionReader } from '../../common/model/regions.js';
 import { isTtlSessionName, type SessionInfo, type TtlSession } from '../../common/model/session.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../common/model/settings.js';
+import type { StorageConsumer } from '../../common/model/storage-quota.js';
 import { getVisibleAcl, isAllowedByAcl, isAllowedByEntries } from './acl.js';
 import type { AuditRequest } from './audit.js';
 import { isReapable } from './commands/node-writes.js';
@@ -422,10 +423,10 @@ export class TreeView {
    * paths and data.
    */
   get stats() {
-    const { nodes, sessions, ephemeralCount, dataBytes } = this.state;
+    const { nodes, sessions, ephemeralCount, dataBytes, storage } = this.state;
     const services = nodes.get(SERVICES_ROOT)?.childCount ?? 0;
     const counts = { nodes: nodes.size, sessions: sessions.size, services };
-    return { ...counts, ephemerals: ephemeralCount, dataBytes };
+    return { ...counts, ephemerals: ephemeralCount, dataBytes, storage };
   }
 
   /** Returns a session's details if it belongs to the given namespace. */
@@ -582,6 +583,10 @@ export class TreeView {
       const count = { nodes: nodes.countIn(path) - 1, sessions: sessions.countIn(name) };
       return { name, ...count, limits: quotas.get(path)?.row.limits ?? NO_LIMITS };
     });
+  }
+
+  listStorageConsumers(): StorageConsumer[] {
+    return this.state.tracker.usage.listLargest();
   }
 
   quotas(): QuotaUsage[] {

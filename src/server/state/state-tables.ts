@@ -4,7 +4,7 @@
  */
 
 import { encodeAuthor } from '../../common/codec/author.js';
-import type { EpochStartRow } from '../../common/codec/auxiliary-table-rows.js';
+import type { EpochStartRow, StorageQuotaRow } from '../../common/codec/auxiliary-table-rows.js';
 import { ByteWriter } from '../../common/codec/byte-buffer.js';
 import type { OriginRow, VersionRow } from '../../common/codec/checkpoint-row.js';
 import { isInstancePath } from '../../common/codec/instance.js';
@@ -29,6 +29,7 @@ import {
 } from '../../common/model/namespace.js';
 import type { NodeStat, Override } from '../../common/model/node.js';
 import { ROOT } from '../../common/model/path.js';
+import { NO_STORAGE_QUOTA, type StorageStatus } from '../../common/model/storage-quota.js';
 import { type AccessList, AccessTable } from './acl.js';
 import { AuditLog } from './audit.js';
 import { DepartureTable } from './departed-instances.js';
@@ -104,6 +105,7 @@ export class TreeState {
   readonly origins = new OriginTable(this.tracker);
   readonly overrides = new OverrideTable(this.tracker);
   readonly quotas = new QuotaTable(this.tracker);
+  readonly storageQuota = new SingleRowTable<StorageQuotaRow>(this.tracker, 'Qstorage');
   readonly departures = new DepartureTable(this.tracker);
   readonly audit = new AuditLog(this.tracker);
   readonly valueHistory = new ValueHistory(this.tracker);
@@ -127,6 +129,7 @@ export class TreeState {
     origin: this.origins,
     override: this.overrides,
     quota: this.quotas,
+    storageQuota: this.storageQuota,
     departure: this.departures,
     audit: this.audit,
     past: this.valueHistory,
@@ -159,6 +162,14 @@ export class TreeState {
     this.lockSessions.changeRevision = revision;
     this.history = new EventHistory(revision, options);
     this.write(this.nodes.root, EMPTY_ROOT, EMPTY_CONTENT);
+    this.tracker.usage.charge(this.nodes.root);
+  }
+
+  /** The storage quota, and its usage as of the last `tracker.usage.update()` or log entry. */
+  get storage(): StorageStatus {
+    const { limitBytes, capacityBytes, isConfigured } = this.storageQuota.get() ?? NO_STORAGE_QUOTA;
+    const usedBytes = this.tracker.usage.bytes + this.access.bytes;
+    return { usedBytes, limitBytes, capacityBytes, isConfigured };
   }
 
   /** Writes the row of a node that is not linked into the tree yet. */

@@ -21,6 +21,7 @@ import { formatEndpoint } from './departed-instances.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { getExtensionBytes } from './instance-extensions.js';
 import { STORED_ADDRESS_LENGTH_MAX, SUSPECT_BYTES_MAX, SUSPECTS_MAX } from './limits.js';
+import { OVERHEAD_BYTES } from './storage-usage.js';
 
 type SuspectRecord = RetainedRow<SuspectRow>;
 type SuspectIndex = MultiMap<string, SuspectRecord>;
@@ -92,9 +93,12 @@ export class SuspectTable {
 
   /**
    * Returns whether another timed-out instance fits within the table's count and byte limits, and
-   * within its namespace's fair share of them.
+   * within its namespace's fair share of them. Suspects do not count against the storage quota
+   * (`quotaBytes`, 0 for none), but there are never more than instances that would fit into it.
    */
-  hasCapacity(row: Pick<SuspectRow, 'path' | 'data' | 'extension'>): boolean {
+  hasCapacity(row: Pick<SuspectRow, 'path' | 'data' | 'extension'>, quotaBytes: number): boolean {
+    const overheadBytes = this.size * (OVERHEAD_BYTES.node + OVERHEAD_BYTES.instance);
+    if (quotaBytes > 0 && overheadBytes + this.#bytes > quotaBytes) return false;
     const root = extractNamespaceRoot(row.path);
     const usage = {
       limit: SUSPECTS_MAX,

@@ -133,6 +133,11 @@ export class ValueHistoryRecord extends TrackedRow implements RowOwner {
     return computeValueSize(this);
   }
 
+  /** A bounded history is part of the fixed allowance. */
+  measure(): number {
+    return 0;
+  }
+
   writeKey(writer: ByteWriter): void {
     writeValueHistoryKey(this, writer);
   }

@@ -159,6 +159,8 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
     ...AUDIT_INFO,
   },
   markDigest: { kind: 'markDigest' },
+  setStorageQuota: { kind: 'setStorageQuota', limitBytes: 1, actor: '', reason: '' },
+  setStorageCapacity: { kind: 'setStorageCapacity', capacityBytes: 1 },
   raiseVersion: { kind: 'raiseVersion', version: 200 },
   upgrade: { kind: 'upgrade', version: 200, isAuto: true, ...AUDIT_INFO },
   setRule: {

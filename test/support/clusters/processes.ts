@@ -168,14 +168,14 @@ export class ProcessCluster {
   }
 
   /** Deletes the data directory of a stopped member and starts the member again with `--join`. */
-  rejoinWithEmptyDisk(name: string): void {
+  rejoinWithEmptyDisk(name: string, launch?: LaunchOptions): void {
     const member = this.#find(name);
     rmSync(member.dataDir, { recursive: true });
     const others = this.members.filter((other) => other !== member);
     const joinAddresses = others.map(({ peerPort }) => `127.0.0.1:${peerPort}`).join(',');
     const flagIndex = member.args.findIndex((arg) => ['--initial-members', '--join'].includes(arg));
     member.args = member.args.with(flagIndex, '--join').with(flagIndex + 1, joinAddresses);
-    this.start(name);
+    this.start(name, launch);
   }
 
   /**

@@ -347,6 +347,13 @@ export const anyCommandBody: fc.Arbitrary<CommandBody> = fc.oneof(
     }),
   }),
   fc.record({
+    kind: fc.constant('setStorageQuota' as const),
+    limitBytes: fc.maxSafeNat(),
+    actor: text,
+    reason: text,
+  }),
+  fc.record({ kind: fc.constant('setStorageCapacity' as const), capacityBytes: fc.maxSafeNat() }),
+  fc.record({
     kind: fc.constant('raiseVersion' as const),
     version: fc.integer({ min: 2, max: 255 }),
   }),

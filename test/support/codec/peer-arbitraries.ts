@@ -131,6 +131,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       wallMs: anyNumber(),
       hasClients: fc.boolean(),
       sessionStreams: fc.nat(),
+      storageCapacityBytes: fc.maxSafeNat(),
       isSaturated: fc.boolean(),
       isOverloaded: fc.boolean(),
       hasQuorum: fc.boolean(),

@@ -73,6 +73,18 @@ export function limitMemory(pid, bytes) {
 }
 
 /**
+ * Creates a memory limit. A command that follows `prefix` runs under it from its start, as in a
+ * container. `remove` kills its processes, and removes the cgroup.
+ * @param {number} bytes
+ */
+export function createMemoryLimit(bytes) {
+  const cgroup = createCgroup('memory');
+  const remove = startCleanup(cgroup);
+  setMemoryLimit(cgroup, bytes);
+  return { remove, prefix: ['sh', '-c', 'echo $$ >"$0/cgroup.procs" && exec "$@"', cgroup.dir] };
+}
+
+/**
  * @param {Controller} controller
  * @returns {Cgroup}
  */

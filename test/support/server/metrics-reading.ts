@@ -81,6 +81,7 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
   failureTolerance: 1,
   agentProblems: { down: 1 },
   expiringTokens: 2,
+  storage: { usedBytes: 4096, limitBytes: 8192, capacityBytes: 8192, isConfigured: false },
   membersMissing: 0,
   confirmationAgeMs: 250,
   log: { bytes: 4096, segments: 1, firstIndex: 17, waitingMs: 3 },

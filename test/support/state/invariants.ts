@@ -1,5 +1,6 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
+import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import { decodeLocation, decodeSpec, isServicePath } from '../../../src/common/codec/instance.js';
 import { assert } from '../../../src/common/lib/assert.js';
 import { groupBy } from '../../../src/common/lib/collections/group-by.js';
@@ -11,7 +12,7 @@ import {
 } from '../../../src/common/model/namespace.js';
 import { NULL_DATA } from '../../../src/common/model/node.js';
 import { isWithin, lastPathSegment } from '../../../src/common/model/path.js';
-import { type AccessList, OPEN_ACCESS } from '../../../src/server/state/acl.js';
+import { type AccessList, measureAcl, OPEN_ACCESS } from '../../../src/server/state/acl.js';
 import { decideClaims } from '../../../src/server/state/annotations/primary.js';
 import { Digest } from '../../../src/server/state/dirty-tracking.js';
 import { resolveHost } from '../../../src/server/state/hosts/host-resolution.js';
@@ -63,6 +64,18 @@ export function checkTree(tree: Pick<Tree, 'revision'>): void {
   checkPrimaries(state);
   checkLocks(state);
   checkDigest(state);
+  checkStorageUsage(state);
+}
+
+function checkStorageUsage({ nodes, sessions, tables, storage }: TreeState): void {
+  const writer = new ByteWriter();
+  const records = Object.values(tables).map((table) => table.records());
+  let bytes = 0;
+  for (const rows of [nodes.values(), sessions.values(), ...records])
+    for (const row of rows) bytes += row.measure(writer);
+  for (const { entries } of new Set([...nodes.values()].map(({ access }) => access)))
+    bytes += measureAcl(entries);
+  assert(bytes === storage.usedBytes, 'usage of the storage quota does not match the rows');
 }
 
 function checkLocks({ keys, lockSessions, nodes, sessions }: TreeState): void {

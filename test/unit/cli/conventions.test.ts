@@ -67,6 +67,7 @@ const WITHOUT_DATA = {
     'members add|promote|remove|transfer-leader|voters',
     'mirror confirm',
     'namespace create|remove',
+    'quota set|remove',
     'regions add|remove',
     'rollout pause|undo',
     'services set',

@@ -422,6 +422,12 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   },
   'a key': { table: 'key', path: '/kv/a', flags: '7', lockIndex: 2, session: asSessionId(9) },
   ...REGION_ROWS,
+  'the storage quota': {
+    table: 'storageQuota',
+    limitBytes: 5e9,
+    capacityBytes: 1e8,
+    isConfigured: true,
+  },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -479,6 +485,13 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     guards: [],
     operations: [create('/a'), { kind: 'raise', path: '/a', version: 3, createCount: 70_000 }],
   },
+  'a change of the storage quota': {
+    kind: 'setStorageQuota',
+    limitBytes: 5e9,
+    actor: 'ann',
+    reason: 'growth',
+  },
+  'a change of the storage capacity': { kind: 'setStorageCapacity', capacityBytes: 1e8 },
   'a raise of the cluster version': { kind: 'raiseVersion', version: 13 },
   'an upgrade by an operator': {
     kind: 'upgrade',

@@ -31,6 +31,7 @@ function makeStatus(id: typeof B, overrides: Partial<MemberStatus>): MemberStatu
     disk: 'ok',
     hasClients: true,
     sessionStreams: 0,
+    storageCapacityBytes: 0,
     isSaturated: false,
     isOverloaded: false,
     hasQuorum: true,

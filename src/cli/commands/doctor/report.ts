@@ -25,6 +25,7 @@ import {
 } from '../../../common/format/member-health.js';
 import { findLinkIssues } from '../../../common/format/regions.js';
 import { describeHealth } from '../../../common/format/service-health.js';
+import { findStorageIssues } from '../../../common/format/storage-quota.js';
 import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../common/model/limits.js';
@@ -147,6 +148,7 @@ const CLUSTER_CHECKS = [
   checkCertificates,
   checkAccess,
   checkTokens,
+  checkStorage,
 ];
 
 function checkMembers({ members, status }: ClusterDiagnostics): Finding[] {
@@ -325,6 +327,18 @@ function checkAccess({ members, status }: ClusterDiagnostics): Finding[] {
     if (issue === undefined) return [];
     return [{ check: 'access', level: 'warning', subject: member.name, ...issue }];
   });
+}
+
+function checkStorage({ status, members }: ClusterDiagnostics): Finding[] {
+  const consumers = members.find(({ diagnostics }) => diagnostics)?.diagnostics?.storageConsumers;
+  const largest = consumers?.map(({ name, bytes }) => `${name} ${describeSize(bytes)}`).join(', ');
+  return findStorageIssues(status.storage).map(({ message, hint }) => ({
+    check: 'memory',
+    level: 'warning',
+    subject: '',
+    message: largest ? `${message}; largest: ${largest}` : message,
+    hint,
+  }));
 }
 
 function checkTokens({ status }: ClusterDiagnostics): Finding[] {

@@ -28,6 +28,7 @@ import {
   findLinkIssues,
   listFailedOver,
 } from '../../../common/format/regions.js';
+import { findStorageIssues } from '../../../common/format/storage-quota.js';
 import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
 import { describeDuration } from '../../../common/format/units.js';
 import { isRollcallError } from '../../../common/model/errors.js';
@@ -104,6 +105,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
     if (certificateIssue)
       note(`${view.name}: ${certificateIssue.message}: ${certificateIssue.hint}`);
   }
+  for (const { message, hint } of findStorageIssues(reference.storage)) note(`${message}: ${hint}`);
   const tokenIssue = tokenWarning(reference);
   if (tokenIssue !== undefined) note(printable(`${tokenIssue.message}: ${tokenIssue.hint}`));
   const unauthenticatedMembers = members.filter(

@@ -19,7 +19,6 @@ import {
 } from '../../../common/model/namespace.js';
 import { DELETE, type TreeNode } from '../../../common/model/node.js';
 import { parentPath } from '../../../common/model/path.js';
-import { messageWithoutCode } from '../../../common/rpc/error-conversion.js';
 import { waitForBarrier } from '../../api/local-client.js';
 import { expectOutcome, toRejectionError } from '../../api/operation.js';
 import {
@@ -240,17 +239,9 @@ async function submit({ deps, principal, signal }: KvContext, plan: Plan) {
     const text = `the transaction takes ${bytes} bytes with the keys that its prefixes match, and the limit is ${REQUEST_BYTES_MAX}: split it, or use DELETE with ?recurse`;
     throw new RollcallError('TOO_LARGE', text);
   }
-  const delivery = await deps
-    .withClient(principal, (client) => client.write(body, 0), signal)
-    .catch(rethrowWithQuotaHint);
+  const delivery = await deps.withClient(principal, (client) => client.write(body, 0), signal);
   const createRevisions = new Map<string, number>();
   for (const [i, result] of expectOutcome(delivery, 'transacted').results.entries())
     if ('stat' in result) createRevisions.set(plan.operations[i]!.path, result.stat.createRevision);
   return { revision: delivery.revision, createRevisions };
-}
-
-function rethrowWithQuotaHint(error: unknown): never {
-  if (!isRollcallError(error, 'QUOTA_EXCEEDED')) throw error;
-  const text = `${messageWithoutCode(error)}: delete keys, or raise the quota with \`rollcall tree quota set\``;
-  throw new RollcallError('QUOTA_EXCEEDED', text);
 }

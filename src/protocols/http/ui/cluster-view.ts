@@ -21,6 +21,7 @@ import {
   toleratesFailure,
 } from '../../../common/format/member-health.js';
 import { asSentence } from '../../../common/format/sentence-case.js';
+import { findStorageIssues } from '../../../common/format/storage-quota.js';
 import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import { isAbsentRole, quorumSize } from '../../../common/model/membership.js';
@@ -116,6 +117,8 @@ export function findMemberIssues(
     const text = isToleranceKnown ? `${name} ${issue}: ${failureTolerance}` : `${name} ${issue}`;
     issues.push({ level: 'risk', label: 'RISK', text, since: startedAt, ...CLUSTER_LINK });
   }
+  for (const { message: text } of findStorageIssues(reference.storage))
+    issues.push({ level: 'risk', label: 'QUOTA', text, since: 0, ...CLUSTER_LINK });
   const tokenExpiryWarning = tokenWarning(reference);
   if (tokenExpiryWarning !== undefined)
     issues.push({

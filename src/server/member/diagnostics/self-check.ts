@@ -103,6 +103,7 @@ async function runDiagnostics(deps: Omit<SelfCheckDeps, 'metrics'>): Promise<Mem
     },
     disk: { freeBytes, totalBytes, ...writes },
     peerProbes,
+    storageConsumers: member.core.tree.listStorageConsumers(),
     certificateError: config.tls?.source.reloadError ?? '',
   };
 }
@@ -116,7 +117,7 @@ function countOpenFiles(): number | undefined {
   }
 }
 
-function readMemory(): MemberDiagnostics['memory'] {
+export function readMemory(): MemberDiagnostics['memory'] {
   const { heap_size_limit: heapMaxBytes, used_heap_size: heapBytes } = getHeapStatistics();
   // 0, or more than the machine's memory, means that the process has no memory limit of its own.
   const constrainedBytes = process.constrainedMemory();

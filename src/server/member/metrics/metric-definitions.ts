@@ -49,6 +49,8 @@ const GAUGES: UnlabelledMetrics = {
   ],
   disk_free_bytes: ['Free bytes on the disk of the data directory.', (r) => r.disk?.freeBytes],
   disk_total_bytes: ['Size of the disk of the data directory.', (r) => r.disk?.totalBytes],
+  storage_bytes: ['Usage of the storage quota.', (r) => r.storage.usedBytes],
+  storage_bytes_limit: ['The storage quota.', (r) => r.storage.limitBytes || undefined],
   access_tokens_expiring: [
     'Tokens of all namespaces that expire soon, or have just expired.',
     (r) => r.expiringTokens,

@@ -20,6 +20,7 @@ import { lastPathSegment, parentPath, ROOT } from '../../../common/model/path.js
 import { getUnconfirmedMs, type RegionLink } from '../../../common/model/regions.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { ServiceHealth } from '../../../common/model/service-health.js';
+import type { StorageStatus } from '../../../common/model/storage-quota.js';
 import type { CallerCounts } from '../../../common/model/subscribers.js';
 import type { NodePage } from '../../state/node-listing.js';
 import type { Tree } from '../../state/state-machine.js';
@@ -83,6 +84,7 @@ export interface ScrapeSnapshot {
   readonly membersMissing: number;
   /** Number of access tokens, in all namespaces, that expire soon or have just expired. */
   readonly expiringTokens: number;
+  readonly storage: StorageStatus;
   /** Number of hosts, in all namespaces, by the problem of their agent. */
   readonly agentProblems: Readonly<Record<string, number>>;
   readonly connections: Traffic &
@@ -202,6 +204,7 @@ export function createSnapshotReader(
       failureTolerance: computeFailureTolerance(member),
       membersMissing: member.members().filter((view) => !isHealthyMember(view)).length,
       agentProblems: tree.countAgentProblems(),
+      storage: tree.stats.storage,
       expiringTokens: tree.expiringTokens(clock.wallMs()).length,
       connections: { current, limit, opened, refused, ...connections.traffic() },
       resources: readResourceUsage(member),

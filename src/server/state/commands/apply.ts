@@ -58,7 +58,7 @@ import {
   applySetAcl,
 } from './node-writes.js';
 import { applyPromote, applyResetPrimary } from './primary.js';
-import { applySetQuota } from './quota.js';
+import { applySetQuota, applySetStorageCapacity, applySetStorageQuota } from './quota.js';
 import { applyRemoveRule, applySetRule } from './rbac-rules.js';
 import {
   applyAddRegion,
@@ -117,6 +117,12 @@ const COMMAND_HANDLERS: {
     authorize: requireGrant('operate', ({ path }, root) => (path === root ? ROOT : path)),
     apply: applySetQuota,
   },
+  setStorageQuota: {
+    authorize: requireGrant('operate', clusterResource),
+    apply: applySetStorageQuota,
+    isClusterScoped: true,
+  },
+  setStorageCapacity: { authorize: requireLeader, apply: applySetStorageCapacity },
   reap: { authorize: requireLeader, apply: applyReap },
   openSession: { authorize: authorizeSession, apply: applyOpen },
   attachSession: { authorize: authorizeSession, apply: applyAttach },

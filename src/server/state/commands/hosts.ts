@@ -39,6 +39,8 @@ import {
 } from '../hosts/host-table.js';
 import { AGENTS_PER_HOST_MAX, HOSTS_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkStorage } from '../quota-checks.js';
+import { OVERHEAD_BYTES } from '../storage-usage.js';
 import { denyMember, isSentBy } from './managed-instances.js';
 
 /** Any client that may register a service may run an agent. */
@@ -93,6 +95,10 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
     const text = `${others.length} agents already run as host ${name}: give each machine a name of its own`;
     return rejected('TOO_LARGE', text);
   }
+  const rejection = previous
+    ? undefined
+    : checkStorage(context, 'registration', OVERHEAD_BYTES.row);
+  if (rejection !== undefined) return rejection;
   const [earlier] = isSentBy(previous, context) ? findAgents(previous, address) : [];
   const agent: StoredAgent = {
     id,

@@ -31,6 +31,7 @@ import { resolveHost } from '../hosts/host-resolution.js';
 import { isBlocked } from '../instance-overrides.js';
 import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkUpdateQuota } from '../quota-checks.js';
 import {
   buildExtension,
   checkExtension,
@@ -119,7 +120,7 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
     context.checkSuspectWrite(node) ??
     checkManagedData(path, body.data, context) ??
     checkPortKept(node, body, context) ??
-    context.checkQuota(path, body.data.length - node.dataLength);
+    checkUpdateQuota(context, node, body.data);
   if (rejection !== undefined) return rejection;
   const extension = buildUpdatedExtension(body, path, context);
   if (extension !== undefined && 'type' in extension) return extension;
@@ -216,7 +217,7 @@ function checkTakeover(
   if (existing.childCount > 0) return rejected('NOT_EMPTY', path);
   return (
     (body.takeover ? undefined : checkIdInUse(body, existing, context)) ??
-    context.checkQuota(path, body.data.length - existing.dataLength)
+    checkUpdateQuota(context, existing, body.data)
   );
 }
 

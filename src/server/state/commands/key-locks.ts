@@ -24,7 +24,9 @@ import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { isAgentUp } from '../hosts/host-table.js';
 import { endLockSession, findCheckError, restartTimeout } from '../key-locks/session-end.js';
 import { LOCK_SESSIONS_MAX, LOCKS_PER_SESSION_MAX } from '../limits.js';
+import { checkStorage } from '../quota-checks.js';
 import { lockSessionSecretHash, SessionRecord } from '../sessions.js';
+import { OVERHEAD_BYTES } from '../storage-usage.js';
 import { applyCreate, applySet } from './node-writes.js';
 
 export function authorizeLockSession(
@@ -62,6 +64,8 @@ export function applyOpenLockSession(
       'TOO_LARGE',
       `${used} of ${LOCK_SESSIONS_MAX} sessions are in use, ${usedByClient} by this client: destroy some, or use a shorter TTL`,
     );
+  const rejection = checkStorage(context, 'registration', OVERHEAD_BYTES.session);
+  if (rejection !== undefined) return rejection;
   const id = asSessionId(revision);
   state.addSession(
     new SessionRecord({

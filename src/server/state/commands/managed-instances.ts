@@ -21,6 +21,7 @@ import { extractNamespaceRoot } from '../../../common/model/namespace.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { EXTENSION_BYTES_MAX } from '../limits.js';
+import { checkStorage } from '../quota-checks.js';
 
 /** Returns whether the sender authenticated as the same identity as `author`, or neither did. */
 export function isSentBy(
@@ -128,18 +129,22 @@ export function withHostMaintenance(
   return withMaintenance(extension, { scope: 'host', reason }, context);
 }
 
-/** Returns a rejection if the extension has too many checks, or does not fit into the table. */
+/** Returns a rejection if the extension has too many checks, or does not fit the table or the quota. */
 export function checkExtension(
   path: string,
   extension: InstanceExtension,
-  { state }: ApplyContext,
+  context: ApplyContext,
 ): RejectedOutcome | undefined {
+  const { extensions, nodes } = context.state;
   const count = extension.health.checks.length;
   if (count > CHECKS_PER_INSTANCE_MAX) {
     const text = `${path} would have ${count} checks, ${CHECKS_PER_INSTANCE_MAX} is the limit`;
     return rejected('TOO_LARGE', text);
   }
-  if (state.extensions.hasCapacity(path, extension)) return undefined;
+  if (extensions.hasCapacity(path, extension)) {
+    const addedBytes = extensions.measure(extension) - extensions.measure(extensions.get(path));
+    return checkStorage(context, nodes.get(path) ? 'update' : 'registration', addedBytes);
+  }
   const text = `the checks and protocol data of all instances are limited to ${EXTENSION_BYTES_MAX} bytes: deregister some instances first`;
   return rejected('TOO_LARGE', text);
 }

@@ -25,10 +25,16 @@ import type {
 import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
 import { ADMIN, CREATE, DELETE, WRITE } from '../../../common/model/node.js';
 import { comparePaths, parentPath } from '../../../common/model/path.js';
-import { resolveAcl } from '../acl.js';
+import { measureAcl, resolveAcl } from '../acl.js';
 import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import { isCopy, type NodeRecord } from '../node-table.js';
+import {
+  checkCreateQuota,
+  checkStorage,
+  checkUpdateQuota,
+  classifyUpdate,
+} from '../quota-checks.js';
 import { countSubtree } from '../quotas.js';
 import { checkNotCopy } from '../regions/client-writes.js';
 import { checkManagedData, isCriticalManaged } from './managed-instances.js';
@@ -60,8 +66,8 @@ export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome
     );
   const rejection =
     existingNode === undefined
-      ? checkCreateQuota(path, body, context)
-      : context.checkQuota(path, body.data.length - existingNode.dataLength);
+      ? checkCreateQuota(context, [path], body.data.length, body.nodeKind)
+      : checkUpdateQuota(context, existingNode, body.data);
   if (rejection !== undefined) return rejection;
   if (existingNode !== undefined) context.delete(existingNode, 'takeover');
   const stat = context.create(parent, {
@@ -75,14 +81,6 @@ export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome
     isSequential: body.sequential,
   });
   return { type: 'created', path, stat };
-}
-
-function checkCreateQuota(
-  path: string,
-  { data }: Create,
-  context: ApplyContext,
-): RejectedOutcome | undefined {
-  return context.hasQuotas ? context.checkQuotaForCreate([path], data.length) : undefined;
 }
 
 /**
@@ -117,7 +115,7 @@ export function applySet(body: SetData, context: ApplyContext): SetDataOutcome |
   const rejection =
     context.checkSuspectWrite(node) ??
     checkManagedData(body.path, body.data, context) ??
-    context.checkQuota(body.path, body.data.length - node.dataLength);
+    checkUpdateQuota(context, node, body.data);
   if (rejection !== undefined) return rejection;
   return { type: 'set', stat: context.visibleStat(node, context.setData(node, body.data)) };
 }
@@ -212,6 +210,10 @@ export function applySetAcl(body: SetAcl, context: ApplyContext): SetDataOutcome
   if (!context.hasPermission(ADMIN, node)) return rejected('DENIED', path);
   if (version !== ANY_VERSION && version !== node.stat.aclVersion)
     return rejected('BAD_VERSION', path);
+  // An ACL that other nodes share stays, so replacing it frees nothing.
+  const freedBytes = node.access.refCount > 1 ? 0 : measureAcl(node.access.entries);
+  const rejection = checkStorage(context, classifyUpdate(node), measureAcl(acl) - freedBytes);
+  if (rejection !== undefined) return rejection;
   const stat = context.setAcl(node, context.state.access.intern(acl));
   return { type: 'set', stat: context.visibleStat(node, stat) };
 }

@@ -2,8 +2,16 @@
  * Sets and removes quotas. Existing nodes are counted once when a quota is added, and may already
  * exceed it.
  */
+
+import { describeSize } from '../../../common/format/units.js';
 import type { SetQuota } from '../../../common/model/command.js';
 import type { DoneOutcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
+import {
+  resolveStorageLimit,
+  type SetStorageCapacity,
+  type SetStorageQuota,
+  type StorageQuota,
+} from '../../../common/model/storage-quota.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../limits.js';
 import { countSubtree, type QuotaRecord } from '../quotas.js';
@@ -51,4 +59,26 @@ function addQuota({ path, limits }: SetQuota, context: ApplyContext): RejectedOu
   }
   quotas.add(path, limits, count);
   return undefined;
+}
+
+export function applySetStorageQuota(body: SetStorageQuota, context: ApplyContext): DoneOutcome {
+  const { limitBytes } = body;
+  const isConfigured = limitBytes > 0;
+  context.audit('storageQuota', isConfigured ? describeSize(limitBytes) : 'default', body);
+  return updateStorageQuota({ isConfigured, ...(isConfigured && { limitBytes }) }, context);
+}
+
+export function applySetStorageCapacity(
+  { capacityBytes }: SetStorageCapacity,
+  context: ApplyContext,
+): DoneOutcome {
+  return updateStorageQuota({ capacityBytes }, context);
+}
+
+function updateStorageQuota(change: Partial<StorageQuota>, { state }: ApplyContext): DoneOutcome {
+  const storage = { ...state.storage, ...change };
+  const { capacityBytes, isConfigured } = storage;
+  const limitBytes = resolveStorageLimit(storage);
+  state.storageQuota.set({ table: 'storageQuota', limitBytes, capacityBytes, isConfigured });
+  return DONE;
 }

@@ -31,6 +31,7 @@ import { isAllowedByAcl } from '../acl.js';
 import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import { NO_DATA } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkCreateQuota, checkUpdateQuota } from '../quota-checks.js';
 import { checkFailoverSettings } from '../regions/client-writes.js';
 
 /**
@@ -63,7 +64,7 @@ export function checkCreateUnder(
     return rejected('NO_CHILDREN_FOR_EPHEMERALS', nearestAncestor.path);
   if (!context.hasPermission(CREATE, nearestAncestor))
     return rejected('DENIED', nearestAncestor.path);
-  return context.hasQuotas ? context.checkQuotaForCreate(missingPaths, bytes) : undefined;
+  return checkCreateQuota(context, missingPaths, bytes);
 }
 
 /**
@@ -156,7 +157,7 @@ function checkSettingsUpdate(
     const text = `the service at ${path} has the split of a rollout, which this write would end: read the settings, and write them with their version`;
     return rejected('BAD_VERSION', text);
   }
-  return context.checkQuota(path, data.length - node.dataLength);
+  return checkUpdateQuota(context, node, data);
 }
 
 /** A tool that applies settings from a file must not give a rolled-back version traffic. */

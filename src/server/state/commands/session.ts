@@ -27,6 +27,7 @@ import { type ApplyContext, DONE, rejected, type SessionEndCause } from '../appl
 import { diagnoseAgentLoss } from '../hosts/agent-loss.js';
 import { endLockSession } from '../key-locks/session-end.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkStorage } from '../quota-checks.js';
 import { findRevokedResources } from '../rbac/revocation.js';
 import { constantTimeEqual, SessionRecord } from '../sessions.js';
 import { timeOutSession } from './suspect-instances.js';
@@ -51,6 +52,8 @@ export function applyOpen(body: OpenSession, context: ApplyContext): Outcome {
     quotaKey: quotaKey(context.envelope.identities),
     identities: context.userIdentities ?? [],
   });
+  const rejection = checkStorage(context, 'session', session.measure());
+  if (rejection !== undefined) return rejection;
   context.state.addSession(session);
   context.sessionChange = { type: 'opened', session: session.id, epoch: 1 };
   return toAttachedOutcome(session);

@@ -33,6 +33,7 @@ import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { isBlocked } from '../instance-overrides.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import { createPlaceholderSession, endSessionKeepingInstances } from '../placeholder-sessions.js';
+import { checkSubtreeQuota } from '../quota-checks.js';
 import { canKeepInstance, hasInvalidToken } from '../rbac/revocation.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
@@ -157,7 +158,9 @@ function beginSuspect(
   const { identities = [] } = extension?.owner ?? state.ownerOf(node) ?? {};
   // The node of an instance whose probe timed out stays, and so does its extension.
   const saved = { path, data, ...(source === 'session' && extension && { extension }) };
-  if (!isInstance(node) || !state.suspects.hasCapacity(saved)) return undefined;
+  const { limitBytes, capacityBytes } = state.storage;
+  if (!isInstance(node) || !state.suspects.hasCapacity(saved, Math.max(limitBytes, capacityBytes)))
+    return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
   // A session keeps its instances when it attaches again with the successor of a leaked token.
@@ -214,8 +217,7 @@ function listSuspect(row: SuspectRow, context: ApplyContext): boolean {
   const service = nodes.get(parentPath(path)!);
   if (service === undefined || service.kind === 'ephemeral') return false;
   if (isBlocked(overrides.get(path), context.time)) return false;
-  if (context.hasQuotas && context.checkQuotaForCreate([path], data.length) !== undefined)
-    return false;
+  if (checkSubtreeQuota(context, [path], true, data.length) !== undefined) return false;
   const id = asSessionId(context.revision);
   const namespace = toNamespaceName(extractNamespaceRoot(path));
   const { member } = context.envelope.origin;

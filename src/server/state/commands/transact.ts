@@ -24,6 +24,7 @@ import { CREATE, READ, WRITE } from '../../../common/model/node.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import { isSameData } from '../node-row-allocator.js';
 import type { NodeRecord } from '../node-table.js';
+import { checkStorage, classifyTransaction } from '../quota-checks.js';
 import { checkNotCopy } from '../regions/client-writes.js';
 import { applySetKey } from './key-locks.js';
 import { applyCreate, applyDelete, applySet } from './node-writes.js';
@@ -35,6 +36,7 @@ export function applyTransact(body: Transact, context: ApplyContext): Outcome {
   }
   context.author = body.by ?? NO_AUTHOR;
   const results: TransactResult[] = [];
+  const usedBytes = measureUsage(context);
   context.begin();
   for (const operation of body.operations) {
     const rejection = operation.kind === 'check' ? undefined : checkNotCopy(operation.path);
@@ -45,8 +47,21 @@ export function applyTransact(body: Transact, context: ApplyContext): Outcome {
     }
     results.push(result);
   }
+  const writeClass = classifyTransaction(context, body.operations);
+  const position = body.operations.findLastIndex((operation) => 'data' in operation);
+  const addedBytes = position < 0 ? 0 : measureUsage(context) - usedBytes;
+  const rejection = checkStorage(context, writeClass, addedBytes, usedBytes);
+  if (rejection !== undefined) {
+    context.rollBack();
+    return { ...rejection, position };
+  }
   context.commit();
   return { type: 'transacted', results };
+}
+
+function measureUsage({ state }: ApplyContext): number {
+  state.tracker.usage.update();
+  return state.storage.usedBytes;
 }
 
 function applyOperation(

@@ -142,6 +142,8 @@ export class Model {
       case 'skip':
       case 'cancel':
       case 'markDigest':
+      case 'setStorageQuota':
+      case 'setStorageCapacity':
       case 'raiseVersion':
       case 'upgrade':
       // The simulation never writes RBAC rules, leaves the default namespace, or uses secrets.
@@ -302,6 +304,8 @@ type CatalogOrSessionBody = Exclude<
           | 'skip'
           | 'cancel'
           | 'markDigest'
+          | 'setStorageQuota'
+          | 'setStorageCapacity'
           | 'raiseVersion'
           | 'upgrade'
         )

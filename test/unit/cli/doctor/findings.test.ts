@@ -30,6 +30,7 @@ const HEALTHY_DIAGNOSTICS: MemberDiagnostics = {
   disk: { freeBytes: 50 * GIB, totalBytes: 100 * GIB, writesMs: [0.3, 0.4, 0.9], error: '' },
   peerProbes: [],
   certificateError: '',
+  storageConsumers: [],
 };
 
 type DiagnosticsOverrides = {

@@ -1,0 +1,102 @@
+/**
+ * The storage quota limits the whole replicated state, so that clients cannot exhaust the members'
+ * memory. Usage is an estimate of that memory, computed from replicated data and constants alone.
+ */
+import type { ChangeAuthor } from './audit-records.js';
+
+const MIB = 1024 * 1024;
+
+/** The share of the quota up to which each class of write may add to the usage. */
+export const STORAGE_THRESHOLDS = {
+  value: 0.85,
+  /** Instances, hosts, ephemeral nodes and locks. */
+  registration: 0.95,
+  /** A ZooKeeper client needs a session even to read or delete. */
+  session: 0.97,
+  /** Changes to instances and service settings that exist. */
+  update: 1,
+} as const;
+
+export type WriteClass = keyof typeof STORAGE_THRESHOLDS;
+
+/** The share of the quota from which operators are warned. */
+export const STORAGE_WARNING_THRESHOLD = 0.8;
+
+/** Memory of a member besides its state: the process, its buffers, and the bounded histories. */
+const FIXED_MEMORY_BYTES = 320 * MIB;
+/** Memory per byte of usage. It covers garbage, and a second state during a snapshot installation. */
+const MEMORY_FACTOR = 2;
+/** Share of its memory that a member gets as capacity even if it lacks FIXED_MEMORY_BYTES. */
+const MEMORY_SHARE_MIN = 1 / 16;
+const HEAP_SHARE = 0.45;
+
+export interface StorageQuota {
+  /** The quota in force. It is 0, for no limit, until a leader has proposed the default. */
+  readonly limitBytes: number;
+  /** The largest usage that fits the memory of every voter, or 0 if it is unknown. */
+  readonly capacityBytes: number;
+  /** True if an operator has set the limit. */
+  readonly isConfigured: boolean;
+}
+
+export interface StorageStatus extends StorageQuota {
+  readonly usedBytes: number;
+}
+
+/** A part of the usage: a subtree, "namespace NAME", "sessions" or "other". */
+export interface StorageConsumer {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+export const NO_STORAGE_QUOTA: StorageQuota = {
+  limitBytes: 0,
+  capacityBytes: 0,
+  isConfigured: false,
+};
+
+/** Sets the storage quota, or restores the default if `limitBytes` is 0. */
+export interface SetStorageQuota extends ChangeAuthor {
+  readonly kind: 'setStorageQuota';
+  readonly limitBytes: number;
+}
+
+/** Leader-only command that records the voters' capacity, from which the default quota follows. */
+export interface SetStorageCapacity {
+  readonly kind: 'setStorageCapacity';
+  readonly capacityBytes: number;
+}
+
+/** Returns the largest usage that fits a member with these limits on its memory and its heap. */
+export function computeStorageCapacity(memory: {
+  readonly limitBytes: number;
+  readonly heapMaxBytes: number;
+}): number {
+  const { limitBytes, heapMaxBytes } = memory;
+  const bytes = Math.max(
+    (limitBytes - FIXED_MEMORY_BYTES) / MEMORY_FACTOR,
+    limitBytes * MEMORY_SHARE_MIN,
+  );
+  return roundUpToMib(Math.min(bytes, heapMaxBytes * HEAP_SHARE));
+}
+
+/** Returns the lowest quota that leaves the whole reserve for registrations free. */
+export function getLimitWithReserve(usedBytes: number): number {
+  return roundUpToMib(usedBytes / STORAGE_THRESHOLDS.value);
+}
+
+/**
+ * Returns the limit that should be in force. The default is the capacity, but it is not lowered
+ * below the usage plus the reserve, or one small member would stop all registrations. Growing usage
+ * never raises it.
+ */
+export function resolveStorageLimit(status: StorageStatus): number {
+  const { limitBytes, capacityBytes, usedBytes, isConfigured } = status;
+  if (isConfigured) return limitBytes;
+  if (capacityBytes === 0) return 0;
+  return Math.max(capacityBytes, Math.min(limitBytes || Infinity, getLimitWithReserve(usedBytes)));
+}
+
+function roundUpToMib(bytes: number): number {
+  return Math.ceil(bytes / MIB) * MIB;
+}

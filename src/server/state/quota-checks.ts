@@ -1,0 +1,118 @@
+/** Decides whether a write fits the quotas of its subtrees and the cluster's storage quota. */
+import { decodeSpec, encodeInstance, isInServicesTree } from '../../common/codec/instance.js';
+import { describeStorageRejection } from '../../common/format/storage-quota.js';
+import type { TransactOperation } from '../../common/model/command.js';
+import type { RejectedOutcome } from '../../common/model/command-outcome.js';
+import type { NodeKind } from '../../common/model/node.js';
+import { STORAGE_THRESHOLDS, type WriteClass } from '../../common/model/storage-quota.js';
+import { type ApplyContext, rejected } from './apply-context.js';
+import { isInstance, type NodeRecord } from './node-table.js';
+import { OVERHEAD_BYTES } from './storage-usage.js';
+
+/** The flags with which Consul's clients mark the keys of a semaphore, one of which is not locked. */
+const SEMAPHORE_FLAGS = String(0xe0f6_9a2b_aa41_4de0n);
+
+/**
+ * Returns a rejection if `addedBytes` do not fit the storage quota. The operations of a transaction
+ * always pass, because it is checked as a whole, with `usedBytes` from its start.
+ */
+export function checkStorage(
+  context: ApplyContext,
+  writeClass: WriteClass,
+  addedBytes: number,
+  usedBytes?: number,
+): RejectedOutcome | undefined {
+  if (addedBytes <= 0 || (context.isInTransaction && usedBytes === undefined)) return undefined;
+  const { storage } = context.state;
+  const bytesMax = storage.limitBytes * STORAGE_THRESHOLDS[writeClass];
+  if (bytesMax === 0 || (usedBytes ?? storage.usedBytes) + addedBytes <= bytesMax) return undefined;
+  return rejected('QUOTA_EXCEEDED', describeStorageRejection(storage.limitBytes, writeClass));
+}
+
+/**
+ * Returns a rejection if these nodes cannot be created. Each path is a child of the previous one,
+ * and the last node holds `bytes` bytes.
+ */
+export function checkCreateQuota(
+  context: ApplyContext,
+  paths: readonly string[],
+  bytes: number,
+  kind: NodeKind = 'persistent',
+): RejectedOutcome | undefined {
+  const writeClass = classifyNode(paths.at(-1)!, kind, bytes);
+  return (
+    checkSubtreeQuota(context, paths, true, bytes) ??
+    checkStorage(context, writeClass, paths.length * OVERHEAD_BYTES.node + bytes)
+  );
+}
+
+/** Returns a rejection if the node's data cannot be replaced. An instance may always change its state. */
+export function checkUpdateQuota(
+  context: ApplyContext,
+  node: NodeRecord,
+  data: Uint8Array,
+): RejectedOutcome | undefined {
+  const bytes = data.length - node.dataLength;
+  if (bytes <= 0) return undefined;
+  const rejection =
+    checkSubtreeQuota(context, [node.path], false, bytes) ??
+    checkStorage(context, classifyUpdate(node), bytes);
+  if (rejection === undefined || !isInstance(node)) return rejection;
+  return bytes > measureState(data) - measureState(node.data) ? rejection : undefined;
+}
+
+/** Returns by how many bytes an instance's state makes its data longer than UP does. */
+function measureState(data: Uint8Array): number {
+  const spec = decodeSpec('', '', data);
+  return spec ? encodeInstance(spec).length - encodeInstance({ ...spec, state: 'UP' }).length : 0;
+}
+
+export function checkSubtreeQuota(
+  { state: { quotas } }: ApplyContext,
+  paths: readonly string[],
+  isNew: boolean,
+  bytes: number,
+): RejectedOutcome | undefined {
+  const exceeded = quotas.size === 0 ? undefined : quotas.findExceeded(paths, isNew, bytes);
+  if (exceeded === undefined) return undefined;
+  const { path, limits } = exceeded.row;
+  const usage = `${path} contains ${exceeded.nodes} nodes and ${exceeded.bytes} bytes`;
+  const quota = `its quota is ${limits.nodes || 'unlimited'} nodes and ${limits.bytes || 'unlimited'} bytes`;
+  const hint = 'delete nodes there, or raise the quota with `rollcall tree quota set`';
+  return rejected('QUOTA_EXCEEDED', `${paths.at(-1)}: ${usage}, ${quota}: ${hint}`);
+}
+
+/** ZooKeeper's clients register and lock with ephemeral nodes, whose parents are empty containers. */
+function classifyNode(path: string, kind: NodeKind, bytes: number): WriteClass {
+  const isReserved = kind === 'ephemeral' || (kind === 'container' && bytes === 0);
+  return isReserved || isInServicesTree(path) ? 'registration' : 'value';
+}
+
+export function classifyUpdate({ path, kind }: NodeRecord): WriteClass {
+  if (isInServicesTree(path)) return 'update';
+  return kind === 'ephemeral' ? 'registration' : 'value';
+}
+
+/**
+ * Classifies a transaction that has been applied. It may use the reserve if it registers or locks,
+ * and stores no value besides empty nodes, such as the parents of a lock.
+ */
+export function classifyTransaction(
+  { state: { nodes, keys } }: ApplyContext,
+  operations: readonly TransactOperation[],
+): WriteClass {
+  let writeClass: WriteClass = 'value';
+  for (const operation of operations) {
+    if (!('data' in operation)) continue;
+    const { path, data } = operation;
+    const kind = operation.kind === 'create' ? operation.nodeKind : nodes.get(path)?.kind;
+    const isLock =
+      operation.kind === 'setKey' &&
+      (Boolean(keys.getMetadata(path)?.holder || operation.lock?.lockIndex) ||
+        operation.flags === SEMAPHORE_FLAGS);
+    if (isLock || classifyNode(path, kind ?? 'persistent', data.length) !== 'value')
+      writeClass = 'registration';
+    else if (data.length > 0) return 'value';
+  }
+  return writeClass;
+}

@@ -1,0 +1,145 @@
+/**
+ * Fills three members with 512 MiB each up to their default storage quota. None may die or lose an
+ * instance, even while one restarts and another is replaced.
+ */
+import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { expect, onTestFinished, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { connect } from '../../support/client/connect.js';
+import { ProcessCluster } from '../../support/clusters/processes.js';
+import {
+  createMemoryLimit,
+  describeMissingCgroupSupport,
+} from '../../support/fault-injection/cgroup.mjs';
+import { until } from '../../support/fault-injection/drill.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+
+const MIB = 1024 * 1024;
+const TIMEOUT_MS = 120_000;
+const VALUE = randomBytes(200 * 1024);
+const toAddress = (i: number) => ({
+  address: `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`,
+  port: 80,
+});
+
+interface Load {
+  readonly name: string;
+  readonly clients: number;
+  readonly concurrency: number;
+  readonly leavesReserve?: true;
+  add(client: Client, i: number): Promise<unknown>;
+}
+
+const LOADS: readonly Load[] = [
+  {
+    name: 'large values',
+    clients: 1,
+    concurrency: 4,
+    leavesReserve: true,
+    // The overwritten values fill the value history.
+    add: async (client, i) => {
+      await client.create(`/data/${i}`, VALUE);
+      await client.transact((t) => t.set(`/data/${i}`, VALUE.subarray(1)), { actor: 'job' });
+    },
+  },
+  {
+    name: 'tiny nodes',
+    clients: 1,
+    concurrency: 4,
+    leavesReserve: true,
+    add: (client, i) =>
+      client.transact((t) => {
+        for (let j = 0; j < 200; j++) t.create(`/data/${i}-${j}`, 'x');
+      }),
+  },
+  {
+    name: 'instances',
+    clients: 20,
+    concurrency: 200,
+    add: (client, i) => client.register(`service-${i % 100}`, toAddress(i), { id: `i-${i}` }),
+  },
+  {
+    name: 'sessions',
+    clients: 200,
+    concurrency: 50,
+    add: (client) => client.session({ timeoutMs: 5 * TIMEOUT_MS, graceMs: 0 }),
+  },
+];
+
+async function startCluster() {
+  const cluster = await ProcessCluster.create();
+  const limits = new Map(cluster.members.map(({ name }) => [name, createMemoryLimit(512 * MIB)]));
+  for (const [name, limit] of limits) {
+    onTestFinished(limit.remove);
+    cluster.start(name, limit);
+  }
+  for (const name of limits.keys()) await cluster.untilReady(name);
+  const open = () => {
+    const client = connect(cluster.endpoints, { timeoutMs: TIMEOUT_MS });
+    onTestFinished(() => client.close(), TIMEOUT_MS);
+    return client;
+  };
+  return { cluster, limits, open };
+}
+
+/** Adds items until the quota rejects them, and returns about how many were accepted. */
+async function fill({ add, concurrency }: Load, clients: readonly Client[]): Promise<number> {
+  let count = 0;
+  const addAll = async () => {
+    for (;;) await add(clients[++count % clients.length]!, count);
+  };
+  const errors = await Promise.all(
+    Array.from({ length: concurrency }, () => addAll().catch((error) => error)),
+  );
+  expect(errors.filter(({ code }) => code !== 'QUOTA_EXCEEDED')).toEqual([]);
+  return count - concurrency;
+}
+
+function readPeakMib({ members }: ProcessCluster): number[] {
+  return members.map(({ pid, name, log }) => {
+    expect(pid, `${name} has exited: ${log}`).toBeDefined();
+    return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]) >> 10;
+  });
+}
+
+test.for(LOADS)(
+  'a cluster that is full of $name keeps serving',
+  { timeout: 600_000 },
+  async (load, context) => {
+    skipIfMissing(context, describeMissingCgroupSupport('memory'));
+    const { cluster, limits, open } = await startCluster();
+    const client = open();
+    await expect.poll(async () => (await client.status()).storage?.limitBytes).toBe(96 * MIB);
+    await client.create('/data');
+    await client.create('/obsolete');
+    await client.register('web', toAddress(0));
+    const { instances } = await client.instances('web');
+
+    const count = await fill(load, Array.from({ length: load.clients }, open));
+    const { nodes } = await client.status();
+    const peaks = readPeakMib(cluster);
+    await cluster.kill('r1');
+    cluster.start('r1', limits.get('r1'));
+    await cluster.untilReady('r1', TIMEOUT_MS);
+    const replacedId = (await client.members()).find(({ name }) => name === 'r2')!.id;
+    expect(await cluster.stop('r2')).toMatchObject({ code: 0 });
+    cluster.rejoinWithEmptyDisk('r2', limits.get('r2'));
+    await cluster.untilReady('r2', TIMEOUT_MS);
+    const countVoters = async () =>
+      (await client.members()).filter(({ voter, id }) => voter && id !== replacedId).length;
+    await until(async () => (await countVoters()) === 3, 'the replacement votes');
+
+    expect((await client.instances('web')).instances).toEqual(instances);
+    expect((await client.services()).filter(({ suspect }) => suspect > 0)).toEqual([]);
+    expect((await client.status()).nodes).toBeGreaterThanOrEqual(nodes);
+    await expect(client.create('/more', randomBytes(MIB))).rejects.toMatchObject({
+      code: 'QUOTA_EXCEEDED',
+    });
+    console.log(
+      `${load.name}: ${count} writes, ${nodes} nodes; peak MiB ${peaks}, then ${readPeakMib(cluster)}`,
+    );
+    await open().delete('/obsolete');
+    if (load.leavesReserve) await open().register('api', toAddress(1));
+  },
+);
