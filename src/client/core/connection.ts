@@ -387,6 +387,12 @@ export class Connection {
     if (response.open !== undefined) return this.#onHandshakeAccepted(response.open, response);
     const detail = response.error;
     if (detail !== undefined && wasNotApplied(detail)) this.#outbox.onOpenRejected();
+    if (detail?.code === 'QUOTA_EXCEEDED' && this.sessionManager.config.isLazy) {
+      // A full cluster must still accept deletes. The next write tries to open a session again.
+      this.sessionManager.markLost();
+      this.#outbox.convertWritesToSessionless();
+      return this.#scheduleFlush();
+    }
     // The stored session belongs to another namespace.
     if (detail?.code === 'WRONG_SECRET' && this.sessionManager.dropStored())
       return this.#restart(0);
@@ -415,13 +421,14 @@ export class Connection {
     // If the member is at fault, all in-flight operations are resent to another member, as if it
     // had died.
     const isMemberFault = isMemberAtFault(detail.code);
+    const isInOrder = this.#outbox.canResendInOrder(operation);
+    const canResend = operation.isAtMostOnce
+      ? isInOrder && wasNotApplied(detail)
+      : isInOrder || isMemberFault;
     if ((errorAction === 'session-ended' || isSeqOutOfSync) && operation.isWrite)
       this.#loseSession(error);
     else if (errorAction === 'moved' && operation.isWrite) this.#onSessionEnded('moved');
-    else if (
-      errorAction === 'resend' &&
-      (isMemberFault || this.#outbox.canResendInOrder(operation))
-    ) {
+    else if (errorAction === 'resend' && canResend) {
       const backoffMs = this.#getBackoffMs(operation.rejectionCount);
       this.#pausedUntilMs = this.#time.nowMs() + Math.max(detail.retryAfterMs, backoffMs);
       this.#outbox.resend(operation);

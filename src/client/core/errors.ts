@@ -60,6 +60,12 @@ export function poisonRequestError({ outcome }: Operation, cause: RollcallError)
   return new RollcallError('PROTOCOL', text, { outcome, cause });
 }
 
+export function responseLostError(): RollcallError {
+  const text =
+    'the response to a write was lost, and the storage quota left no room for the session that a safe retry needs: check whether the write was applied before you repeat it';
+  return new RollcallError('UNAVAILABLE', text, { outcome: 'unknown' });
+}
+
 export function clientClosedError(outcome: FailureOutcome = 'not-applied'): RollcallError {
   return new RollcallError('CLOSED', 'the client was closed', { outcome });
 }

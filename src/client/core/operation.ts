@@ -61,8 +61,10 @@ export interface DeadlineList {
 
 export class Operation<T = unknown> implements DeadlineEntry {
   message: OperationMessage;
-  readonly isWrite: boolean;
-  readonly isSessionlessWrite: boolean;
+  isWrite: boolean;
+  isSessionlessWrite: boolean;
+  /** True for a sessionless write that must not be resent once it may have been applied. */
+  isAtMostOnce = false;
   readonly isCleanup: boolean;
   readonly bytes: number;
   readonly timeoutMs: number;
@@ -144,6 +146,13 @@ export class Operation<T = unknown> implements DeadlineEntry {
   /** The outcome to report if the operation fails now: `unknown` if it may have been applied. */
   get outcome(): 'not-applied' | 'unknown' {
     return (this.isWrite || this.isSessionlessWrite) && this.wasSent ? 'unknown' : 'not-applied';
+  }
+
+  /** Turns a session write that has no sequence number into one that needs no session. */
+  convertToSessionless(): void {
+    this.isWrite = false;
+    this.isSessionlessWrite = true;
+    this.isAtMostOnce = true;
   }
 
   /** Turns an abandoned write into a no-op that only consumes its sequence number. */

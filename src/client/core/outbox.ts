@@ -12,7 +12,7 @@ import { type FailureOutcome, RollcallError } from '../../common/model/errors.js
 import { REQUEST_TIMEOUT_MS_MAX, SESSION_WINDOW_SEQS_MAX } from '../../common/model/limits.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import { onAbort } from './deadline.js';
-import { abortedError, withOutcome } from './errors.js';
+import { abortedError, responseLostError, withOutcome } from './errors.js';
 import type { DeadlineEntry, DeadlineList, Operation, OperationMessage } from './operation.js';
 
 /** Maximum frame size, well below a member's message size limit. */
@@ -239,24 +239,31 @@ export class Outbox {
 
   /** Schedules this operation and all later unresolved ones to be resent. */
   rewindTo(operation: Operation): void {
-    const position = this.#indexOf(operation);
-    for (let i = position; i < this.#cursor; i++) this.#markUnsent(this.#operations[i]!);
-    this.#cursor = Math.min(this.#cursor, position);
+    this.#rewindCursor(this.#indexOf(operation));
   }
 
   /** Schedules all unresolved operations to be resent on a new stream. */
   rewind(): void {
     if (this.#firstRegistration !== undefined) this.#firstRegistration.wasLost = true;
-    for (let i = this.#head; i < this.#cursor; i++) this.#markUnsent(this.#operations[i]!);
+    this.#rewindCursor(this.#head);
     this.#inFlight.clear();
     this.#limiter = new ConcurrencyLimiter();
-    this.#cursor = this.#head;
     this.#lastWriteSent = 0;
   }
 
+  /** Moves the cursor back, and fails the writes in flight that a resend could apply twice. */
+  #rewindCursor(position: number): void {
+    const operations = this.#operations.slice(position, this.#cursor);
+    for (const operation of operations) this.#markUnsent(operation);
+    this.#cursor = Math.min(this.#cursor, position);
+    for (const operation of operations)
+      if (operation.isAtMostOnce && operation.wasLost && !operation.isDone)
+        this.fail(operation, responseLostError());
+  }
+
   /**
-   * Returns true if the operation can be resent in its original position. A read can only if no
-   * later write has been sent.
+   * Returns true if the operation can be resent in its original position. A read or a sessionless
+   * write can only if no later write has been sent.
    */
   canResendInOrder(operation: Operation): boolean {
     return operation.isWrite || this.#lastWriteSent <= operation.order;
@@ -358,6 +365,12 @@ export class Outbox {
     return true;
   }
 
+  /** Lets the pending writes be sent without a session. None may have a sequence number. */
+  convertWritesToSessionless(): void {
+    for (const operation of this.#getUnfinished())
+      if (operation.isWrite) operation.convertToSessionless();
+  }
+
   /** Fails all pending writes. Called when the session that they need cannot be opened. */
   rejectWrites(error: RollcallError): void {
     for (const operation of this.#getUnfinished())
@@ -440,7 +453,7 @@ export class Outbox {
     operation.sentAtMs = nowMs;
     operation.inFlightAtSend = this.#inFlight.size;
     this.#queuedBytes -= operation.bytes;
-    if (operation.isWrite) this.#lastWriteSent = operation.order;
+    if (operation.isWrite || operation.isAtMostOnce) this.#lastWriteSent = operation.order;
     this.#cursor++;
   }
 

@@ -131,6 +131,8 @@ export class FakeMember {
    * earlier ones.
    */
   isShuttingDown = false;
+  /** Returns a response to send instead of the real one, after the operation was processed. */
+  replaceResponse: ((operation: Operation) => Outcome | undefined) | undefined;
   connections = 0;
   /**
    * The member's cluster epoch, if it was bootstrapped again or belongs to another cluster.
@@ -283,7 +285,11 @@ class FakeStream implements ChannelStream {
   #receive = (frame: unknown): void => {
     if (this.#isClosed || this.#member.isDown || this.#member.hasNoLeader) return;
     const { operations = [], touch = 0 } = structuredClone(frame) as Frame;
-    const items: Item[] = operations.flatMap((operation) => this.#handleOperation(operation));
+    const items: Item[] = operations.flatMap((operation) => {
+      const realItems = this.#handleOperation(operation);
+      const response = this.#member.replaceResponse?.(operation);
+      return response ? [{ response: { id: operation.id, ...response } }] : realItems;
+    });
     if (touch > 0 && this.#session !== undefined) items.push({ touched: touch });
     if (operations.some((operation) => this.#shouldBreakStream(operation)))
       queueMicrotask(() => this.break());
@@ -424,6 +430,10 @@ class FakeStream implements ChannelStream {
   }
 
   #write(operation: Operation): Outcome {
+    if (operation.seq === 0)
+      return this.#shouldRejectWrite(0)
+        ? { error: errorDetail('OVERLOADED') }
+        : this.#apply(operation);
     const session = this.#session;
     if (session === undefined) return { error: errorDetail('NO_SESSION') };
     if (this.#epoch !== session.epoch) return { error: errorDetail('MOVED') };
@@ -441,7 +451,7 @@ class FakeStream implements ChannelStream {
     this.#blockedAtSeq = undefined;
     if (this.#member.writesToReject === 0) return false;
     this.#member.writesToReject--;
-    this.#blockedAtSeq = seq;
+    if (seq > 0) this.#blockedAtSeq = seq;
     return true;
   }
 
@@ -451,7 +461,7 @@ class FakeStream implements ChannelStream {
     if (skip === true || close !== undefined) return { done: cluster.revision };
     const change = set ?? create;
     if (change === undefined && deletion === undefined)
-      return applyToCatalog(cluster, this.#session!.id, operation);
+      return applyToCatalog(cluster, this.#session?.id ?? 0, operation);
     if (change === undefined) return { done: cluster.revision };
     const { path, data } = change;
     const revision = cluster.change(path, Buffer.from(data).toString());
