@@ -287,6 +287,7 @@ export class InstanceTable {
       this.#applyRefusedHostChecks(entry);
       if (state === 'REPLACED' || state === 'REGISTERED')
         this.#setReplaced(entry, state === 'REPLACED');
+      if (state === 'REGISTERED' && error === undefined) entry.loggedError = undefined;
       if (error === undefined) continue;
       if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
       else this.#onRegistrationError(entry, error);

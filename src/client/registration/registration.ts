@@ -577,7 +577,8 @@ export class ServiceRegistration implements api.Registration {
           return this.#onRegisterFailed(toRollcallError(cause), fallbackAttempt, getOptions);
         },
       );
-    if (retry === 'always') this.#reportFailure(error, attempt);
+    const awaitsRoom = !isFirst && error.code === 'QUOTA_EXCEEDED';
+    if (retry === 'always' || awaitsRoom) this.#reportFailure(error, attempt);
     // The cleanup runs in the background, so that the caller does not have to wait for it.
     else void this.#end('FAILED', error);
   }

@@ -209,6 +209,8 @@ export class StreamRegistration {
   #attempt: RegistrationAttempt;
   /** Number of consecutive failed attempts, used for the retry backoff. */
   #failures = 0;
+  #wasRegistered = false;
+  #isClosed = false;
   #cancelRetry: Cancel | undefined;
   readonly #stopQuorumChecks: Cancel;
 
@@ -252,6 +254,7 @@ export class StreamRegistration {
   }
 
   close(reason: CloseReason): void {
+    this.#isClosed = true;
     this.#unindex();
     this.#cancelRetry?.();
     this.#stopQuorumChecks();
@@ -274,6 +277,7 @@ export class StreamRegistration {
     return new RegistrationAttempt(this.#context, this.#config, {
       registered: (instance, revision) => {
         this.#failures = 0;
+        this.#wasRegistered = true;
         this.#config.desired.isReplaced = false;
         this.#config.desired.takeover = false;
         this.#index(toRegistrationKeys(this.#config, instance));
@@ -285,7 +289,10 @@ export class StreamRegistration {
         this.#scheduleRetry();
       },
       lost: () => this.#scheduleRetry(),
-      failed: (error) => this.#stream.fail(error),
+      failed: (error) => {
+        if (this.#wasRegistered && error.code === 'QUOTA_EXCEEDED') this.#scheduleRetry();
+        else this.#stream.fail(error);
+      },
       unsentBytes: () => this.#stream.unsentBytes(),
     });
   }
@@ -310,6 +317,8 @@ export class StreamRegistration {
   }
 
   #scheduleRetry(): void {
+    // An attempt reports its end asynchronously, possibly after the stream has closed.
+    if (this.#isClosed) return;
     const { deps } = this.#context;
     const randomBelow = (bound: number) => Buffer.from(deps.entropy(4)).readUInt32BE() % bound;
     const backoff = registrationBackoff(this.#config.timeoutMs);

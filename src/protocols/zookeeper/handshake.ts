@@ -105,7 +105,8 @@ export class Handshake {
     const { outcome, revision } = delivery;
     const { session, lastZxidSeen } = this.#connect;
     if (outcome.type !== 'attached') {
-      this.#sendConnectResponse(NO_SESSION, 0, NO_PASSWORD, false);
+      // This response means "session expired", which is final. A new client retries without it.
+      if (session !== 0) this.#sendConnectResponse(NO_SESSION, 0, NO_PASSWORD, false);
       return undefined;
     }
     if (session === 0 || lastZxidSeen <= revision) return this.#accept(outcome, false);
