@@ -181,6 +181,9 @@ export function createState(options: RaftOptions): ConsensusState {
     installing: undefined,
     forkReason: undefined,
   };
+  // A fetched snapshot is stored before its term, so a crash can leave the stored term behind. No
+  // vote was sent in the later term, because a vote is sent only once it is durable.
+  if (snapshot.term > state.term) startTerm(state, snapshot.term, undefined);
   assert(log.lastTerm <= state.term, 'no log entry may have a term above the current term');
   resetElectionTimer(state);
   return state;

@@ -149,3 +149,19 @@ describe('a checkpoint', () => {
     expect(() => raft.trim(asIndex(3))).toThrow(AssertionError);
   });
 });
+
+describe('a restart after a snapshot was stored', () => {
+  it.each([
+    ['a later term adopts that term without a vote', 4, undefined],
+    ['the current term keeps the vote', 3, 'c'],
+  ])('a member with a snapshot from %s', (_, term, votedFor) => {
+    const cluster = new RaftCluster(['a', 'b', 'c']);
+    send(cluster, 'c→b voteRequest term=3 last=0@0');
+    const member = cluster.get('b');
+    member.crash();
+    member.disk = { ...member.disk, snapshot: snapshotMetaAt(12, term) };
+    member.restart();
+    expect(member.raft.term).toBe(term);
+    expect(member.disk.hardState).toMatchObject({ term, votedFor });
+  });
+});
