@@ -94,6 +94,11 @@ export class Connection {
    */
   #checkedAtMs = Number.NEGATIVE_INFINITY;
   #isAwaitingClusterCheck = false;
+  /**
+   * The reported end of a lazy session. It takes effect after the responses to the session's
+   * writes, which say whether those were applied.
+   */
+  #pendingSessionEnd: RollcallError | undefined;
   /** If true, `close` leaves the session open. */
   isDetached = false;
 
@@ -340,6 +345,8 @@ export class Connection {
     else if (stale !== undefined) this.watches.onStale(stale.ageMs);
     else if (ended !== undefined) this.#onSessionEnded(ended.cause);
     if (response?.watching === true) this.watches.stopUnlessAdopted(response.id);
+    if (this.#pendingSessionEnd !== undefined && this.#outbox.areWritesResolved)
+      this.#loseSession(this.#pendingSessionEnd);
   }
 
   #onResponse(response: wire.OperationResponse): void {
@@ -425,9 +432,11 @@ export class Connection {
     const canResend = operation.isAtMostOnce
       ? isInOrder && wasNotApplied(detail)
       : isInOrder || isMemberFault;
-    if ((errorAction === 'session-ended' || isSeqOutOfSync) && operation.isWrite)
+    if ((errorAction === 'session-ended' || isSeqOutOfSync) && operation.isWrite) {
+      const hasNextSession = this.sessionManager.config.isLazy && this.#state === 'open';
+      if (hasNextSession && wasNotApplied(detail)) this.#outbox.withdrawWritesFrom(operation);
       this.#loseSession(error);
-    else if (errorAction === 'moved' && operation.isWrite) this.#onSessionEnded('moved');
+    } else if (errorAction === 'moved' && operation.isWrite) this.#onSessionEnded('moved');
     else if (errorAction === 'resend' && canResend) {
       const backoffMs = this.#getBackoffMs(operation.rejectionCount);
       this.#pausedUntilMs = this.#time.nowMs() + Math.max(detail.retryAfterMs, backoffMs);
@@ -491,6 +500,7 @@ export class Connection {
    * response.
    */
   #resetStreamState(): void {
+    this.#pendingSessionEnd = undefined;
     this.#outbox.rewind();
     this.watches.onDetached();
     this.sessionManager.onDetached(this.#time.nowMs());
@@ -511,7 +521,8 @@ export class Connection {
   #onSessionEnded(cause: string): void {
     if (this.#state === 'closing') return;
     if (cause !== 'moved') {
-      this.#loseSession(sessionEndedError(cause));
+      if (this.sessionManager.config.isLazy) this.#pendingSessionEnd = sessionEndedError(cause);
+      else this.#loseSession(sessionEndedError(cause));
     } else if (
       this.sessionManager.id === undefined ||
       this.sessionManager.onMoved(this.#time.nowMs())

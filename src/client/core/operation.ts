@@ -77,6 +77,8 @@ export class Operation<T = unknown> implements DeadlineEntry {
   isSent = false;
   /** True if the operation was ever sent on any stream, so it may have been applied. */
   wasSent = false;
+  /** True if the operation was sent more than once, so a response may not cover every attempt. */
+  wasResent = false;
   /** Time at which the operation was last sent. */
   sentAtMs = 0;
   /** Number of operations that were in flight when this one was last sent. */

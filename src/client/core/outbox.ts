@@ -80,6 +80,11 @@ export class Outbox {
     return this.#getUnfinished().filter(({ message }) => message.seq > 0).length;
   }
 
+  /** True if the result of every write that has a sequence number was received. */
+  get areWritesResolved(): boolean {
+    return this.ackedSeq === this.#nextSeq;
+  }
+
   get isEmpty(): boolean {
     return this.#head === this.#operations.length;
   }
@@ -388,6 +393,22 @@ export class Outbox {
   }
 
   /**
+   * Keeps a write that an ended session has rejected for the next session, unless an earlier attempt
+   * may have been applied. The later writes are kept too: none can be applied before it (C5).
+   */
+  withdrawWritesFrom({ message: { seq }, wasResent }: Operation): void {
+    if (wasResent) return;
+    for (const operation of this.#getUnfinished()) {
+      if (operation.message.seq < seq) continue;
+      this.#inFlight.delete(operation.message.id);
+      // The stream may not have serialized the old message yet, which must keep its number.
+      operation.message = { ...operation.message, seq: 0 };
+      operation.wasSent = false;
+      if (!operation.isAwaited) this.finish(operation);
+    }
+  }
+
+  /**
    * Fails all writes that were sent in the lost session, because their outcome can no longer be
    * determined.
    */
@@ -448,6 +469,7 @@ export class Outbox {
       message.proposalTimeoutMs = Math.max(1, Math.floor(operation.dueMs - nowMs));
     message.timeoutMs = getServerTimeoutMs(operation, nowMs);
     operation.isSent = true;
+    operation.wasResent = operation.wasSent;
     operation.wasSent = true;
     this.#inFlight.set(message.id, operation);
     operation.sentAtMs = nowMs;

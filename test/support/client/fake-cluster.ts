@@ -436,6 +436,8 @@ class FakeStream implements ChannelStream {
         : this.#apply(operation);
     const session = this.#session;
     if (session === undefined) return { error: errorDetail('NO_SESSION') };
+    if (![...this.#member.cluster.sessions.values()].includes(session))
+      return { error: errorDetail('SESSION_EXPIRED') };
     if (this.#epoch !== session.epoch) return { error: errorDetail('MOVED') };
     if (this.#shouldRejectWrite(operation.seq)) return { error: errorDetail('OVERLOADED') };
     const firstResult = session.results.get(operation.seq);

@@ -21,7 +21,6 @@ import { startMember } from '../../../src/server/member/main.js';
 import { connectToRegion } from '../../../src/server/regions/connect.js';
 import { type RemoteTarget, startImporter } from '../../../src/server/regions/importer.js';
 import { connect } from '../client/connect.js';
-import { extendImplicitSessions } from '../client/implicit-sessions.js';
 import { freePorts } from '../network/ports.js';
 import { NOOP_LOGGER } from '../protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
@@ -60,7 +59,6 @@ export class TestRegion {
 
   static async start(name: string): Promise<TestRegion> {
     const region = new TestRegion(name, await mkdtemp(join(tmpdir(), 'rollcall-test-')));
-    onTestFinished(extendImplicitSessions());
     await region.boot();
     onTestFinished(async () => {
       for (const wan of region.#wans.values()) wan.close();

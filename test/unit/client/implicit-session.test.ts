@@ -73,3 +73,65 @@ describe('when the storage quota rejects the implicit session', () => {
     expect(cluster.applied).toEqual(['/x=2']);
   });
 });
+
+describe('when the implicit session expires', () => {
+  async function setUpOpen() {
+    const setup = setUp();
+    await Promise.all([setup.tree.set('/x', '0'), setup.time.advance(10)]);
+    return { ...setup, member: setup.cluster.member(A) };
+  }
+
+  test.each(['before', 'after'])(
+    'rejected writes are applied in order in a new session if the notice comes %s the rejection',
+    async (order) => {
+      const { cluster, member, time, tree } = await setUpOpen();
+      const [stream] = member.streams;
+      const notify = () => stream!.deliver([{ ended: { cause: 'expired' } }]);
+      member.isHung = true;
+      cluster.expireSessions();
+      const controller = new AbortController();
+      const aborted = captureError(tree.set('/x', 'aborted', { signal: controller.signal }));
+      const calls = Promise.all([tree.set('/x', '1'), tree.get('/x'), tree.set('/x', '2')]);
+      await time.advance(10);
+      controller.abort();
+      member.isHung = false;
+      if (order === 'before') notify();
+      const [[, node]] = await Promise.all([calls, aborted, time.advance(10).then(notify)]);
+      expect(String(node?.data)).toBe('1');
+      expect(cluster.applied).toEqual(['/x=0', '/x=1', '/x=2']);
+    },
+  );
+
+  test('an applied write succeeds although the notice overtakes its response', async () => {
+    const { cluster, member, time, tree } = await setUpOpen();
+    member.isHung = true;
+    const write = tree.set('/x', '1');
+    await time.advance(10);
+    member.isHung = false;
+    cluster.expireSessions();
+    for (const stream of member.streams) stream.deliver([{ ended: { cause: 'expired' } }]);
+    await Promise.all([write, time.advance(10)]);
+    await Promise.all([tree.set('/x', '2'), time.advance(10)]);
+    expect(listWrites(member).map(({ seq }) => seq)).toEqual([1, 2, 1]);
+  });
+
+  test('a write whose earlier attempt may have been applied is not repeated', async () => {
+    const { cluster, member, time, tree } = await setUpOpen();
+    member.replaceResponse = () => {
+      member.replaceResponse = undefined;
+      cluster.expireSessions();
+      return { error: UNKNOWN };
+    };
+    const [error] = await Promise.all([captureError(tree.set('/x', '1')), time.advance(1_000)]);
+    expect(error).toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' });
+    expect(cluster.applied).toEqual(['/x=0', '/x=1']);
+  });
+
+  test('rejected writes are sent without a session if the cluster is full', async () => {
+    const { cluster, member, time, tree } = await setUpOpen();
+    cluster.expireSessions();
+    member.sessionErrorCode = 'QUOTA_EXCEEDED';
+    await Promise.all([tree.set('/x', '1'), tree.set('/x', '2'), time.advance(10)]);
+    expect(cluster.applied).toEqual(['/x=0', '/x=1', '/x=2']);
+  });
+});

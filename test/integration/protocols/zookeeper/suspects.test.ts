@@ -15,7 +15,6 @@ import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../../src/protocols/zookeeper/jute/reader.js';
 import { startZooKeeperServer } from '../../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../../support/client/connect.js';
-import { extendImplicitSessions } from '../../../support/client/implicit-sessions.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import {
   addWatch,
@@ -76,8 +75,6 @@ async function drainEvents(zkClient: ZooKeeperWireClient): Promise<string[]> {
     events.push(zkClient.describeEvent(frame));
   return events;
 }
-
-beforeAll(extendImplicitSessions);
 
 describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   let harness: Harness;
