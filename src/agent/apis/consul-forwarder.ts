@@ -87,7 +87,7 @@ export class ConsulForwarder {
     request: CompatRequest,
   ): Promise<ForwardConsulResponse> {
     const query = new URLSearchParams(message.query);
-    const wait = parseWaitOptions(query, 1);
+    const wait = parseWaitOptions(query, 0);
     if (wait === undefined) return this.#send(message, 'read');
     if (!this.#hasConnected) await this.#findMember();
     const timeoutMs = Math.ceil(wait.waitMs) + REQUEST_TIMEOUT_MS_DEFAULT;

@@ -15,8 +15,9 @@ import type { FieldType } from './filter/selectors.js';
 /** The wait time of a blocking query that does not specify `wait`. */
 const WAIT_MS_DEFAULT = 300_000;
 /**
- * Maximum random jitter added to each wait, as a fraction of it, so that queries that started
- * together do not all return together.
+ * Maximum random jitter of each wait, as a fraction of it, so that queries that started together
+ * do not all return together. Consul adds it. Here it is subtracted, because some clients time out
+ * shortly after the wait that they requested.
  */
 const WAIT_JITTER_FRACTION = 1 / 16;
 
@@ -54,7 +55,7 @@ export function parseWaitOptions(query: URLSearchParams, random: number): WaitOp
     throw invalidArgument(`Invalid wait time "${waitText}": use a duration such as 10s or 5m`);
   if (blockingIndex === 0) return undefined;
   const cappedWaitMs = Math.min(waitMs || WAIT_MS_DEFAULT, HTTP_WAIT_MS_MAX);
-  return { after: blockingIndex, waitMs: cappedWaitMs * (1 + random * WAIT_JITTER_FRACTION) };
+  return { after: blockingIndex, waitMs: cappedWaitMs * (1 - random * WAIT_JITTER_FRACTION) };
 }
 
 /** The parameters that narrow a list. */

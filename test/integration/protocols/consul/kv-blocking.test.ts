@@ -14,8 +14,8 @@ import { eventually, NOOP_LOGGER } from '../../../support/protocols/grpc/harness
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 const WAIT_MS = 60_000;
-/** The wait time plus the most jitter that a member adds. */
-const TIMEOUT_MS = WAIT_MS * (17 / 16);
+/** The wait time minus the most jitter that a member subtracts. */
+const WAIT_MS_MIN = WAIT_MS * (15 / 16);
 
 let consul: ConsulHarness;
 let kv: KvClient;
@@ -36,7 +36,7 @@ async function block(target: string, index: number) {
   const after = time.after.bind(time);
   let isWaiting = false;
   time.after = (ms, run) => {
-    isWaiting ||= ms >= WAIT_MS && ms <= TIMEOUT_MS;
+    isWaiting ||= ms >= WAIT_MS_MIN && ms <= WAIT_MS;
     return after(ms, run);
   };
   const query = { isDone: false, response: kv.get(`${target}&index=${index}&wait=${WAIT_MS}ms`) };
@@ -101,7 +101,7 @@ test.each(['app/a?', 'app/none?', 'new?', 'app/?recurse', 'app?recurse', 'none/?
     await kv.delete('before');
     await kv.get('top');
     expect(query.isDone).toBe(false);
-    await consul.harness.time.advance(TIMEOUT_MS);
+    await consul.harness.time.advance(WAIT_MS);
     expect(await query.response).toMatchObject({ index, body });
   },
 );

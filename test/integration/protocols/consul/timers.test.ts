@@ -133,7 +133,7 @@ test('a blocking query returns the unchanged result when its wait has elapsed', 
   const longer = await block(40);
   const shorter = await block(20);
 
-  // The wait is extended by a random jitter of up to 1/16.
+  // The wait is shortened by a random jitter of up to 1/16.
   await time.advance(22_000);
   await register({ ID: 'b' });
   expect(await shorter.response).toMatchObject({
