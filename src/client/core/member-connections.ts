@@ -22,6 +22,7 @@ import { ClusterIdentity, EndpointClusterCheck } from './cluster-identity.js';
 import type { Endpoints } from './endpoints.js';
 import { connectionLostError, foreignClusterError } from './errors.js';
 import { ObservableValue } from './observable.js';
+import { SILENCE_MS_MAX } from './silence-detector.js';
 import { DeadlineTimer } from './timers.js';
 
 export interface MemberConnectionsOptions {
@@ -61,6 +62,8 @@ interface MemberLink {
    * instead of the resulting connection loss.
    */
   rejection?: RollcallError;
+  /** The ping in flight, which concurrent calls share. */
+  ping?: Promise<void> | undefined;
 }
 
 /**
@@ -317,6 +320,40 @@ export class MemberConnections {
       .finally(() => {
         this.#probedChannel = undefined;
       });
+  }
+
+  /**
+   * Sends a Status RPC to the active member, and looks for another one while that is overdue.
+   * Resolves when the RPC has ended or the client has left the member.
+   */
+  async ping(): Promise<void> {
+    const link = this.#active;
+    if (link?.isConnected !== true) return;
+    link.ping ??= this.#sendPing(link.channel).finally(() => {
+      link.ping = undefined;
+    });
+    await link.ping;
+  }
+
+  #sendPing(channel: Channel): Promise<void> {
+    const { time } = this.#options;
+    let isPending = true;
+    const applies = () => isPending;
+    const cancelTimer = time.after(SILENCE_MS_MAX, () =>
+      this.requestFailover(channel, { kind: 'silent', text: 'stopped responding', applies }),
+    );
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        isPending = false;
+        cancelTimer();
+        removeListener();
+        resolve();
+      };
+      const removeListener = this.listen({ onAbandoned: finish });
+      channel
+        .callUnary(services.Cluster.Status, {}, { timeoutMs: STATUS_TIMEOUT_MS })
+        .then(finish, finish);
+    });
   }
 
   close(): void {

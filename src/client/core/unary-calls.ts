@@ -182,6 +182,8 @@ class RetryingUnaryCall<Request, Response> {
 
   async sendToAnyMember(): Promise<UnaryResult<Response>> {
     const { clientState, random, time } = this.#options;
+    // A call that cannot be retried would wait at a hung member until its deadline.
+    if (this.#call.kind === 'once') await this.#waitForPing();
     for (let failures = 0; ; failures++) {
       const channel = await this.#waitForChannel();
       const { clusterEpoch } = clientState.cluster;
@@ -242,10 +244,13 @@ class RetryingUnaryCall<Request, Response> {
       if (!isLate || timeoutMs < remainingMs || !channel.isConnected)
         throw this.#withCallOutcome(error);
       this.#isDeadlineExceeded = true;
-      throw new RollcallError('TIMEOUT', `request timed out after ${this.#deadline.timeoutMs} ms`, {
-        outcome: this.outcome,
-      });
+      throw this.#createTimeoutError();
     }
+  }
+
+  #createTimeoutError(): RollcallError {
+    const text = `request timed out after ${this.#deadline.timeoutMs} ms`;
+    return new RollcallError('TIMEOUT', text, { outcome: this.outcome });
   }
 
   /**
@@ -266,6 +271,15 @@ class RetryingUnaryCall<Request, Response> {
     if (!isRollcallError(error) || this.#deadline.limit.aborted) return false;
     const isSafe = this.#call.kind !== 'once' || error.outcome === 'not-applied';
     return isSafe && (error.retryable || FAILOVER_CODES.includes(error.code));
+  }
+
+  async #waitForPing(): Promise<void> {
+    const { limit: deadlineSignal } = this.#deadline;
+    await new Promise<void>((resolve) => {
+      const removeListener = onAbort(deadlineSignal, () => resolve());
+      void this.#options.clientState.ping().then(removeListener).then(resolve);
+    });
+    if (deadlineSignal.aborted) throw this.#createTimeoutError();
   }
 
   /** Waits until a channel to a member of the verified cluster is available. */

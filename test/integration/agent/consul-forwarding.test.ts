@@ -1,4 +1,4 @@
-/** Tests Consul's KV and sessions through the agent: credentials and permissions. */
+/** Tests Consul's KV and sessions through the agent: credentials, permissions and failover. */
 import { expect, onTestFinished, test } from 'vitest';
 import { startConsulApi } from '../../../src/agent/apis/consul.js';
 import type { LocalInstances } from '../../../src/agent/local-instances.js';
@@ -6,6 +6,7 @@ import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 import { KvClient } from '../../support/protocols/consul/kv.js';
 
@@ -99,4 +100,19 @@ test('a request whose token cannot be forwarded does not run in the namespace of
   const put = async (text: string) =>
     (await new KvClient(agent.at.consul, { 'x-consul-token': text }).put('x')).status;
   expect([await put(token), await put('leftover')]).toEqual([403, 200]);
+});
+
+test('writes that arrive after their member hangs are applied once, through another', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const proxy = await FaultProxy.start({ target: cluster.endpoints[0]! });
+  onTestFinished(() => proxy.close());
+  // The agent starts with the proxy, and learns the member's own address as a second endpoint.
+  const agent = await startAgentApis([proxy.address]);
+  onTestFinished(agent.close);
+  const kv = new KvClient(agent.at.consul);
+  for (const key of ['first', 'second']) await kv.put(key);
+  proxy.blackhole();
+  const responses = await Promise.all([kv.put('a?cas=0'), kv.put('b?cas=0')]);
+  expect(responses.map(({ body }) => body)).toEqual([true, true]);
 });

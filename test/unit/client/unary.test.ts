@@ -14,6 +14,7 @@ import {
   countListeners,
   setUp,
 } from '../../support/client/connection-setup.js';
+import { hangUntilTimeout } from '../../support/client/hung-call.js';
 import { firstChoice, settle } from '../../support/client/test-time.js';
 import {
   advanceUntilSettled,
@@ -116,13 +117,25 @@ describe('a unary read', () => {
 
 describe('a unary write', () => {
   test('a non-idempotent write is not resent once it may have been applied', async () => {
-    const { callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+    const { cluster, callAndSettle, setHandler } = await setUpCalls();
     for (const endpoint of [A, B]) setHandler(endpoint, failWith('UNAVAILABLE', 'unknown'));
     expect(await captureError(callAndSettle('once'))).toMatchObject({
       code: 'UNAVAILABLE',
       outcome: 'unknown',
     });
-    expect(getRequestCounts()).toEqual([1, 0]);
+    expect(cluster.member(A).unaryCalls).toEqual([services.Cluster.Status.path, METHOD.path]);
+    expect(cluster.member(B).unaryCalls).toEqual([]);
+  });
+
+  test('a non-idempotent write is not sent to a hung member', async () => {
+    const { cluster, linksTime, startCall, callAndSettle, setHandler } = await setUpCalls();
+    cluster.member(A).isHung = true;
+    setHandler(B, () => ({ revision: 7 }));
+    const error = await captureError(callAndSettle('once', { timeoutMs: 40 }));
+    expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' });
+    const [result] = await Promise.all([startCall('once'), linksTime.advance(500)]);
+    expect(result.endpoint).toBe(B);
+    expect(cluster.member(A).unaryCalls).toEqual([services.Cluster.Status.path]);
   });
 
   test('a non-idempotent write is resent to another member if it certainly was not applied', async () => {
@@ -144,8 +157,8 @@ describe('a unary write', () => {
   });
 
   test('a write that is aborted in flight has the outcome "unknown"', async () => {
-    const { cluster, startCall } = await setUpCalls();
-    cluster.member(A).isHung = true;
+    const { setHandler, startCall } = await setUpCalls();
+    setHandler(A, (_, options) => hangUntilTimeout(options));
     const controller = new AbortController();
     const listeners = countListeners(controller.signal);
     const pendingCall = captureError(startCall('once', { signal: controller.signal }));
@@ -157,8 +170,8 @@ describe('a unary write', () => {
 });
 
 test('a unary call fails with TIMEOUT at its deadline when all members hang', async () => {
-  const { cluster, callAndSettle } = await setUpCalls();
-  for (const endpoint of [A, B]) cluster.member(endpoint).isHung = true;
+  const { setHandler, callAndSettle } = await setUpCalls();
+  for (const endpoint of [A, B]) setHandler(endpoint, (_, options) => hangUntilTimeout(options));
   const error = await captureError(callAndSettle('once', { timeoutMs: 40 }));
   expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
 });
