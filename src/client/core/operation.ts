@@ -150,6 +150,14 @@ export class Operation<T = unknown> implements DeadlineEntry {
     return (this.isWrite || this.isSessionlessWrite) && this.wasSent ? 'unknown' : 'not-applied';
   }
 
+  /**
+   * Removes the sequence number from a copy of the message. A stream may still have the original in
+   * its send buffer, and a member would apply it outside the session if it had no number.
+   */
+  clearSeq(): void {
+    this.message = { ...this.message, seq: 0 };
+  }
+
   /** Turns a session write that has no sequence number into one that needs no session. */
   convertToSessionless(): void {
     this.isWrite = false;

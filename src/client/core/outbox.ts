@@ -160,7 +160,7 @@ export class Outbox {
   #withdrawFirstRegistration(operation: Operation): void {
     this.#firstRegistration = undefined;
     this.#nextSeq = 1;
-    operation.message.seq = 0;
+    operation.clearSeq();
     operation.wasSent = operation.wasLost;
     if (!operation.isAwaited) this.finish(operation);
   }
@@ -283,7 +283,7 @@ export class Outbox {
     for (const operation of sequencedWrites) {
       operation.isDone = true;
       this.#inFlight.delete(operation.message.id);
-      operation.message.seq = 0;
+      operation.clearSeq();
     }
     this.#advanceHead();
     this.#nextSeq = 1;
@@ -401,8 +401,7 @@ export class Outbox {
     for (const operation of this.#getUnfinished()) {
       if (operation.message.seq < seq) continue;
       this.#inFlight.delete(operation.message.id);
-      // The stream may not have serialized the old message yet, which must keep its number.
-      operation.message = { ...operation.message, seq: 0 };
+      operation.clearSeq();
       operation.wasSent = false;
       if (!operation.isAwaited) this.finish(operation);
     }

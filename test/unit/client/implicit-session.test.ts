@@ -125,6 +125,8 @@ describe('when the implicit session expires', () => {
     const [error] = await Promise.all([captureError(tree.set('/x', '1')), time.advance(1_000)]);
     expect(error).toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' });
     expect(cluster.applied).toEqual(['/x=0', '/x=1']);
+    // A closed stream still flushes its frames, and a write without a number would be applied.
+    expect(listWrites(member).map(({ seq }) => seq)).toEqual([1, 2, 2]);
   });
 
   test('rejected writes are sent without a session if the cluster is full', async () => {
