@@ -1,36 +1,18 @@
-/** Texts about the storage quota, shared by errors, `status`, `doctor` and the web UI. */
+/** Texts about the storage quota, shared by `status`, `doctor` and the web UI. */
 import {
-  STORAGE_THRESHOLDS,
+  describeThreshold,
   STORAGE_WARNING_THRESHOLD,
   type StorageStatus,
-  type WriteClass,
 } from '../model/storage-quota.js';
 import { describeSize } from './units.js';
-
-const CLASS_NAMES: Readonly<Record<WriteClass, string>> = {
-  value: 'values',
-  registration: 'new instances and locks',
-  session: 'new sessions',
-  update: 'larger instances and settings',
-};
 
 const HINT =
   'delete what `rollcall doctor` names as largest, or give the members more memory; see `rollcall quota`';
 
-const toPercent = (share: number) => `${Math.round(100 * share)}%`;
-
 /** Formats the usage, as in "48.0 MiB of 96.0 MiB (50%)". */
 export function describeStorageUsage({ usedBytes, limitBytes }: StorageStatus): string {
   if (limitBytes === 0) return `${describeSize(usedBytes)}, without a limit`;
-  return `${describeSize(usedBytes)} of ${describeSize(limitBytes)} (${toPercent(usedBytes / limitBytes)})`;
-}
-
-function describeThreshold(writeClass: WriteClass): string {
-  return `${CLASS_NAMES[writeClass]} are rejected above ${toPercent(STORAGE_THRESHOLDS[writeClass])}`;
-}
-
-export function describeStorageRejection(limitBytes: number, writeClass: WriteClass): string {
-  return `${describeThreshold(writeClass)} of the cluster's storage quota of ${describeSize(limitBytes)}: delete data that \`rollcall doctor\` names, add memory to the members, or raise the quota with \`rollcall quota set\``;
+  return `${describeSize(usedBytes)} of ${describeSize(limitBytes)} (${Math.round((100 * usedBytes) / limitBytes)}%)`;
 }
 
 /** Returns a warning if the quota is nearly used, and one if it exceeds the members' memory. */

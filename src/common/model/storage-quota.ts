@@ -19,6 +19,17 @@ export const STORAGE_THRESHOLDS = {
 
 export type WriteClass = keyof typeof STORAGE_THRESHOLDS;
 
+const CLASS_NAMES: Readonly<Record<WriteClass, string>> = {
+  value: 'values',
+  registration: 'new instances and locks',
+  session: 'new sessions',
+  update: 'larger instances and settings',
+};
+
+export function describeThreshold(writeClass: WriteClass): string {
+  return `${CLASS_NAMES[writeClass]} are rejected above ${Math.round(100 * STORAGE_THRESHOLDS[writeClass])}%`;
+}
+
 /** The share of the quota from which operators are warned. */
 export const STORAGE_WARNING_THRESHOLD = 0.8;
 

@@ -1,10 +1,13 @@
 /** Decides whether a write fits the quotas of its subtrees and the cluster's storage quota. */
 import { decodeSpec, encodeInstance, isInServicesTree } from '../../common/codec/instance.js';
-import { describeStorageRejection } from '../../common/format/storage-quota.js';
 import type { TransactOperation } from '../../common/model/command.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { NodeKind } from '../../common/model/node.js';
-import { STORAGE_THRESHOLDS, type WriteClass } from '../../common/model/storage-quota.js';
+import {
+  describeThreshold,
+  STORAGE_THRESHOLDS,
+  type WriteClass,
+} from '../../common/model/storage-quota.js';
 import { type ApplyContext, rejected } from './apply-context.js';
 import { isInstance, type NodeRecord } from './node-table.js';
 import { OVERHEAD_BYTES } from './storage-usage.js';
@@ -26,7 +29,10 @@ export function checkStorage(
   const { storage } = context.state;
   const bytesMax = storage.limitBytes * STORAGE_THRESHOLDS[writeClass];
   if (bytesMax === 0 || (usedBytes ?? storage.usedBytes) + addedBytes <= bytesMax) return undefined;
-  return rejected('QUOTA_EXCEEDED', describeStorageRejection(storage.limitBytes, writeClass));
+  const quota = `the cluster's storage quota of ${storage.limitBytes} bytes`;
+  const hint =
+    'delete data that `rollcall doctor` names, add memory to the members, or raise the quota with `rollcall quota set`';
+  return rejected('QUOTA_EXCEEDED', `${describeThreshold(writeClass)} of ${quota}: ${hint}`);
 }
 
 /**

@@ -3,7 +3,6 @@
  * exceed it.
  */
 
-import { describeSize } from '../../../common/format/units.js';
 import type { SetQuota } from '../../../common/model/command.js';
 import type { DoneOutcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import {
@@ -64,7 +63,7 @@ function addQuota({ path, limits }: SetQuota, context: ApplyContext): RejectedOu
 export function applySetStorageQuota(body: SetStorageQuota, context: ApplyContext): DoneOutcome {
   const { limitBytes } = body;
   const isConfigured = limitBytes > 0;
-  context.audit('storageQuota', isConfigured ? describeSize(limitBytes) : 'default', body);
+  context.audit('storageQuota', isConfigured ? `${limitBytes} bytes` : 'default', body);
   return updateStorageQuota({ isConfigured, ...(isConfigured && { limitBytes }) }, context);
 }
 
