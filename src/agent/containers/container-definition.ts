@@ -8,6 +8,7 @@ import { constants } from 'node:os';
 import { OWN_HOST } from '../../common/health/probe-target.js';
 import { formatHostPort, isLoopback, isWildcard } from '../../common/lib/net/address.js';
 import { invalidArgument } from '../../common/model/errors.js';
+import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import { parseServiceEntry } from '../config/yaml-format.js';
 import type { AgentSettings } from '../context.js';
 import type { ContainerDefinition } from '../registry/service-definition.js';
@@ -83,6 +84,10 @@ function parseLabels(labels: Readonly<Record<string, string>>) {
         `the label "${label}" is unknown: use ${KEYS.map((name) => PREFIX + name).join(', ')} or ${TAG_PREFIX}NAME`,
       );
   }
+  if (fields.service === HOSTS_SERVICE)
+    throw invalidArgument(
+      `the service "${HOSTS_SERVICE}" is reserved for nodes: set ${PREFIX}service to another name`,
+    );
   return { fields, tags: Object.fromEntries(tags) };
 }
 

@@ -18,7 +18,13 @@ import { type Instance, pickRegistrationFields } from '../../common/model/instan
 import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
 import { CheckHosts } from './check-hosts.js';
 import { InstanceChecks } from './instance-checks.js';
-import { type InstanceRecord, recordResult, toInstance, toKey } from './instance-record.js';
+import {
+  type InstanceRecord,
+  isFromServiceFile,
+  recordResult,
+  toInstance,
+  toKey,
+} from './instance-record.js';
 import { PENDING_CHANGES_MAX } from './limits.js';
 import type { RegistryMetrics, RemovalReason } from './metrics.js';
 import { isOwnHostProbe, withAddress } from './own-host.js';
@@ -263,10 +269,14 @@ export class InstanceTable {
       .then(() => undefined, toRollcallError);
   }
 
-  /** The cluster cannot apply a node check that it refuses, so maintenance mode replaces it. */
+  /**
+   * The cluster cannot apply a node check that it refuses, so maintenance mode replaces it. The
+   * refusal of a client's token is final, because that mode affects the services of all tokens.
+   */
   #applyRefusedHostChecks(changed: Entry): void {
     if (this.#isStopped || !isHostEntry(changed.record.spec)) return;
     const check = this.entries
+      .filter(({ record }) => isFromServiceFile(record) || record.token === undefined)
       .filter(
         ({ record, registration }) =>
           isHostEntry(record.spec) && registration?.error && isRejection(registration.error),

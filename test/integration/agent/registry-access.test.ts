@@ -254,3 +254,16 @@ test("a critical node check makes the agent's services DOWN even if the cluster 
   await poll(async () => (await read('ledger'))[0]?.maintenance ?? []).toEqual([]);
   await expectState('DOWN');
 });
+
+test("a refused node check of a container's token does not affect the agent's services", async () => {
+  const agent = await startAgent([fileService('store')]);
+  await agent.registry.containers.set('c1', {
+    ...fileService('_hosts'),
+    token: await createToken('tool'),
+    startedAt: '',
+    engineCheck: { id: 'engine', kind: 'custom', status: 'critical', output: '' },
+  });
+  await poll(() => agent.logs).toMatchObject([{ event: 'agent.registration_failed' }]);
+  await agent.registry.findRefusals();
+  expect(await read('store')).toMatchObject([{ state: 'UP' }]);
+});

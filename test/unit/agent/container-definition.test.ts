@@ -35,6 +35,7 @@ describe.each([
     ['port', ''],
     ['service', ''],
     ['service', 'a/b'],
+    ['service', '_hosts'],
     ['weight', '-1'],
     ['protocol', 'http://example.com/'],
   ])('the label rollcall.%s=%s is rejected', (key, value) => {
