@@ -47,12 +47,17 @@ function createBackend({ client }: AgentContext, options: XdsOptions): XdsBacken
     watchService: (service, { principal }, onChange) =>
       options.catalog.watch(service, principal, onChange),
     waitForCatalog: ({ principal }, wait) => options.catalog.waitForAnyChange(principal, wait),
-    openCallReporter: () => ({
-      report(reports) {
-        if (!reports.every((report) => client.forwardCalls(report)))
-          throw overloadedError('too many load reports are waiting for the cluster: retry later');
-      },
-      close() {},
-    }),
+    // Reports are sent with the client's token, so that the member checks its `report` permission.
+    openCallReporter({ principal }) {
+      const authorizer = options.catalog.acquireAuthorizer(principal);
+      const sender = authorizer?.resource.client ?? client;
+      return {
+        report(reports) {
+          if (!reports.every((report) => sender.forwardCalls(report)))
+            throw overloadedError('too many load reports are waiting for the cluster: retry later');
+        },
+        close: () => authorizer?.release(),
+      };
+    },
   };
 }

@@ -311,7 +311,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
     }
     const view = acquireView();
     try {
-      const authorizer = this.#acquireAuthorizer(principal);
+      const authorizer = this.acquireAuthorizer(principal);
       return { time: this.#context.time, view, authorizer };
     } catch (error) {
       view.release();
@@ -319,7 +319,8 @@ export class AgentCatalog implements CatalogReader<Principal> {
     }
   }
 
-  #acquireAuthorizer({ identities }: Principal): Lease<TokenAuthorizer> | undefined {
+  /** Returns undefined for a client without a token. The caller must release the lease. */
+  acquireAuthorizer({ identities }: Principal): Lease<TokenAuthorizer> | undefined {
     const identity = identities.find((candidate) => candidate.startsWith('token:'));
     if (identity === undefined) return undefined;
     return this.#authorizers.acquire(identity, () => {

@@ -3,6 +3,8 @@
  * service's node with the token: the watch carries no instances, and the cluster ends it when the
  * token loses its permission.
  */
+
+import type { InternalClient } from '../../client/api/internal.js';
 import type { Client } from '../../client/index.js';
 import type { Time } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
@@ -67,18 +69,19 @@ export class Grant implements PooledResource {
 }
 
 export class TokenAuthorizer implements PooledResource {
-  readonly #client: Client;
+  /** A client that has only this token. */
+  readonly client: InternalClient;
   readonly #grants: Pool<Grant>;
 
   constructor(context: Pick<AgentContext, 'connect'> & { readonly time: Time }, token: string) {
     const { time } = context;
-    this.#client = context.connect({ token });
+    this.client = context.connect({ token });
     this.#grants = new Pool({ time, sizeMax: GRANTS_PER_TOKEN_MAX, name: 'services per token' });
     void this.#renewOnDisconnect();
   }
 
   acquire(path: string): Lease<Grant> {
-    const lease = this.#grants.acquire(path, () => new Grant(this.#client, path));
+    const lease = this.#grants.acquire(path, () => new Grant(this.client, path));
     lease.resource.retryIfDenied();
     return lease;
   }
@@ -89,7 +92,7 @@ export class TokenAuthorizer implements PooledResource {
 
   close(): void {
     this.#grants.close();
-    void this.#client.close();
+    void this.client.close();
   }
 
   /**
@@ -97,7 +100,7 @@ export class TokenAuthorizer implements PooledResource {
    * and reports the error only to new ones.
    */
   async #renewOnDisconnect(): Promise<void> {
-    for await (const state of this.#client.states())
+    for await (const state of this.client.states())
       if (state === 'DEGRADED') for (const grant of this.#grants) grant.renew();
   }
 }

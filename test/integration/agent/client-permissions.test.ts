@@ -1,0 +1,66 @@
+/** Tests that the agent acts for a client with that client's permissions, and not with its own. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { Agent } from '../../../src/agent/agent.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { connect } from '../../support/client/connect.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
+import { KvClient } from '../../support/protocols/consul/kv.js';
+import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
+import { LrsClient } from '../../support/protocols/xds/lrs-client.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+
+const LISTEN_HOST = '127.0.0.2';
+
+/** The agent has the role `service`, and the clients of its `--listen` address may read web. */
+async function start() {
+  const consul = await ConsulHarness.start({ time: systemTime });
+  onTestFinished(() => consul.stop());
+  const endpoints = consul.harness.address;
+  const ownerToken = (await consul.harness.readDataFile('owner.token')).trim();
+  const owner = connect(endpoints, { token: ownerToken });
+  onTestFinished(() => owner.close());
+  const { access } = owner.admin;
+  const createToken = async (name: string, ...grants: string[]) => {
+    await access.setRole(name, grants);
+    return access.createToken(name, { roles: [name] });
+  };
+  for (const service of ['web', 'db'])
+    await owner.register(service, { address: '10.0.0.1', port: 80 }, { id: 'a', static: true });
+  await access.setRoles('cert:ann', ['admin']);
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true, allowDeregistrations: true });
+  const dataDir = temporaryDirectory();
+  const tokenFile = join(dataDir, 'listen.token');
+  writeFileSync(tokenFile, await createToken('pods', 'read web'));
+  const agent = await Agent.start({
+    settings: {
+      host: 'host1',
+      address: '10.0.0.1',
+      servicesDir: undefined,
+      dataDir,
+      sessionTimeoutMs: 60_000,
+      allowsLocalRegistration: false,
+      stickyHeader: 'x-user',
+    },
+    endpoints,
+    clientOptions: { token: await access.createToken('agent', { roles: ['service'] }) },
+    ports: { consul: 0, xds: 0 },
+    network: { host: LISTEN_HOST, allowedNetworks: '127.0.0.0/8', tokenFile },
+    logger: NOOP_LOGGER,
+  });
+  onTestFinished(() => agent.close());
+  const as = (token: string, host = '127.0.0.1') =>
+    new KvClient(agent.addresses.consul!.replace('127.0.0.1', host), { 'x-consul-token': token });
+  return { agent, endpoints, owner, ownerToken, createToken, as };
+}
+
+test("load reports count only for the services on which the client's token may report", async () => {
+  const { agent, owner, createToken } = await start();
+  const token = await createToken('app', 'read *', 'report web');
+  new LrsClient(agent.addresses.xds!, token).report({ db: { a: [0, 90] }, web: { a: [7, 3] } });
+  const listReported = async () => (await owner.calls()).services.map(({ service }) => service);
+  await expect.poll(listReported, { timeout: WAIT_TIMEOUT_MS }).toContain('web');
+  expect(await listReported()).toEqual(['web']);
+});
