@@ -395,8 +395,8 @@ function createContext(options: AgentOptions): AgentContext {
     ...clientOptions,
   };
   const tls = defaults.tls ?? findTls();
-  // A local client must not gain the permissions of the agent's certificate.
-  const tlsWithoutCertificate = tls && { ca: tls.ca, serverName: tls.serverName };
+  // Another token must not gain the permissions of the agent's certificate or address.
+  const delegated = { ...defaults, tls: tls && { ca: tls.ca, serverName: tls.serverName } };
   return {
     settings,
     inheritedSockets,
@@ -409,11 +409,9 @@ function createContext(options: AgentOptions): AgentContext {
     metrics: new MetricsRegistry(),
     client: connectInternal(endpoints, { ...defaults, cacheDir: join(settings.dataDir, 'cache') }),
     connect: (options) =>
-      connectInternal(endpoints, {
-        ...defaults,
-        ...(options.token !== undefined && { tls: tlsWithoutCertificate }),
-        ...options,
-      }),
+      options.token === undefined
+        ? connectInternal(endpoints, { ...defaults, ...options })
+        : connectInternal(endpoints, { ...delegated, ...options }, { isDelegated: true }),
   };
 }
 

@@ -40,11 +40,13 @@ export const connect: (endpoints?: string | readonly string[], options?: ClientO
 
 /**
  * The same function as `connect`, with a return type that includes the agent's methods.
+ * `isDelegated` means that the token is another program's, which must not gain this host's roles.
  * @internal
  */
 export function connectInternal(
   endpoints?: string | readonly string[],
   options: ClientOptions = {},
+  { isDelegated = false } = {},
 ): InternalClient {
   const config = resolveClientConfig(options);
   const { tls = findTls(), log, insecure } = config;
@@ -57,7 +59,7 @@ export function connectInternal(
     endpoints: new Endpoints(parsedEndpoints, random, config.backoff, (discoveredEndpoint) =>
       token.canSendTo(discoveredEndpoint),
     ),
-    open: createChannelFactory({ ...config, tls }, token),
+    open: createChannelFactory({ ...config, tls, isDelegated }, token),
     isSafeForTokens: (endpoint: string) => token.isSafe(endpoint),
     time: systemTime,
     random,
@@ -73,15 +75,14 @@ export function connectInternal(
 }
 
 function createChannelFactory(
-  { tls, namespace, log }: ClientConfig,
+  { tls, namespace, log, isDelegated }: ClientConfig & { readonly isDelegated: boolean },
   token: TokenGuard,
 ): ChannelFactory {
   try {
-    return createGrpcChannelFactory(
-      createSecurityProvider(tls || undefined, log),
-      token,
+    return createGrpcChannelFactory(createSecurityProvider(tls || undefined, log), token, {
       namespace,
-    );
+      isDelegated,
+    });
   } catch (cause) {
     const detail = isRollcallError(cause) ? messageWithoutCode(cause) : (cause as Error).message;
     const text = `invalid TLS configuration (option tls, ROLLCALL_CA or related variables): ${detail}`;

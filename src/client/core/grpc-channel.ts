@@ -26,6 +26,7 @@ import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 import {
   CLUSTER_EPOCH_HEADER,
   codec,
+  DELEGATED_HEADER,
   ERROR_TRAILER,
   services,
 } from '../../common/rpc/service-definitions.js';
@@ -74,11 +75,13 @@ const CHANNEL_OPTIONS: ChannelOptions = {
 export function createGrpcChannelFactory(
   security: SecurityProvider,
   token = new TokenGuard(undefined, { isEncrypted: false }),
-  namespace = '',
+  { namespace = '', isDelegated = false } = {},
 ): ChannelFactory {
   return (endpoint) => {
-    const addClientHeaders = (metadata: Metadata) =>
-      addTokenHeader(addNamespaceHeader(metadata, namespace), token.getTokenFor(endpoint));
+    const addClientHeaders = (metadata: Metadata) => {
+      if (isDelegated) metadata.set(DELEGATED_HEADER, 'true');
+      return addTokenHeader(addNamespaceHeader(metadata, namespace), token.getTokenFor(endpoint));
+    };
     return runOutsideContext(() => new GrpcChannel(endpoint, security(endpoint), addClientHeaders));
   };
 }

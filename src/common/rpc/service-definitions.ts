@@ -59,3 +59,8 @@ export const CLUSTER_EPOCH_HEADER = 'rollcall-cluster-epoch';
  * namespace, or the default namespace.
  */
 export const NAMESPACE_HEADER = 'rollcall-namespace';
+/**
+ * The metadata header of a call that an agent makes with a client's token. The source address is
+ * then not the client's, and grants nothing. The header only removes permissions, so it is trusted.
+ */
+export const DELEGATED_HEADER = 'rollcall-delegated';

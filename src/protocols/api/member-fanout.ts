@@ -82,7 +82,7 @@ export async function fanOutToMembers<MethodName extends ClusterMethod>(
  * separated from the authenticated identities. The address is empty if the principal has no IP
  * identity.
  */
-function toForwardedPrincipal({ identities, namespace = '' }: Principal) {
+export function toForwardedPrincipal({ identities, namespace = '' }: Principal) {
   const isAddress = (identity: string): boolean => identity.startsWith('ip:');
   const address = identities.find(isAddress)?.slice('ip:'.length) ?? '';
   const authenticatedIdentities = identities.filter((identity) => !isAddress(identity));

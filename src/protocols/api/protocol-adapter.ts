@@ -195,6 +195,8 @@ function scopeAccess(access: AccessChecker, root: string): AccessChecker {
 
 /** The agent that forwards a request. `signal` aborts when its call ends. */
 export interface ForwardingAgent extends RemoteClient {
+  /** Empty unless the client shares the agent's address, as one on loopback does. */
+  readonly addressIdentities: readonly string[];
   readonly namespace: string;
   readonly signal: AbortSignal;
 }

@@ -6,7 +6,6 @@ import { invalidArgument, overloadedError, RollcallError } from '../../common/mo
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../common/model/namespace.js';
 import { NAMESPACE_HEADER } from '../../common/rpc/service-definitions.js';
 import type {
-  RemoteClient,
   TokenAuthenticator,
   TokenValidator,
 } from '../../common/security/auth/token-authenticator.js';
@@ -14,7 +13,7 @@ import type { MemberApi } from '../../server/member/member-api.js';
 import type { FaultHandler } from '../api/fault-isolation.js';
 import type { SharedTicker } from '../api/shared-ticker.js';
 import { toCallStatus } from './error-status.js';
-import { getIdentities, getPeerAddress } from './principal.js';
+import { getIdentities, toRemoteClient } from './principal.js';
 import {
   type AnyCall,
   type AnyHandler,
@@ -91,10 +90,6 @@ export function withAuthentication(
       call.resume();
     });
   };
-}
-
-function toRemoteClient(call: AnyCall): RemoteClient {
-  return { address: getPeerAddress(call), isLocal: call.isLocal };
 }
 
 const CONNECTION_LIMIT_MESSAGE =

@@ -17,6 +17,7 @@ import {
 } from '../../common/rpc/service-definitions.js';
 import type { ForwardedRequestHandler } from '../../server/member/member-api.js';
 import { CLUSTER_OPERATIONS } from '../api/cluster-operations.js';
+import { toForwardedPrincipal } from '../api/member-fanout.js';
 import { authorize, MEMBER_OPERATIONS, type MemberOperation } from '../api/member-operations.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getIdentities, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
@@ -92,9 +93,7 @@ function createForwardHandler({ service, deps, onFault }: GrpcContext) {
       const { member } = call.request;
       const forwardedRequest = {
         request: codec('ForwardToMemberRequest').encode(call.request),
-        client: call.getPeer(),
-        identities: call.authenticatedIdentities,
-        namespace: call.header(NAMESPACE_HEADER) ?? '',
+        ...toForwardedPrincipal(getPrincipal(call)),
       };
       const timeoutMs =
         Math.ceil(getCallTimeoutMs(call, deps) * FORWARD_TIMEOUT_FRACTION) ||

@@ -4,7 +4,7 @@ import type { ForwardConsulRequest } from '../../common/gen/index.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { resolveNamespaceRoot, toNamespaceName } from '../../common/model/namespace.js';
 import { authorize } from '../api/member-operations.js';
-import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
+import { getAddressIdentities, getPrincipal, toRemoteClient } from '../grpc-common/principal.js';
 import type { AnyReply } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
@@ -29,8 +29,8 @@ export function createConsulHandler(context: GrpcContext) {
       if (call.request.route.startsWith('GET ')) longCalls.add(longCall);
       const namespace = toNamespaceName(resolveNamespaceRoot(principal));
       const agent = {
-        address: getPeerAddress(call),
-        isLocal: call.isLocal,
+        ...toRemoteClient(call),
+        addressIdentities: getAddressIdentities(call),
         namespace,
         signal: ended.signal,
       };

@@ -64,3 +64,19 @@ test("load reports count only for the services on which the client's token may r
   await expect.poll(listReported, { timeout: WAIT_TIMEOUT_MS }).toContain('web');
   expect(await listReported()).toEqual(['web']);
 });
+
+test("a token gains nothing from the host's address", async () => {
+  const { owner, ownerToken, createToken, as } = await start();
+  await owner.admin.access.setRoles('ip:127.0.0.0/8', ['operator']);
+  const token = await createToken('app', 'read web');
+  for (const client of [as('', LISTEN_HOST), as(token, LISTEN_HOST)]) {
+    expect((await client.put('x')).status).toBe(403);
+    expect((await client.send('GET', '/v1/health/service/db')).status).toBe(403);
+    expect((await client.send('GET', '/v1/health/service/web')).status).toBe(200);
+  }
+  expect((await as(ownerToken, LISTEN_HOST).put('x')).status).toBe(403);
+  // Containers are registered in the same way.
+  const body = JSON.stringify({ Name: 'db', Port: 81 });
+  expect((await as(token).send('PUT', '/v1/agent/service/register', body)).status).toBe(403);
+  expect((await as('').put('x')).status).toBe(200);
+});
