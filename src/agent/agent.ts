@@ -6,13 +6,16 @@
 import { join } from 'node:path';
 import { Gauge, Registry as MetricsRegistry } from 'prom-client';
 import { connectInternal } from '../client/connect.js';
+import { createTokenSource, getTokenNamespace } from '../client/core/token.js';
 import { findTls } from '../client/find-endpoints.js';
 import type { ClientOptions } from '../client/index.js';
+import { resolveClientConfig } from '../client/options.js';
 import { isForeignCredential } from '../common/codec/api-token.js';
 import type { Logger } from '../common/lib/environment.js';
 import { extractHost, parseHostPort } from '../common/lib/net/address.js';
 import { systemTime } from '../common/lib/time/system-clock.js';
 import { RollcallError } from '../common/model/errors.js';
+import { DEFAULT_NAMESPACE } from '../common/model/namespace.js';
 import { formatAgentLabel } from '../common/model/session.js';
 import type { InheritedSockets } from '../common/rpc/inherited-sockets.js';
 import { listenOnAll } from '../common/rpc/tcp-listener.js';
@@ -395,8 +398,17 @@ function createContext(options: AgentOptions): AgentContext {
     ...clientOptions,
   };
   const tls = defaults.tls ?? findTls();
-  // Another token must not gain the permissions of the agent's certificate or address.
-  const delegated = { ...defaults, tls: tls && { ca: tls.ca, serverName: tls.serverName } };
+  const namespace =
+    resolveClientConfig(defaults).namespace ||
+    getTokenNamespace(createTokenSource(defaults.token)) ||
+    DEFAULT_NAMESPACE;
+  // Another token must not gain the permissions of the agent's certificate or address. Nor may it
+  // select its own namespace, because the agent applies the cluster's decisions to this one.
+  const delegated = {
+    ...defaults,
+    namespace,
+    tls: tls && { ca: tls.ca, serverName: tls.serverName },
+  };
   return {
     settings,
     inheritedSockets,

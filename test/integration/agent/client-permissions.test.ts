@@ -80,3 +80,12 @@ test("a token gains nothing from the host's address", async () => {
   expect((await as(token).send('PUT', '/v1/agent/service/register', body)).status).toBe(403);
   expect((await as('').put('x')).status).toBe(200);
 });
+
+test("an operator of another namespace has no permissions in the agent's", async () => {
+  const { endpoints, owner, ownerToken, as } = await start();
+  await owner.admin.createNamespace('staging');
+  await using staging = connect(endpoints, { token: ownerToken, namespace: 'staging' });
+  const client = as(await staging.admin.access.createToken('ops', { roles: ['operator'] }));
+  expect((await client.send('PUT', '/v1/agent/maintenance?enable=true')).status).toBe(403);
+  expect((await client.send('GET', '/v1/health/service/db')).status).toBe(403);
+});
