@@ -6,6 +6,7 @@ import type { DesiredInstance, Registration, StoredSession } from '../../client/
 import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { type AgentReport, EMPTY_REPORT } from '../../common/model/agent-problems.js';
+import { isHostEntry } from '../../common/model/host-checks.js';
 import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
 import { formatAgentLabel } from '../../common/model/session.js';
 import type { InstanceRef } from '../../protocols/api/managed-instances.js';
@@ -37,6 +38,7 @@ export class IdentitySession {
   /** True while the session may have instances of an earlier run that no longer exist. */
   #needsPruning: boolean;
   #isStoreReleased = false;
+  #firstAnnouncement: Promise<void> | undefined;
 
   constructor(
     context: RegistryContext,
@@ -77,7 +79,11 @@ export class IdentitySession {
     predecessor: Promise<void> = Promise.resolve(),
   ): PendingRegistration {
     const options = { ...desired, ...this.#sessionOptions, id, retry: 'always' } as const;
-    const registration = predecessor
+    // The agent may register the checks of its host only once it has announced that host.
+    const ready = isHostEntry({ service })
+      ? predecessor.then(() => this.#firstAnnouncement)
+      : predecessor;
+    const registration = ready
       .then(() => this.#client.register(service, port, options))
       .catch((error: unknown) => {
         // Only a client that is closed, or a record of an earlier version, can fail here.
@@ -96,16 +102,12 @@ export class IdentitySession {
   }
 
   /** Announces the host in this session and in its successors, until the agent stops. */
-  announceHost(agentId: string, report: ObservableValue<AgentReport>): Promise<void> {
+  announceHost(agentId: string, report: ObservableValue<AgentReport>): void {
     const { host, address } = this.#context.settings;
     const { signal } = this.#closeController;
-    return this.#client.announceHost({
-      host,
-      agentId,
-      address,
-      report,
-      signal,
-      ...this.#sessionOptions,
+    const options = { host, agentId, address, report, signal, ...this.#sessionOptions };
+    this.#firstAnnouncement = new Promise((resolve) => {
+      void this.#client.announceHost({ ...options, onAttempt: resolve }).finally(resolve);
     });
   }
 
@@ -178,7 +180,7 @@ export class Sessions {
     this.#files = files;
     for (const file of stored)
       this.#sessions.set(file.token, new IdentitySession(context, files, file));
-    void this.get(undefined).announceHost(agentId, this.report);
+    this.get(undefined).announceHost(agentId, this.report);
   }
 
   get size(): number {

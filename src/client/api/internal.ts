@@ -40,6 +40,8 @@ export interface AnnounceHostOptions {
   readonly graceMs: number;
   /** Each change is written to the cluster, so the caller must limit their rate. */
   readonly report: ObservableValue<AgentReport>;
+  /** Called after each attempt, whether or not it has succeeded. */
+  onAttempt?(): void;
   /** It must abort before the client is closed. */
   readonly signal: AbortSignal;
 }

@@ -42,11 +42,11 @@ export class HostAnnouncer {
   /** Runs until the signal aborts. It logs each new rejection, and never rejects. */
   async run(): Promise<void> {
     const { time, random, log } = this.#deps;
-    const { host, signal } = this.#options;
+    const { host, signal, onAttempt } = this.#options;
     let lastRejection = '';
     for (let failures = 0; !signal.aborted; ) {
       try {
-        await this.#waitForChange(await this.#announce());
+        await this.#waitForChange(await this.#announce().finally(onAttempt));
         [failures, lastRejection] = [0, ''];
       } catch (cause) {
         const error = toRollcallError(cause);

@@ -193,7 +193,7 @@ export function parseActorIdentity(name: string): string {
  */
 export const BUILT_IN_ROLES: Readonly<Record<string, readonly string[]>> = {
   admin: ['admin /'],
-  operator: ['read /', 'write /', 'register *', 'report *', 'operate /'],
+  operator: ['read /', 'write /', 'register /', 'report *', 'operate /'],
   service: ['register *', 'read *', 'report *'],
   caller: ['read *'],
 };

@@ -267,3 +267,31 @@ test("a refused node check of a container's token does not affect the agent's se
   await agent.registry.findRefusals();
   expect(await read('store')).toMatchObject([{ state: 'UP' }]);
 });
+
+test("an agent with the role service writes its host's checks from its first start on", async () => {
+  const files = [fileService('_hosts', [ttlCheck('disk')], { id: 'own' })];
+  const settings = { host: 'host7', address: undefined };
+  await admin.register('sdk', { address: '10.0.0.7', port: 80 }, { host: 'host7' });
+  const agent = await new TestRegistry([harness.address], { token: agentToken }).start(
+    files,
+    settings,
+  );
+  const expectState = (state: string) => poll(() => read('sdk')).toMatchObject([{ state }]);
+  const report = (status: 'passing' | 'critical') =>
+    agent.instances.report(
+      { service: '_hosts', id: 'own', checkId: 'disk' },
+      { status, output: '' },
+      agent.caller(),
+    );
+  await expectState('DOWN');
+  await agent.registry.close();
+  await agent.start(files, settings);
+  await report('passing');
+  await expectState('UP');
+  await report('critical');
+  await expectState('DOWN');
+  await agent.registry.close();
+  await agent.start([], settings);
+  await expectState('UP');
+  expect(agent.logs).toEqual([]);
+});

@@ -89,7 +89,7 @@ function toScopeKey({ path, data }: NodeRecord): string {
 }
 
 /** Returns whether the path is that of an entry of `_hosts`. */
-function isHostEntryPath(path: string): boolean {
+export function isHostEntryPath(path: string): boolean {
   return path.includes(HOSTS_PATH) && parentPath(path) === getHostsPath(path);
 }
 

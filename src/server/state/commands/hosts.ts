@@ -1,5 +1,5 @@
 /**
- * Applies the commands that change the records of hosts. They touch no instance:
+ * Applies the commands that change the records of hosts. They touch no instance of a service:
  * `annotations/host-annotations.ts` derives the effect on those at the end of the log entry.
  */
 
@@ -22,7 +22,8 @@ import type {
 import { ALL_SERVICES, coversService, selectCoveredServices } from '../../../common/model/hosts.js';
 import { qualifyName, qualifyPath } from '../../../common/model/namespace.js';
 import { WRITE } from '../../../common/model/node.js';
-import { lastPathSegment } from '../../../common/model/path.js';
+import { comparePaths, lastPathSegment } from '../../../common/model/path.js';
+import { isHostEntryPath } from '../annotations/host-checks.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { checkCapacity, checkReplacement } from '../drain-guard.js';
 import {
@@ -40,6 +41,7 @@ import {
 import { AGENTS_PER_HOST_MAX, HOSTS_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
 import { checkStorage } from '../quota-checks.js';
+import { findRevokedResources } from '../rbac/revocation.js';
 import { OVERHEAD_BYTES } from '../storage-usage.js';
 import { denyMember, isSentBy } from './managed-instances.js';
 
@@ -113,7 +115,22 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   const agents = [...others, agent];
   const row: HostRow = { ...previous, table: 'host', root, name, agents, identities };
   const drain = row.drain?.agentIds.length === 0 && { ...row.drain, agentIds: [id] };
-  return storeHost(drain ? { ...row, drain } : row, context) ?? DONE;
+  const rejection = storeHost(drain ? { ...row, drain } : row, context);
+  if (previous !== undefined && !isSentBy(previous, context)) removeRevokedChecks(row, context);
+  return rejection ?? DONE;
+}
+
+/** Removes the checks of a host's former agent, which would otherwise fail its next machine. */
+function removeRevokedChecks({ root, name }: HostRow, context: ApplyContext): void {
+  const { state, time } = context;
+  for (const path of [...state.hostIndex.find(root, name)]
+    .filter(isHostEntryPath)
+    .sort(comparePaths)) {
+    const node = state.nodes.get(path)!;
+    const session = state.ownerOf(node);
+    if (session !== undefined && findRevokedResources(session, state, time).nodes.includes(node))
+      context.delete(node, 'denied');
+  }
 }
 
 /** Another identity may take a host over only if its agent is down and it is not drained. */
@@ -221,6 +238,7 @@ export function applyRemoveHost(body: RemoveHost, context: ApplyContext): Outcom
   if (row.agents.some(isAgentUp))
     return rejected('INVALID_ARGUMENT', `host ${row.name} has a running agent: stop it first`);
   context.state.hosts.set({ ...row, agents: [] });
+  removeRevokedChecks(row, context);
   context.audit('hostRemove', row.name, body);
   return DONE;
 }
@@ -231,6 +249,7 @@ export function applyExpireHost({ root, host }: ExpireHost, context: ApplyContex
   if (stored === undefined || getExpiry(stored) > time) return DONE;
   const { drain, ...row } = stored;
   state.hosts.set({ ...row, agents: row.agents.filter((agent) => getAgentExpiry(agent) > time) });
+  removeRevokedChecks(row, context);
   const author = isReplaced(stored) ? { actor: '', reason: 'the host has a new agent ID' } : drain;
   if (author !== undefined) context.audit('hostDrainExpired', qualifyName(root, row.name), author);
   return DONE;

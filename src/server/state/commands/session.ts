@@ -146,7 +146,7 @@ export function applyReview({ session: id }: ReviewSession, context: ApplyContex
   const session = context.state.sessions.get(id);
   if (session === undefined) return DONE;
   const { rbac } = context.state;
-  const { isSessionRevoked, nodes } = findRevokedResources(session, rbac, context.time);
+  const { isSessionRevoked, nodes } = findRevokedResources(session, context.state, context.time);
   const reason = rbac.hasExpiredToken(session.identities, context.time)
     ? TOKEN_EXPIRED
     : `${session.identities.at(-1)} may no longer register it`;

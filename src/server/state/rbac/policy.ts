@@ -7,7 +7,11 @@
 
 import { withinFairShare } from '../../../common/admission/fair-share.js';
 import type { RuleRow } from '../../../common/codec/checkpoint-row.js';
-import { isAncestorOfInstances, SERVICES_ROOT } from '../../../common/codec/instance.js';
+import {
+  isAncestorOfInstances,
+  SERVICES_ROOT,
+  servicePath,
+} from '../../../common/codec/instance.js';
 import { formatGrant, grantCovers } from '../../../common/codec/rbac-grant.js';
 import {
   type AccessMode,
@@ -22,6 +26,7 @@ import {
   type TokenRule,
   type Verb,
 } from '../../../common/model/access.js';
+import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { ALL_SERVICES } from '../../../common/model/hosts.js';
 import { RULES_MAX } from '../../../common/model/limits.js';
 import {
@@ -41,6 +46,7 @@ import { NamespaceRules, type ResolvedGrant } from './namespace-rules.js';
  * cover them.
  */
 const IP_SUBJECT_PATTERN = /^(?:ip|i\*)/;
+const HOSTS_PATH = servicePath(HOSTS_SERVICE);
 const TOKEN_IDENTITY_PREFIX = 'token:';
 /** The shared empty rule set of all namespaces that have no rules. */
 const NO_RULES = new NamespaceRules(ROOT);
@@ -414,7 +420,10 @@ export class RbacPolicy {
 }
 
 function grantAllows(grant: ResolvedGrant, verb: Verb, path: string): boolean {
-  return (grant.verb === verb || grant.verb === 'admin') && grantCovers(grant, path);
+  if ((grant.verb !== verb && grant.verb !== 'admin') || !grantCovers(grant, path)) return false;
+  // A check in `_hosts` takes a whole host out of service, so a wildcard only reads that service.
+  const isWildcard = grant.isPrefix || grant.path === SERVICES_ROOT;
+  return verb === 'read' || !isWildcard || !isWithin(path, HOSTS_PATH);
 }
 
 function isClusterAdminGrant({ verb, path, isPrefix }: ResolvedGrant): boolean {

@@ -41,6 +41,7 @@ import {
   isProbeResult,
   isSentBy,
 } from '../commands/managed-instances.js';
+import { isOwnHostEntry } from './own-host.js';
 
 /** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
 export function requireGrant<Body>(verb: Verb, getResource: (body: Body, root: string) => string) {
@@ -68,7 +69,9 @@ export function authorizeRegister(
   const path = servicePath(body.service);
   if (body.isStatic && body.extension?.host === undefined)
     return checkGrant(context, 'operate', path);
-  const denial = checkGrant(context, 'register', path);
+  const denial = body.isStatic
+    ? checkGrant(context, 'register', path)
+    : checkRegistrant(body, context);
   return denial === undefined && (displacesStatic(body, context) || copiesProtocolData(body))
     ? checkGrant(context, 'operate', path)
     : denial;
@@ -136,11 +139,25 @@ export function authorizeHostMaintenance(
     : checkGrant(context, 'operate', services);
 }
 
-type InstanceRef = Pick<Register, 'service' | 'id'>;
+type InstanceRef = Pick<Register, 'service' | 'id'> & { readonly data?: Uint8Array };
+
+/** Requires `register`, unless the instance is and remains a check of the sender's own host. */
+function checkRegistrant(
+  { service, id, data }: InstanceRef,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { state, envelope } = context;
+  const denial = checkGrant(context, 'register', servicePath(service));
+  if (denial === undefined) return undefined;
+  const path = instancePath(service, id);
+  const versions = [state.nodes.get(path), data && { path, data }].filter((it) => it !== undefined);
+  const isOwn = versions.every((version) => isOwnHostEntry(state, envelope.identities, version));
+  return isOwn && versions.length > 0 ? undefined : denial;
+}
 
 function authorizeOwner(body: InstanceRef, context: ApplyContext): RejectedOutcome | undefined {
   const path = servicePath(body.service);
-  const registerDenial = checkGrant(context, 'register', path);
+  const registerDenial = checkRegistrant(body, context);
   if (isManagedBySender(instancePath(body.service, body.id), context))
     return registerDenial && checkGrant(context, 'operate', path) && registerDenial;
   if (!isOwnedByOther(body, context)) return registerDenial;

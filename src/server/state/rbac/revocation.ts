@@ -17,6 +17,7 @@ import { resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
+import { isOwnHostEntry } from './own-host.js';
 import type { RbacPolicy } from './policy.js';
 
 export interface RevokedResources {
@@ -39,9 +40,10 @@ const BEFORE_ANY_EXPIRY = 0;
  */
 export function findRevokedResources(
   session: SessionRecord,
-  policy: RbacPolicy,
+  state: Pick<TreeState, 'hosts' | 'rbac'>,
   time: number,
 ): RevokedResources {
+  const policy = state.rbac;
   const { identities, namespace, ephemerals } = session;
   // A session without recorded identities has not created any nodes.
   if (policy.mode !== 'enforce' || identities.length === 0) return NOTHING_REVOKED;
@@ -55,7 +57,12 @@ export function findRevokedResources(
     return { isSessionRevoked: true, nodes: [...ephemerals] };
   const nodes: NodeRecord[] = [];
   for (const node of ephemerals)
-    if (isInstance(node) && !canKeepInstance(node.path, identities, policy)) nodes.push(node);
+    if (
+      isInstance(node) &&
+      !canKeepInstance(node.path, identities, policy) &&
+      !isOwnHostEntry(state, identities, node)
+    )
+      nodes.push(node);
   return nodes.length === 0 ? NOTHING_REVOKED : { isSessionRevoked: false, nodes };
 }
 
@@ -112,7 +119,7 @@ export function isRevokedInstance(
 export function* reviewOwners(state: TreeState, time: number): Iterable<OwnerReview> {
   const { sessions, extensions, rbac: policy } = state;
   for (const session of sessions.values()) {
-    const { isSessionRevoked, nodes } = findRevokedResources(session, policy, time);
+    const { isSessionRevoked, nodes } = findRevokedResources(session, state, time);
     const hasRevocations = isSessionRevoked || nodes.length > 0;
     yield hasRevocations ? { kind: 'reviewSession', session: session.id } : undefined;
   }
@@ -141,17 +148,16 @@ export interface ServiceImpact {
 /** Previews which instances a rule change would deregister, without applying it. */
 export function previewRule(state: TreeState, root: string, change: RuleChange): ServiceImpact[] {
   const newPolicy = simulateRuleChange(state, root, change);
+  const newState = { hosts: state.hosts, rbac: newPolicy };
   const revokedCounts = new Map<NodeRecord, number>();
   for (const session of state.sessions.values()) {
     // Skip the sessions of other namespaces. This namespace's rules cannot affect them, and
     // scanning them would make previews, which are not rate limited, expensive.
     if (root !== ROOT && toNamespaceRoot(session.namespace) !== root) continue;
-    const { nodes } = findRevokedResources(session, newPolicy, BEFORE_ANY_EXPIRY);
+    const { nodes } = findRevokedResources(session, newState, BEFORE_ANY_EXPIRY);
     if (nodes.length === 0) continue;
     // Exclude instances that are revoked regardless of this change.
-    const alreadyRevoked = new Set(
-      findRevokedResources(session, state.rbac, BEFORE_ANY_EXPIRY).nodes,
-    );
+    const alreadyRevoked = new Set(findRevokedResources(session, state, BEFORE_ANY_EXPIRY).nodes);
     for (const node of nodes)
       if (isInstance(node) && !alreadyRevoked.has(node))
         revokedCounts.set(node.parent!, (revokedCounts.get(node.parent!) ?? 0) + 1);

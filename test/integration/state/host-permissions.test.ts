@@ -1,0 +1,94 @@
+/** Tests that a claim to a host's name or address has no effect outside its author's rules. */
+import { describe, expect, it } from 'vitest';
+import type { CommandBody } from '../../../src/common/model/command.js';
+import { HOST_DOWN_RETENTION_MS } from '../../../src/server/state/limits.js';
+import { set } from '../../support/state/driver.js';
+import { HostDriver, registration, removeHost } from '../../support/state/hosts.js';
+import { customCheck } from '../../support/state/managed.js';
+import { roleBinding, setRule } from '../../support/state/rbac-driver.js';
+
+const [X, Y] = ['10.0.0.1', '10.0.0.2'];
+const EXPIRE_ONE = { kind: 'expireHost', root: '/', host: 'one' } as const;
+
+/** db/named names the host "one", and db/plain has only the address X. */
+function setUp(): HostDriver {
+  const driver = new HostDriver();
+  const roles = {
+    root: 'admin',
+    agent: 'service',
+    peer: 'service',
+    db: 'service:db',
+    db2: 'service:db',
+    batch: 'service:batch',
+    custom: 'custom',
+  };
+  driver.execute(setRule('custom', { kind: 'role', grants: ['write /kv'] }));
+  for (const [name, role] of Object.entries(roles))
+    driver.execute(setRule(`cert:${name}`, roleBinding(role)));
+  driver.execute(setRule('', { kind: 'mode', mode: 'enforce' }));
+  driver.run(registration('db/named', { address: X, host: 'one' }));
+  driver.run(registration('db/plain', { address: X }));
+  return driver;
+}
+
+function failingCheck(host: string, isStatic = false) {
+  const extension = { checks: [customCheck('disk', 'critical')] };
+  return { ...registration('_hosts/disk', { address: X, host }, isStatic), extension };
+}
+
+describe('the checks of a host', () => {
+  it.each([
+    ['register *', 'DENIED'],
+    ['register _*', 'DENIED'],
+    ['operate *', 'DENIED'],
+    ['admin *', 'DENIED'],
+    ['register _hosts', 'registered'],
+    ['operate /', 'registered'],
+  ])('written with "%s" are %s', (grant, code) => {
+    const driver = setUp();
+    driver.execute(setRule('custom', { kind: 'role', grants: [grant] }));
+    const session = driver.openAs('cert:custom');
+    const check = failingCheck('one', grant.startsWith('operate'));
+    expect(driver.run(check, 'cert:custom', { session })).toBe(code);
+  });
+
+  it('are written by its agent, and by no other', () => {
+    const driver = setUp();
+    const { session } = driver.startAgent('one', X, 'cert:agent');
+    const peer = driver.startAgent('two', Y, 'cert:peer').session;
+    const asPeer = (body: CommandBody) => driver.run(body, 'cert:peer', { session: peer });
+    for (const host of ['one', X, '']) expect(asPeer(failingCheck(host))).toBe('DENIED');
+    driver.run(failingCheck('one'), 'cert:agent', { session });
+    expect(asPeer(failingCheck('two'))).toBe('DENIED');
+    driver.execute({ kind: 'reviewSession', session });
+    expect(driver.locate('db/named', 'db/plain')).toEqual(['one:DOWN', 'one:DOWN']);
+  });
+
+  it('cannot be moved to another host', () => {
+    const driver = setUp();
+    const { session } = driver.startAgent('two', Y, 'cert:peer');
+    const run = (body: CommandBody) => driver.run(body, 'cert:peer', { session });
+    run(failingCheck('two'));
+    const { service, id, incarnation } = driver.instance('_hosts/disk');
+    const { data } = failingCheck('one');
+    const update = { kind: 'updateInstance', service, id, incarnation, data } as const;
+    expect(run(update)).toBe('DENIED');
+    expect(run({ ...set('/services/_hosts/disk'), data })).toBe('DENIED');
+    expect(run({ ...update, data: failingCheck('two').data })).toBe('set');
+    expect(run({ kind: 'deregister', service, id, incarnation, actor: '', reason: '' })).toBe(
+      'deleted',
+    );
+  });
+
+  it.each(['takeover', 'removal', 'expiry'])("end with the %s of their agent's record", (end) => {
+    const driver = setUp();
+    driver.expire(driver.startAgent('one', Y, 'cert:peer').session);
+    driver.run(failingCheck('one'), 'cert:peer', { session: driver.openAs('cert:peer') });
+    expect(driver.locate('db/named')).toEqual(['one:DOWN']);
+    driver.time += HOST_DOWN_RETENTION_MS;
+    if (end === 'takeover') driver.startAgent('one', X, 'cert:agent');
+    else if (end === 'removal') driver.run(removeHost('one'));
+    else driver.execute(EXPIRE_ONE);
+    expect(driver.locate('db/named')).toEqual(['one:UP']);
+  });
+});
