@@ -3,7 +3,14 @@ import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/common/model/command.js';
 import { HOST_DOWN_RETENTION_MS } from '../../../src/server/state/limits.js';
 import { set } from '../../support/state/driver.js';
-import { HostDriver, registration, removeHost } from '../../support/state/hosts.js';
+import {
+  announce,
+  drainHost,
+  HostDriver,
+  registration,
+  removeHost,
+} from '../../support/state/hosts.js';
+import { openLockSession } from '../../support/state/key-locks.js';
 import { customCheck } from '../../support/state/managed.js';
 import { roleBinding, setRule } from '../../support/state/rbac-driver.js';
 
@@ -90,5 +97,95 @@ describe('the checks of a host', () => {
     else if (end === 'removal') driver.run(removeHost('one'));
     else driver.execute(EXPIRE_ONE);
     expect(driver.locate('db/named')).toEqual(['one:UP']);
+  });
+});
+
+describe('the name of a host', () => {
+  it.each([
+    ['agent', 'down', 'batch', 'DENIED'],
+    ['db', 'down', 'batch', 'DENIED'],
+    ['db', 'down', 'db2', 'done'],
+    ['agent', 'down', 'peer', 'done'],
+    ['agent', 'up', 'peer', 'DENIED'],
+    ['batch', 'up', 'agent', 'done'],
+  ])('of %s, which is %s, taken by %s: %s', (holder, state, successor, code) => {
+    const driver = setUp();
+    const { session } = driver.startAgent('one', X, `cert:${holder}`);
+    if (state === 'down') driver.expire(session);
+    expect(driver.startAgent('one', Y, `cert:${successor}`).code).toBe(code);
+    const agents = [{ address: code === 'done' ? Y : X }];
+    expect(driver.page({ name: 'one' }).hosts).toMatchObject([{ agents }]);
+  });
+
+  it("can be taken without the roles of the predecessor's address", () => {
+    const driver = setUp();
+    driver.execute(setRule(`ip:${X}`, roleBinding('service')));
+    const identities = [`ip:${X}`, 'cert:db'];
+    driver.expire(driver.startAgent('one', X, 'cert:db', { identities }).session);
+    expect(driver.startAgent('one', Y, 'cert:db2').code).toBe('done');
+  });
+
+  it('stays with an agent that resumes its session with an equivalent credential', () => {
+    const driver = setUp();
+    const { session } = driver.startAgent('one', X, 'cert:agent');
+    expect(driver.run(announce('one', X), 'cert:peer', { session })).toBe('done');
+    expect(driver.run(failingCheck('one'), 'cert:peer', { session })).toBe('registered');
+  });
+
+  it("cannot be the IP address of another identity's running agent", () => {
+    const driver = setUp();
+    const { session } = driver.startAgent('one', X, 'cert:agent');
+    expect(driver.startAgent(X, Y, 'cert:peer').code).toBe('DENIED');
+    driver.expire(session);
+    expect(driver.startAgent(X, X, 'cert:peer').code).toBe('done');
+  });
+
+  it.each([
+    ['batch', 'db', 'done'],
+    ['batch', 'custom', 'done'],
+    ['db2', 'db', 'SESSION_EXPIRED'],
+    ['agent', 'db', 'SESSION_EXPIRED'],
+    ['agent', 'custom', 'SESSION_EXPIRED'],
+  ])('after its agent %s has left, renewing a lock session of %s: %s', (agent, client, code) => {
+    const driver = setUp();
+    const run = (body: CommandBody) => driver.run(body, `cert:${client}`);
+    const { session } = driver.startAgent('one', Y, `cert:${agent}`);
+    run(openLockSession('a', { host: 'one' }));
+    driver.expire(session);
+    expect(run({ kind: 'renewLockSession', uuid: 'a' })).toBe(code);
+    expect(run(openLockSession('b', { host: 'one' })) === 'done').toBe(code === 'done');
+  });
+});
+
+describe('an agent that may not register a service', () => {
+  const CLAIMS = [
+    ['one', Y],
+    ['other', X],
+    ['other', 'one'],
+    [X, Y],
+  ];
+
+  it.each(CLAIMS)('does not change its instances as host %s at %s', (host, address) => {
+    const driver = setUp();
+    const read = () => ['db/named', 'db/plain'].map((name) => driver.instance(name));
+    const before = read();
+    driver.startAgent(host, address, 'cert:batch');
+    expect(read()).toEqual(before);
+    const { session } = driver.startAgent('one', X, 'cert:agent');
+    driver.run(failingCheck('one'), 'cert:agent', { session });
+    expect(driver.locate('db/named', 'db/plain')).toEqual(['one:DOWN', 'one:DOWN']);
+    driver.expire(session);
+    expect(driver.list().one).toEqual(['db/named', 'db/plain']);
+  });
+
+  it('does not end their drain with a new ID', () => {
+    const driver = setUp();
+    driver.run(registration('batch/a', { host: 'one' }));
+    driver.run(drainHost('one'));
+    const { session } = driver.startAgent('one', Y, 'cert:batch');
+    driver.run({ ...announce('one', Y), agentId: 'second' }, 'cert:batch', { session });
+    driver.execute(EXPIRE_ONE);
+    expect(driver.locate('db/named', 'batch/a')).toEqual(['one:DRAINING', 'one:UP']);
+    expect([...driver.tree.expiringHosts()]).toEqual([]);
   });
 });

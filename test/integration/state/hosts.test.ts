@@ -343,7 +343,7 @@ describe('the drain of a host', () => {
     expect(driver.run(drainHost('one'), 'cert:team')).toBe('done');
     driver.execute({ kind: 'removeRule', ruleKind: 'holder', name: 'cert:team', ...AUDIT_INFO });
     for (const name of ['web2/a', 'mail/a']) driver.run(registration(name, { address: X }));
-    expect(driver.locate('web2/a', 'mail/a')).toEqual(['one:DRAINING', 'one:UP']);
+    expect(driver.locate('web2/a', 'mail/a')).toEqual([`${X}:DRAINING`, `${X}:UP`]);
   });
 
   it('cannot be replaced, lifted or removed by an operator who may operate less', () => {
@@ -371,7 +371,7 @@ describe('the drain of a host', () => {
     const { session } = driver.startAgent('one', X, 'cert:agent');
     driver.run(drainHost('one'));
     driver.run(announce('one', Y), 'cert:agent', { session });
-    expect(driver.locate('web/b', 'db/b')).toEqual(['one:UP', 'one:DRAINING']);
+    expect(driver.locate('web/b', 'db/b')).toEqual([`${Y}:UP`, 'one:DRAINING']);
   });
 
   it("ends for an address that another agent takes only for that agent's own services", () => {
@@ -381,7 +381,7 @@ describe('the drain of a host', () => {
     driver.run(drainHost('one'));
     driver.run({ kind: 'closeSession' }, 'cert:agent', { session });
     driver.startAgent('two', X, 'cert:rival');
-    expect(driver.locate('web/a', 'db/b')).toEqual(['two:DRAINING', 'two:UP']);
+    expect(driver.locate('web/a', 'db/b')).toEqual([`${X}:DRAINING`, 'two:UP']);
   });
 
   it('is not ended or evaded by any sequence of agents that may not register the service', () => {

@@ -15,7 +15,7 @@ export function listHosts(
 ): QueryResult {
   const seesAllHosts =
     tree.canRead(qualifyPath(root, SERVICES_ROOT), identities) ||
-    tree.rbac.listOperatedServices(identities, root).length > 0;
+    tree.rbac.listServices(identities, 'operate', root).length > 0;
   const isVisible = (path: string) => tree.canDiscover(path, identities);
   const isServiceVisible = (service: string) =>
     tree.canRead(qualifyPath(root, servicePath(service)), identities);

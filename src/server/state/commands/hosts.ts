@@ -5,6 +5,7 @@
 
 import type { HostRow, StoredAgent } from '../../../common/codec/host-row.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { parseIp } from '../../../common/lib/net/address.js';
 import { isSameReport } from '../../../common/model/agent-problems.js';
 import type {
   DoneOutcome,
@@ -26,6 +27,7 @@ import { comparePaths, lastPathSegment } from '../../../common/model/path.js';
 import { isHostEntryPath } from '../annotations/host-checks.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { checkCapacity, checkReplacement } from '../drain-guard.js';
+import { controlsService, hasPermissionsOf } from '../hosts/agent-permissions.js';
 import {
   findHostRow,
   listCurrentAddresses,
@@ -65,7 +67,7 @@ export function authorizeHostOperation(
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { state, envelope, root } = context;
-  const operated = state.rbac.listOperatedServices(envelope.identities, root);
+  const operated = state.rbac.listServices(envelope.identities, 'operate', root);
   if (operated.includes(ALL_SERVICES)) return undefined;
   if (operated.length > 0) {
     const row = findHostRow(state, { root, name: host });
@@ -88,20 +90,21 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   const announced = state.hosts.findBySession(session.id);
   if (announced !== undefined && announced !== previous)
     return rejected('INVALID_ARGUMENT', `the session is already that of host ${announced.name}`);
-  const denial = denyMember(context) ?? checkOwner(previous, context);
+  const denial =
+    denyMember(context) ??
+    (previous?.agents.length ? checkOwner(previous, context) : checkNewName(name, context));
   if (denial !== undefined) return denial;
   const own = previous?.agents.find((agent) => agent.session === session.id);
-  if (own?.id === id && own.address === address && isSameReport(own, body)) return DONE;
-  const others = previous?.agents.filter((agent) => isAgentUp(agent) && agent !== own) ?? [];
+  const isOwner = isSentBy(previous, context);
+  if (isOwner && own?.id === id && own.address === address && isSameReport(own, body)) return DONE;
+  const others = isOwner ? previous!.agents.filter((it) => isAgentUp(it) && it !== own) : [];
   if (others.length >= AGENTS_PER_HOST_MAX) {
     const text = `${others.length} agents already run as host ${name}: give each machine a name of its own`;
     return rejected('TOO_LARGE', text);
   }
-  const rejection = previous
-    ? undefined
-    : checkStorage(context, 'registration', OVERHEAD_BYTES.row);
-  if (rejection !== undefined) return rejection;
-  const [earlier] = isSentBy(previous, context) ? findAgents(previous, address) : [];
+  const quotaError = checkStorage(context, 'registration', previous ? 0 : OVERHEAD_BYTES.row);
+  if (quotaError !== undefined) return quotaError;
+  const [earlier] = isOwner ? findAgents(previous, address) : [];
   const agent: StoredAgent = {
     id,
     address,
@@ -116,7 +119,7 @@ export function applyAnnounceHost(body: AnnounceHost, context: ApplyContext): Ou
   const row: HostRow = { ...previous, table: 'host', root, name, agents, identities };
   const drain = row.drain?.agentIds.length === 0 && { ...row.drain, agentIds: [id] };
   const rejection = storeHost(drain ? { ...row, drain } : row, context);
-  if (previous !== undefined && !isSentBy(previous, context)) removeRevokedChecks(row, context);
+  if (previous !== undefined && !isOwner) removeRevokedChecks(row, context);
   return rejection ?? DONE;
 }
 
@@ -133,14 +136,46 @@ function removeRevokedChecks({ root, name }: HostRow, context: ApplyContext): vo
   }
 }
 
-/** Another identity may take a host over only if its agent is down and it is not drained. */
-function checkOwner(row: HostRow | undefined, context: ApplyContext): RejectedOutcome | undefined {
-  if (row === undefined || row.agents.length === 0 || isSentBy(row, context)) return undefined;
+/**
+ * Another identity may take over a host that is not drained if it has the permissions of its agent.
+ * While that agent runs, it needs more, so that a narrow token cannot keep a name from its machine.
+ */
+function checkOwner(row: HostRow, context: ApplyContext): RejectedOutcome | undefined {
+  if (isSentBy(row, context)) return undefined;
+  const { state, root, envelope } = context;
+  const sender = { root, identities: envelope.identities };
   const subject = `host ${row.name} belongs to an agent with another token or certificate`;
-  if (row.agents.some(isAgentUp))
+  const isRunning = row.agents.some((it) => isAgentUp(it) && it.session !== envelope.session);
+  // A new machine need not have the roles of its predecessor's address.
+  const identities = row.identities.filter((it) => isRunning || !it.startsWith('ip:'));
+  const isPermitted = hasPermissionsOf(state, sender, { root, identities });
+  if (isRunning && (!isPermitted || hasPermissionsOf(state, row, sender)))
     return rejected('DENIED', `${subject}: stop that agent, or choose another name`);
-  if (row.drain === undefined) return undefined;
-  return rejected('DENIED', `${subject}, and is drained: undrain or remove it first`);
+  if (row.drain !== undefined)
+    return rejected('DENIED', `${subject}, and is drained: undrain or remove it first`);
+  if (isPermitted) return undefined;
+  const text = `${subject}, which may register other services: use a token with its roles, or run \`rollcall hosts remove\``;
+  return rejected('DENIED', text);
+}
+
+/** A host that is named by an IP address would take the instances of the agent at that address. */
+function checkNewName(name: string, context: ApplyContext): RejectedOutcome | undefined {
+  if (parseIp(name) === undefined) return undefined;
+  const {
+    state,
+    root,
+    envelope: { identities },
+  } = context;
+  const isTaken = state.hosts
+    .listByAddress(root, name)
+    .some(
+      (row) =>
+        findAgents(row, name).some(isAgentUp) &&
+        !isSentBy(row, context) &&
+        hasPermissionsOf(state, row, { root, identities }),
+    );
+  const text = `${name} is the address of an agent with another token or certificate: stop that agent, or choose another name`;
+  return isTaken ? rejected('DENIED', text) : undefined;
 }
 
 function storeHost(row: HostRow, { state: { hosts } }: ApplyContext): RejectedOutcome | undefined {
@@ -189,7 +224,9 @@ function listDrainedServices(
   { state: { rbac }, envelope, root }: ApplyContext,
 ): readonly string[] {
   const operated =
-    rbac.mode === 'enforce' ? rbac.listOperatedServices(envelope.identities, root) : [ALL_SERVICES];
+    rbac.mode === 'enforce'
+      ? rbac.listServices(envelope.identities, 'operate', root)
+      : [ALL_SERVICES];
   if (row.agents.length > 0) return operated;
   const present = nodes
     .map(({ parent }) => lastPathSegment(parent!.path))
@@ -248,9 +285,28 @@ export function applyExpireHost({ root, host }: ExpireHost, context: ApplyContex
   const stored = state.hosts.get(root, host);
   if (stored === undefined || getExpiry(stored) > time) return DONE;
   const { drain, ...row } = stored;
-  state.hosts.set({ ...row, agents: row.agents.filter((agent) => getAgentExpiry(agent) > time) });
+  const remaining = isReplaced(stored) ? findRemainingDrain(stored, context) : undefined;
+  const agents = row.agents.filter((agent) => getAgentExpiry(agent) > time);
+  state.hosts.set({ ...row, agents, ...(remaining && { drain: remaining }) });
   removeRevokedChecks(row, context);
   const author = isReplaced(stored) ? { actor: '', reason: 'the host has a new agent ID' } : drain;
   if (author !== undefined) context.audit('hostDrainExpired', qualifyName(root, row.name), author);
   return DONE;
+}
+
+/**
+ * A new agent ID is an unverified claim that the machine was replaced. The drain therefore stays for
+ * the services that the agent does not control, if instances from before the drain still exist.
+ */
+function findRemainingDrain(row: HostRow, { state }: ApplyContext): HostRow['drain'] {
+  const drain = row.drain!;
+  const services = [...listReachedInstances(state, row)]
+    .filter(
+      ({ stat, parent }) =>
+        stat.createRevision < drain.revision && !controlsService(state, row, parent!.path),
+    )
+    .map(({ parent }) => lastPathSegment(parent!.path))
+    .filter((service) => service !== HOSTS_SERVICE && coversService(drain.services, service));
+  if (services.length === 0) return undefined;
+  return { ...drain, services: [...new Set(services)], agentIds: row.agents.map(({ id }) => id) };
 }

@@ -4,12 +4,14 @@ import {
   quotaKey,
   withinFairShare,
 } from '../../../common/admission/fair-share.js';
+import type { StoredAgent } from '../../../common/codec/host-row.js';
 import { ANY_VERSION } from '../../../common/model/command.js';
 import type {
   Outcome,
   RejectedOutcome,
   TransactResult,
 } from '../../../common/model/command-outcome.js';
+import { ALL_SERVICES, coversService } from '../../../common/model/hosts.js';
 import { asSessionId, NO_SESSION } from '../../../common/model/id-types.js';
 import {
   AGENT_CHECK_ID,
@@ -21,6 +23,7 @@ import {
 } from '../../../common/model/key-locks.js';
 import { qualifyPath } from '../../../common/model/namespace.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { listRegistrable } from '../hosts/agent-permissions.js';
 import { isAgentUp } from '../hosts/host-table.js';
 import { endLockSession, findCheckError, restartTimeout } from '../key-locks/session-end.js';
 import { LOCK_SESSIONS_MAX, LOCKS_PER_SESSION_MAX } from '../limits.js';
@@ -49,7 +52,7 @@ export function applyOpenLockSession(
 ): Outcome {
   const { state, root, revision, envelope } = context;
   if (state.lockSessions.findLive(root, spec.uuid)) return rejected('NODE_EXISTS', spec.uuid);
-  const agents = (spec.endsWithAgent && state.hosts.get(root, spec.host)?.agents) || [];
+  const agents = spec.endsWithAgent ? listTrustedAgents(spec.host, context) : [];
   const agentSession = agents.findLast(isAgentUp)?.session ?? NO_SESSION;
   const checkError =
     agents.length > 0 && agentSession === NO_SESSION
@@ -99,6 +102,26 @@ export function applyOpenLockSession(
   state.lockSessions.changeRevision = revision;
   context.addLockSessionChange({ type: 'opened', session: id, epoch: 1 });
   return DONE;
+}
+
+/**
+ * Returns the agents of a host on which the sender's session may depend. An agent ends that session
+ * by leaving, so it must be allowed to register the sender's services or, if there are none, all.
+ */
+function listTrustedAgents(host: string, context: ApplyContext): readonly StoredAgent[] {
+  const {
+    state,
+    root,
+    envelope: { identities },
+  } = context;
+  const row = state.hosts.get(root, host);
+  if (row === undefined) return [];
+  const [own, allowed] = [
+    listRegistrable(state, { root, identities }),
+    listRegistrable(state, row),
+  ];
+  const needed = own.length > 0 ? own : [ALL_SERVICES];
+  return needed.every((service) => coversService(allowed, service)) ? row.agents : [];
 }
 
 export function applyRenewLockSession({ uuid }: RenewLockSession, context: ApplyContext): Outcome {

@@ -9,6 +9,7 @@ import { comparePaths, lastPathSegment, parentPath } from '../../../common/model
 import { isAllowedByAcl } from '../acl.js';
 import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
+import { controlsService } from './agent-permissions.js';
 import { findAgents, type HostRef, isAgentUp, listRelatedKeys } from './host-table.js';
 
 export type HostAnnotations = {
@@ -34,26 +35,29 @@ export function resolveHost(
   const drained = listLinks(state, path, location)
     .map(({ name, address }) => ({ row: state.hosts.get(root, name), address }))
     .find(({ row, address }) => row !== undefined && isCovered(state, path, row, address));
-  const host = state.hosts.findByAddress(root, location.host || location.address);
+  const host = findOwnHost(state, path, location);
   return { host: host?.name, drainedHost: drained?.row?.name };
 }
 
 /** Returns the address of the agent of the host that an instance names, unless it has that itself. */
 export function findHostAddress(
-  { hosts }: TreeState,
+  state: TreeState,
   path: string,
   { host, address }: InstanceLocation,
 ): string | undefined {
-  const row = hosts.get(extractNamespaceRoot(path), host);
-  return findAgents(row, address).length > 0 ? undefined : row?.agents.at(-1)?.address;
+  const row = state.hosts.get(extractNamespaceRoot(path), host);
+  if (row === undefined || !controlsService(state, row, parentPath(path)!)) return undefined;
+  return findAgents(row, address).length > 0 ? undefined : row.agents.at(-1)?.address;
 }
 
-/** Returns whether the host's agent may register or operate the service. */
-function controlsService({ rbac }: TreeState, { identities }: HostRow, service: string): boolean {
-  return (
-    rbac.mode !== 'enforce' ||
-    (['register', 'operate'] as const).some((verb) => rbac.isAllowed(identities, verb, service))
-  );
+/** Returns the host that advertises an instance's address, of those that control its service. */
+function findOwnHost(
+  state: TreeState,
+  path: string,
+  { host, address }: InstanceLocation,
+): HostRow | undefined {
+  const isEligible = (row: HostRow) => controlsService(state, row, parentPath(path)!);
+  return state.hosts.findByAddress(extractNamespaceRoot(path), host || address, isEligible);
 }
 
 /**
@@ -64,11 +68,11 @@ function listLinks(state: TreeState, path: string, location: InstanceLocation): 
   const { hosts } = state;
   const [root, service] = [extractNamespaceRoot(path), parentPath(path)!];
   const name = location.host || location.address;
-  const advertiser = hosts.findByAddress(root, name);
+  const advertisers = [findOwnHost(state, path, location), hosts.findByAddress(root, name)];
   const namesAgent = hosts.get(root, location.host)?.agents.length;
   const others = namesAgent ? [] : hosts.listByAddress(root, name);
   return [
-    ...(advertiser === undefined ? [] : [{ name: advertiser.name, address: name }]),
+    ...advertisers.flatMap((row) => (row === undefined ? [] : { name: row.name, address: name })),
     { name },
     ...others
       .filter((row) => hasAddress(state, row, name, service))

@@ -69,14 +69,20 @@ export class HostTable {
   /**
    * Returns the host that has an address. If several advertise it, a running agent beats one that is
    * down. Of running agents, the first to advertise it wins, and of the others, the last to go down.
-   * No host can take the name of another agent's host as its address.
+   * No host can take the name of another agent's host as its address. Only eligible hosts count.
    */
-  findByAddress(root: string, address: string): HostRow | undefined {
+  findByAddress(
+    root: string,
+    address: string,
+    isEligible: (row: HostRow) => boolean = () => true,
+  ): HostRow | undefined {
     const rows = this.#byAddress.get(toAddressKey(root, address));
-    if (rows.size === 0 || this.get(root, address)?.agents.length) return undefined;
-    const claims = [...rows].flatMap((row) =>
-      findAgents(row, address).map((agent) => ({ row, agent })),
-    );
+    if (rows.size === 0) return undefined;
+    const named = this.get(root, address);
+    if (named?.agents.length && isEligible(named)) return undefined;
+    const claims = [...rows]
+      .filter(isEligible)
+      .flatMap((row) => findAgents(row, address).map((agent) => ({ row, agent })));
     return claims.sort((a, b) => compareClaims(a.agent, b.agent))[0]?.row;
   }
 
@@ -172,6 +178,7 @@ export class HostTable {
     return (
       previous.name === row.name &&
       previous.drain === row.drain &&
+      previous.identities.join('\n') === row.identities.join('\n') &&
       previous.agents.length === row.agents.length &&
       row.agents.every(
         ({ address }, i) =>

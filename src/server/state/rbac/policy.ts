@@ -305,12 +305,12 @@ export class RbacPolicy {
     );
   }
 
-  /** Returns the services that the client may operate, as in `HostDrain.services`. */
-  listOperatedServices(identities: readonly string[], root: string): readonly string[] {
+  /** Returns the services on which the client has the permission, as in `HostDrain.services`. */
+  listServices(identities: readonly string[], verb: Verb, root: string): readonly string[] {
     const grants = this.#getGrants(identities, root);
-    if (grants.some((grant) => grantAllows(grant, 'operate', SERVICES_ROOT))) return [ALL_SERVICES];
+    if (grants.some((grant) => grantAllows(grant, verb, SERVICES_ROOT))) return [ALL_SERVICES];
     const patterns = grants
-      .filter((grant) => grantAllows(grant, 'operate', grant.path))
+      .filter((grant) => grantAllows(grant, verb, grant.path))
       // A pattern cannot express a single service whose name ends with an asterisk.
       .filter(({ path }) => parentPath(path) === SERVICES_ROOT && !path.endsWith('*'))
       .map(({ path, isPrefix }) => lastPathSegment(path) + (isPrefix ? '*' : ''));
