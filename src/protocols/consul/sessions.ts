@@ -1,6 +1,7 @@
 /** Consul's `/v1/session` endpoints, on lock sessions (`model/key-locks.ts`). */
 
 import { randomUUID } from 'node:crypto';
+import { servicePath } from '../../common/codec/instance.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import {
   ignoreErrorCodes,
@@ -18,6 +19,7 @@ import type {
   SessionCheck,
 } from '../../common/model/key-locks.js';
 import { PAGE_NODES_MAX } from '../../common/model/limits.js';
+import { qualifyPath, resolveNamespaceRoot } from '../../common/model/namespace.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { Query } from '../../server/member/read-query-types.js';
 import { expectQueryResult } from '../api/operation.js';
@@ -104,14 +106,40 @@ async function resolveChecks(
   }: { readonly agent: Agent; readonly host: string; readonly checkIds: readonly string[] },
 ): Promise<SessionCheck[]> {
   const onHost = checkIds.length > 0 ? await listHostInstances(request, deps, host) : [];
+  const root = resolveNamespaceRoot(toPrincipal(request));
+  const isOwn = ({ service }: Instance) =>
+    deps.service.access.allows(
+      request.identities,
+      'register',
+      qualifyPath(root, servicePath(service)),
+    );
   const checks = checkIds.map(async (checkId) => {
-    const instance =
-      (await agent.findCheck(checkId)) ??
-      onHost.find(({ checks }) => checks?.some(({ id }) => id === checkId));
-    if (instance === undefined) throw createSessionError(`Missing check '${checkId}' registration`);
+    const managed = await agent.findCheck(checkId);
+    const others = onHost.filter(({ checks }) => checks?.some(({ id }) => id === checkId));
+    const instance = selectCheckOwner(checkId, managed ? [managed, ...others] : others, isOwn);
     return { service: instance.service, id: instance.id, checkId };
   });
   return Promise.all(checks);
+}
+
+/**
+ * Returns the instance whose check a session means. Any service can claim the host and the check ID,
+ * and could then end the session, so the checks of the node and of the client's services come first.
+ */
+function selectCheckOwner(
+  checkId: string,
+  matches: readonly Instance[],
+  isOwn: (instance: Instance) => boolean,
+): Instance {
+  const candidates = [matches.filter(isHostEntry), matches.filter(isOwn), matches].find(
+    ({ length }) => length > 0,
+  );
+  if (candidates === undefined) throw createSessionError(`Missing check '${checkId}' registration`);
+  const services = [...new Set(candidates.map(({ service }) => service))];
+  if (services.length === 1) return candidates[0]!;
+  throw createSessionError(
+    `Check '${checkId}' belongs to the services ${services.join(', ')}: give each check its own ID`,
+  );
 }
 
 /** Throws if the node is unknown. A session on a node of `catalog/register` ends with that node. */

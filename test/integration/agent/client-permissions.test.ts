@@ -89,3 +89,17 @@ test("an operator of another namespace has no permissions in the agent's", async
   expect((await client.send('PUT', '/v1/agent/maintenance?enable=true')).status).toBe(403);
   expect((await client.send('GET', '/v1/health/service/db')).status).toBe(403);
 });
+
+test("a session does not depend on another service's check with the same host and ID", async () => {
+  const { owner, createToken, as } = await start();
+  const checks = [{ id: 'alive', kind: 'custom', status: 'passing', output: '' }] as const;
+  const register = (service: string, port: number) =>
+    owner.register(service, port, { address: '10.0.0.1', host: 'host1', checks });
+  const [batch] = [await register('batch', 81), await register('db', 82)];
+  const db = as(await createToken('db', 'register db', 'read /', 'write /kv/db'));
+  const other = as(await createToken('other', 'read /', 'write /kv/other'));
+  const id = await db.createSession({ Checks: ['alive'] });
+  await expect(other.createSession({ Checks: ['alive'] })).rejects.toThrow('batch, db');
+  await batch.close();
+  expect((await db.session('renew', id)).status).toBe(200);
+});
