@@ -58,6 +58,7 @@ spec:
             - --address=$(NODE_IP)
             - --data-dir=/var/lib/rollcall
             - --listen=$(NODE_IP)
+            # Pods get the roles of this token, and none of the agent or of the node's address.
             - --listen-token-file=/etc/rollcall/callers.token
             # The kubelet and Prometheus are not in the allowed networks.
             - --metrics-listen=$(NODE_IP):8659
