@@ -119,6 +119,20 @@ export function toAdapterExtension(
   return isKnown ? { ...extension, protocolData: { protocol, json } } : extension;
 }
 
+/** Returns the names by which Eureka clients find an instance, in lower case as they ignore case. */
+export function listVipAddresses(protocolData: ProtocolData | undefined): string[] {
+  if (protocolData?.protocol !== 'eureka') return [];
+  try {
+    const { vipAddress, secureVipAddress } = JSON.parse(protocolData.json);
+    return [vipAddress, secureVipAddress]
+      .flatMap((names) => (typeof names === 'string' ? names.toLowerCase().split(',') : []))
+      .filter((name) => name !== '');
+  } catch {
+    // The Eureka adapter serves no field of malformed data.
+    return [];
+  }
+}
+
 /** Returns an upper bound on the bytes that an extension adds to a watch event or a snapshot. */
 export function estimateExtensionBytes(extension: InstanceExtension | undefined): number {
   const characterCount = extension?.protocolData?.json.length ?? 0;

@@ -111,6 +111,17 @@ it("a host's maintenance mode covers only its author's services, and another ide
   expect(states()).toEqual(['UP', 'UP']);
 });
 
+it.each([
+  ['{"vipAddress":"WEB","secureVipAddress":"web,"}', 'registered'],
+  ['null', 'registered'],
+  ['{"vipAddress":"web,db"}', 'DENIED'],
+  ['{"secureVipAddress":"DB"}', 'DENIED'],
+])('a VIP address needs the permission to register that name: %s is %s', (json, result) => {
+  const body = managed('b', { protocolData: { protocol: 'eureka', json } });
+  expect(setUp().executeAs(OWNER, body)).toBe(result);
+  expect(setUp().executeAs(OPERATOR, body)).toBe('registered');
+});
+
 describe('a review', () => {
   const dueCommands = ({ tree, time }: RbacDriver) => [...tree.reviewOwners(time)].filter(Boolean);
   const REVIEW = { kind: 'reviewInstance', path: A } as const;

@@ -27,7 +27,7 @@ import type {
 import type { RejectedOutcome } from '../../../common/model/command-outcome.js';
 import type { SetHostMaintenance } from '../../../common/model/health-commands.js';
 import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
-import { MIRRORED_FROM } from '../../../common/model/instance-extension.js';
+import { listVipAddresses, MIRRORED_FROM } from '../../../common/model/instance-extension.js';
 import { extractNamespaceRoot, qualifyPath } from '../../../common/model/namespace.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../../../common/model/node.js';
 import { parentPath } from '../../../common/model/path.js';
@@ -68,18 +68,42 @@ export function authorizeRegister(
 ): RejectedOutcome | undefined {
   const path = servicePath(body.service);
   if (body.isStatic && body.extension?.host === undefined)
-    return checkGrant(context, 'operate', path);
+    return checkGrant(context, 'operate', path) ?? checkVipAddresses(body, context);
   const denial = body.isStatic
     ? checkGrant(context, 'register', path)
     : checkRegistrant(body, context);
-  return denial === undefined && (displacesStatic(body, context) || copiesProtocolData(body))
-    ? checkGrant(context, 'operate', path)
-    : denial;
+  if (denial !== undefined) return denial;
+  const needsOperate = displacesStatic(body, context) || copiesProtocolData(body);
+  return (
+    (needsOperate ? checkGrant(context, 'operate', path) : undefined) ??
+    checkVipAddresses(body, context)
+  );
+}
+
+/**
+ * Requires `register` on each VIP address other than the service's own name. Eureka clients select
+ * instances by VIP address, so an instance with another service's name would receive its traffic.
+ */
+function checkVipAddresses(
+  { service, extension }: Register,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { state, envelope, root } = context;
+  const denied = listVipAddresses(extension?.protocolData).find((name) => {
+    const path = qualifyPath(root, `${SERVICES_ROOT}/${name}`);
+    return (
+      path.toLowerCase() !== servicePath(service).toLowerCase() &&
+      !state.rbac.isAllowed(envelope.identities, 'register', path)
+    );
+  });
+  if (denied === undefined) return undefined;
+  const text = `the VIP address "${denied}" needs the permission "register ${denied}": grant it, or use the name of the service`;
+  return rejected('DENIED', text);
 }
 
 /**
  * Returns whether a mirror's copy has protocol data. No adapter has derived that data from the
- * instance, so it can make Consul or Eureka clients see another service's ID or VIP address.
+ * instance, so it can make Consul clients see another service's ID.
  */
 function copiesProtocolData({ service, id, data, extension }: Register): boolean {
   if (extension?.protocolData === undefined) return false;
