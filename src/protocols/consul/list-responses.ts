@@ -291,6 +291,16 @@ export function servicesBody({ services }: Catalog, query: Selection & LocalRegi
   return getBody(services, { ...query, variant: ['services'] }, time, serialize());
 }
 
+/**
+ * Returns which of two instances defines their node: a member or an agent, then an entry of `_hosts`,
+ * and then the older one, so that a service cannot change a node by naming it.
+ */
+function selectNodeSource(first: ListedInstance, second: ListedInstance): ListedInstance {
+  const getRank = (item: ListedInstance) =>
+    item.isPoolMember ? -1 : isHostEntry(item) ? 0 : item.createRevision;
+  return getRank(second) < getRank(first) ? second : first;
+}
+
 /** Returns the body for /v1/catalog/nodes, sorted by name. */
 export function nodesBody(
   { services }: Catalog,
@@ -301,8 +311,8 @@ export function nodesBody(
     const instanceByNode = new Map<string, Instance>();
     for (const instance of [...services.values()].flat()) {
       const name = toHostKey(getHostName(instance));
-      if (!instanceByNode.has(name) && hasNodeMeta(instance, query))
-        instanceByNode.set(name, instance);
+      if (hasNodeMeta(instance, query))
+        instanceByNode.set(name, selectNodeSource(instanceByNode.get(name) ?? instance, instance));
       yield '';
     }
     const nodes: object[] = [];
@@ -346,7 +356,8 @@ export function nodeBody(
       ids.add(key);
       return `${JSON.stringify(key)}:${JSON.stringify(service)}`;
     };
-    yield `{"Node":${JSON.stringify(toConsulNode(instances[0], query.localRegion))},"Services":`;
+    const node = toConsulNode(instances.reduce(selectNodeSource), query.localRegion);
+    yield `{"Node":${JSON.stringify(node)},"Services":`;
     yield format === 'map' ? '{' : '[';
     yield* joinLazily(matching, serializeEntry, ',');
     yield format === 'map' ? '}}\n' : ']}\n';

@@ -118,14 +118,18 @@ async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<Co
   return text === undefined ? { status: 404 } : createResponse(format, text);
 }
 
-/** Finds an instance by its ID alone. If several services have the ID, the first by name wins. */
+/**
+ * Finds an instance by its ID alone. If several services have the ID, the oldest instance wins, so
+ * that a service cannot replace another's by registering its ID.
+ */
 async function findInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const { identities, pathParams } = request;
   const { services } = await deps.catalogCache.readAll({ identities, namespace: deps.namespace });
-  for (const [app, instances] of services)
-    if (instances.some(({ id }) => id === pathParams.id))
-      return getInstance({ ...request, pathParams: { ...pathParams, app } }, deps);
-  return { status: 404 };
+  const [oldest] = [...services.values()]
+    .flatMap((instances) => instances.filter(({ id }) => id === pathParams.id))
+    .sort((a, b) => a.createRevision - b.createRevision);
+  if (oldest === undefined) return { status: 404 };
+  return getInstance({ ...request, pathParams: { ...pathParams, app: oldest.service } }, deps);
 }
 
 const APP_ROUTES = [
