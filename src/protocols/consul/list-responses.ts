@@ -30,6 +30,7 @@ import {
   toConsulService,
   toConsulTags,
   toNodeMeta,
+  toNodeName,
 } from './json-entries.js';
 import type { InstanceSelection, Selection } from './query-options.js';
 
@@ -231,9 +232,33 @@ export function checksBody(
     const all = routeCatalog(catalog);
     const routed =
       node === undefined ? all : yield* selectLazily(all, (instance) => isOnNode(instance, query));
-    yield* serializeChecks(routed, query, ({ Status }) => state === 'any' || Status === state);
+    const listed = yield* narrowMaintenance(routed);
+    yield* serializeChecks(listed, query, ({ Status }) => state === 'any' || Status === state);
   }
   return getBody(catalog.services, { ...query, variant: ['checks', state] }, time, serialize());
+}
+
+/**
+ * Returns the instances, with node maintenance turned into service maintenance on each node that still
+ * has a served instance. Clients skip all services of a node that has `_node_maintenance`.
+ */
+function* narrowMaintenance(instances: Iterable<ListedInstance>) {
+  const all: ListedInstance[] = [];
+  const servedNodes = new Set<string>();
+  for (const instance of instances) {
+    all.push(instance);
+    if (!instance.isPoolMember && !isHostEntry(instance) && receivesTraffic(instance))
+      servedNodes.add(toHostKey(toNodeName(instance)));
+    yield '';
+  }
+  return all.map((instance): ListedInstance => {
+    const last = instance.maintenance?.at(-1);
+    if (last === undefined || !servedNodes.has(toHostKey(toNodeName(instance)))) return instance;
+    return {
+      ...instance,
+      maintenance: isHostEntry(instance) ? [] : [{ ...last, scope: 'instance' }],
+    };
+  });
 }
 
 function* serializeChecks(

@@ -131,6 +131,17 @@ test('maintenance adds critical checks, and that of a node is listed once and no
   ]);
 });
 
+test('node maintenance is listed by service while another instance on the node is served', async () => {
+  const maintenance = [{ scope: 'host', reason: 'reboot' }] as const;
+  const instances = [
+    consulInstance({ id: 'a' }, { state: 'DOWN', checks: toChecks('passing'), maintenance }),
+    consulInstance({ id: 'b' }, {}),
+  ];
+  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
+  const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'critical' }, systemTime);
+  expect(summarize(JSON.parse(String(body)))).toEqual(['_service_maintenance:a critical']);
+});
+
 test('the address of a node is an IP address, also if the instance has a host name', async () => {
   const address = 'app.example';
   const entries = await listHealth(
