@@ -126,3 +126,22 @@ test('a listing omits an unreadable key that equals its prefix', async () => {
   await admin.setAcl('/kv/same/a', FOR_OTHERS);
   expect((await lister.get('same/a?keys')).body).toEqual(['same/ab']);
 });
+
+test('session/info returns a session only to a client that may read one of its keys', async () => {
+  const { access } = admin.admin;
+  const owner = await access.createToken('db', { service: 'db' });
+  const send = async (token: string, method: string, path: string) => {
+    const url = new URL(`/v1/session/${path}`, consul.base);
+    return (await fetch(url, { method, headers: { 'x-consul-token': token } })).json();
+  };
+  const { ID } = (await send(owner, 'PUT', 'create')) as { ID: string };
+  await withToken(owner).put(`config/db/leader?acquire=${ID}`);
+  for (const [service, count] of [
+    ['db', 1],
+    ['web', 0],
+  ] as const) {
+    await access.setRole(`${service}-reader`, [`read /kv/config/${service}`]);
+    const token = await access.createToken(`${service}-reader`, { roles: [`${service}-reader`] });
+    expect(await send(token, 'GET', `info/${ID}`)).toHaveLength(count);
+  }
+});

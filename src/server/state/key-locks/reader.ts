@@ -72,19 +72,28 @@ export class LockReader {
     return true;
   }
 
-  /** Without a UUID, a client that may not read all keys gets only the sessions that it may use. */
+  /**
+   * A client that may not read all keys gets only the sessions that it may use and, by UUID, the
+   * holder of a key that it may read.
+   */
   findSessions({ uuid, host }: LockSessionFilter, { root, identities }: Client): LockSession[] {
-    const { lockSessions, rbac } = this.#state;
-    if (uuid !== undefined) return [lockSessions.findLive(root, uuid) ?? []].flat();
+    const { keys, lockSessions, rbac } = this.#state;
     const seesAll =
       rbac.mode !== 'enforce' || rbac.isAllowed(identities, 'read', qualifyPath(root, KV_ROOT));
+    const isListed = (session: LockSession) => seesAll || this.mayUse(session, identities);
+    if (uuid !== undefined) {
+      const session = lockSessions.findLive(root, uuid);
+      if (session === undefined) return [];
+      const mayRead = (path: string) => rbac.isAllowed(identities, 'read', path);
+      return isListed(session) || [...keys.pathsOf(session.id)].some(mayRead) ? [session] : [];
+    }
     return lockSessions
       .listLive()
       .filter(
         (session) =>
           session.root === root &&
           (host === undefined || toHostKey(session.host) === toHostKey(host)) &&
-          (seesAll || this.mayUse(session, identities)),
+          isListed(session),
       );
   }
 }
