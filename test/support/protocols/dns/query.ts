@@ -15,10 +15,10 @@ export const buildQuery = (name: string, type: RecordType): Packet => ({
  * record, are added to every query.
  */
 export function createDnsClient(address: string, additionals: readonly object[] = []) {
-  const port = Number(address.split(':')[1]);
+  const [host, port] = address.split(':');
   return async (name: string, type: RecordType): Promise<Packet & { readonly rcode: string }> => {
     const socket = createSocket('udp4');
-    socket.send(encode({ ...buildQuery(name, type), additionals } as Packet), port, '127.0.0.1');
+    socket.send(encode({ ...buildQuery(name, type), additionals } as Packet), Number(port), host);
     const [message] = (await once(socket, 'message')) as [Buffer];
     socket.close();
     return decode(message) as never;
