@@ -31,6 +31,7 @@ type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 const META_KEY = new Uint8Array(0);
 const FIRST_ROW_KEY = Uint8Array.of(0);
+const END_KEY = Uint8Array.of(0xff);
 /**
  * Number of rows to read from LevelDB before yielding to the event loop (about one millisecond of
  * work).
@@ -225,6 +226,10 @@ async function readPage(
       }
     }
   } finally {
+    // A closed iterator keeps a native copy of its last rows until a full garbage collection, so
+    // sending a checkpoint would hold all of it in memory. An empty read frees the copy.
+    iterator.seek(END_KEY);
+    await iterator.nextv(1).catch(() => {});
     await iterator.close();
   }
 }
