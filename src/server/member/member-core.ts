@@ -552,8 +552,8 @@ export interface CoreOptions extends OverloadDetectorDeps {
   readonly self: MemberId;
   readonly boot: number;
   readonly raft: RaftOptions;
-  /** The state machine at `raft.initial.appliedIndex`. */
-  readonly tree: Tree;
+  /** The state machine at `raft.initial.appliedIndex`. A snapshot replaces and frees `tree`. */
+  readonly state: { tree: Tree };
   /** The term and cluster configuration at the initial applied index. */
   readonly appliedAt: AppliedAt;
   /**
@@ -695,7 +695,7 @@ function createMembershipComponents(
  */
 function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock } = options;
-  const state = { tree: options.tree };
+  const { state } = options;
   const raft = new Raft(options.raft);
   const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
   const outgoing = new PeerOutbox(self, core.receiveFromSelf);

@@ -587,7 +587,7 @@ export class Member implements MemberApi, TransportHandler {
 }
 
 interface AssembleMemberOptions
-  extends Omit<CoreOptions, 'raft' | 'tree' | 'appliedAt' | 'quarantine' | 'clock' | 'wake'>,
+  extends Omit<CoreOptions, 'raft' | 'state' | 'appliedAt' | 'quarantine' | 'clock' | 'wake'>,
     Omit<MemberDeps, 'log' | 'checkpointer' | 'installer' | 'connections' | 'updateIdentity'> {
   /** The member's storage, with the log not opened yet. */
   readonly storage: Pick<MemberStorage, 'openLog' | 'startOver' | 'identity' | 'writeIdentity'>;
@@ -624,7 +624,7 @@ export async function assembleMember(options: AssembleMemberOptions): Promise<As
     limits: options.raftLimits ?? RAFT_LIMITS_DEFAULT,
     initial: { hardState, snapshot: base, runs, appliedIndex: meta.index },
   };
-  const core = { ...options, raft, tree, appliedAt: { ...meta, time }, quarantine };
+  const core = { ...options, raft, state: { tree }, appliedAt: { ...meta, time }, quarantine };
   const connections = options.connections ?? new ConnectionLimiter();
   const member = new Member(core, {
     ...options,

@@ -169,7 +169,7 @@ export class SingleMemberCluster {
         limits: RAFT_LIMITS_DEFAULT,
         initial: { hardState, snapshot, runs: [], appliedIndex: NO_INDEX },
       },
-      tree: new Tree({ historyEventsMax, historyBytesMax }),
+      state: { tree: new Tree({ historyEventsMax, historyBytesMax }) },
       appliedAt,
       clock: { nowMs: () => this.nowMs, wallMs: () => 1_790_000_000_000 + this.nowMs },
       idleMs: () => this.nowMs - this.#busyMs,
