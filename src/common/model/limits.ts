@@ -237,7 +237,7 @@ export const HTTP_IMMEDIATE_RESPONSE_BYTES_MAX = 256 * 1024;
 export const HTTP_INSTANCES_AT_ONCE_MAX = 100;
 /** Maximum number of events retained for watches that resume or lag behind. */
 export const HISTORY_EVENTS_MAX = 100_000;
-export const HISTORY_BYTES_MAX = 64 * 1024 * 1024;
+export const HISTORY_BYTES_MAX = 32 * 1024 * 1024;
 /**
  * Free disk space below which a member warns. With less, the log between two checkpoints plus a
  * fetched snapshot may not fit.

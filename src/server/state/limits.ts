@@ -90,7 +90,7 @@ export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
 /**
  * Maximum size of the value history of all paths. It equals the size of the watch event history.
  */
-export const VALUE_HISTORY_BYTES_MAX = 64 * 1024 * 1024;
+export const VALUE_HISTORY_BYTES_MAX = 32 * 1024 * 1024;
 /**
  * Maximum bytes that one change may add to the value history. Evicting small entries to make room
  * for that much takes about 10 ms.

@@ -3,7 +3,7 @@
  * instance, even while one restarts and another is replaced.
  */
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { connect } from '../../support/client/connect.js';
@@ -12,6 +12,7 @@ import {
   createMemoryLimit,
   describeMissingCgroupSupport,
 } from '../../support/fault-injection/cgroup.mjs';
+import { readMetric } from '../../support/fault-injection/cluster-under-load.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
@@ -96,11 +97,34 @@ async function fill({ add, concurrency }: Load, clients: readonly Client[]): Pro
   return count - concurrency;
 }
 
-function readPeakMib({ members }: ProcessCluster): number[] {
-  return members.map(({ pid, name, log }) => {
-    expect(pid, `${name} has exited: ${log}`).toBeDefined();
-    return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]) >> 10;
-  });
+/** Returns a function that checks that all members run, and logs their peak memory in a phase. */
+function monitorMemory({ members }: ProcessCluster): (phase: string) => void {
+  const peaks = members.map(() => 0);
+  const timer = setInterval(async () => {
+    for (const [i, { pid }] of members.entries()) {
+      const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
+      peaks[i] = Math.max(peaks[i]!, Number(/RssAnon:\s+(\d+)/.exec(status)?.[1]) >> 10);
+    }
+  }, 100);
+  onTestFinished(() => clearInterval(timer));
+  return (phase) => {
+    console.log(`${phase}: peak MiB ${peaks.join(', ')}`);
+    peaks.fill(0);
+    for (const { pid, name, log } of members) expect(pid, `${name} exited: ${log}`).toBeDefined();
+  };
+}
+
+/** Makes a running member install a snapshot, during which it holds two states. */
+async function forceSnapshot(cluster: ProcessCluster, client: Client, name: string) {
+  cluster.signal(name, 'SIGSTOP');
+  for (let i = 0; i < 250; i++) await client.set('/scratch', VALUE);
+  const { appliedIndex } = await client.status();
+  cluster.signal(name, 'SIGCONT');
+  const member = cluster.member(name);
+  const isDone = async () =>
+    member.pid === undefined ||
+    (await readMetric(member, 'rollcall_raft_applied_index').catch(() => 0)) >= appliedIndex;
+  await expect.poll(isDone, { timeout: TIMEOUT_MS, interval: 500 }).toBe(true);
 }
 
 test.for(LOADS)(
@@ -109,19 +133,23 @@ test.for(LOADS)(
   async (load, context) => {
     skipIfMissing(context, describeMissingCgroupSupport('memory'));
     const { cluster, limits, open } = await startCluster();
+    const endPhase = monitorMemory(cluster);
     const client = open();
     await expect.poll(async () => (await client.status()).storage?.limitBytes).toBe(96 * MIB);
     await client.create('/data');
-    await client.create('/obsolete');
+    await client.create('/scratch', VALUE);
     await client.register('web', toAddress(0));
     const { instances } = await client.instances('web');
 
     const count = await fill(load, Array.from({ length: load.clients }, open));
     const { nodes } = await client.status();
-    const peaks = readPeakMib(cluster);
+    endPhase(`${load.name}, ${count} writes, ${nodes} nodes`);
+    await forceSnapshot(cluster, client, 'r3');
+    endPhase('snapshot');
     await cluster.kill('r1');
     cluster.start('r1', limits.get('r1'));
     await cluster.untilReady('r1', TIMEOUT_MS);
+    endPhase('restart');
     const replacedId = (await client.members()).find(({ name }) => name === 'r2')!.id;
     expect(await cluster.stop('r2')).toMatchObject({ code: 0 });
     cluster.rejoinWithEmptyDisk('r2', limits.get('r2'));
@@ -136,10 +164,8 @@ test.for(LOADS)(
     await expect(client.create('/more', randomBytes(MIB))).rejects.toMatchObject({
       code: 'QUOTA_EXCEEDED',
     });
-    console.log(
-      `${load.name}: ${count} writes, ${nodes} nodes; peak MiB ${peaks}, then ${readPeakMib(cluster)}`,
-    );
-    await open().delete('/obsolete');
+    endPhase('replacement');
+    await open().delete('/scratch');
     if (load.leavesReserve) await open().register('api', toAddress(1));
   },
 );
