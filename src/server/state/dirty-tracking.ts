@@ -437,6 +437,7 @@ export class DirtyTracker {
 
   takeDirty(revision: Revision): DirtyRows {
     assert(this.#frozen?.isDrained ?? true, 'the previous frozen set is not drained');
+    this.usage.flush();
     const snapshot = { revision, digest: this.digest.toHex() };
     this.#frozen = new DirtyRows(snapshot, this.#generation, this.#dirty);
     this.#dirty = [];
