@@ -45,7 +45,13 @@ import {
   type NodeStat,
   NULL_DATA,
 } from '../../common/model/node.js';
-import { type AccessList, isAllowedByAcl, isAllowedByEntries, OPEN_ACCESS } from './acl.js';
+import {
+  type AccessList,
+  isAllowedByAcl,
+  isAllowedByEntries,
+  measureAcl,
+  OPEN_ACCESS,
+} from './acl.js';
 import {
   buildDepartureDetails,
   type Endpoint,
@@ -133,7 +139,7 @@ export class ApplyContext {
    * mode is `report`, where a denied command is still applied.
    */
   missingGrant: string | undefined = undefined;
-  /** The total size of the data and the extensions of the events emitted so far. */
+  /** The total size of the data, extensions and ACLs of the events emitted so far. */
   dataBytes = 0;
   #events: TreeEvent[] | undefined = undefined;
   /** The ordinal of each path's last event. It is built on demand, because few entries need it. */
@@ -533,6 +539,7 @@ export class ApplyContext {
     const override = this.state.getOverride(node.path);
     const extension = this.state.extensions.get(node.path);
     this.dataBytes += node.dataLength + (extension ? this.state.extensions.getBytes(extension) : 0);
+    this.dataBytes += measureAcl(node.access.entries);
     const isHidden = this.state.hidden.includes(node);
     const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, position, {
       override,
@@ -699,10 +706,12 @@ export const NO_INCARNATION = asRevision(NO_INDEX);
  * function because a closure inside `create` would slow down every call, even outside transactions.
  */
 function undoCreated(state: TreeState, node: NodeRecord): () => void {
+  const { lastEventRevision } = node.access;
   return () => {
     state.tracker.markRemoved(node);
     state.unlinkNode(node);
     state.rows.release(node);
+    node.access.lastEventRevision = lastEventRevision;
   };
 }
 
