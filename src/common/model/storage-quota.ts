@@ -13,8 +13,11 @@ export const STORAGE_THRESHOLDS = {
   registration: 0.95,
   /** A ZooKeeper client needs a session even to read or delete. */
   session: 0.97,
-  /** Changes to instances and service settings that exist. */
-  update: 1,
+  /**
+   * Changes to existing instances and settings, and releases of locks. They report failures and roll
+   * versions back, so this is a share of the memory budget, which an operator cannot lower.
+   */
+  update: 1.25,
 } as const;
 
 export type WriteClass = keyof typeof STORAGE_THRESHOLDS;
@@ -89,6 +92,11 @@ export function computeStorageCapacity(memory: {
     limitBytes * MEMORY_SHARE_MIN,
   );
   return roundUpToMib(Math.min(bytes, heapMaxBytes * HEAP_SHARE));
+}
+
+/** Returns the usage that the members can hold, by their own memory or by the operator's word. */
+export function getMemoryBudget({ limitBytes, capacityBytes }: StorageQuota): number {
+  return Math.max(limitBytes, capacityBytes);
 }
 
 /** Returns the lowest quota that leaves the whole reserve for registrations free. */

@@ -105,7 +105,9 @@ export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
 // Limits on client sessions and on the instances that outlive a timed-out session.
 /** Maximum size of the results that one session stores for deduplicating retries. */
 export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
-/** The same while the cluster is above its storage quota and its members' capacity. */
+/** Share of the memory budget above which the stored results of all sessions shrink each window. */
+export const SESSION_WINDOWS_SHARE = 1 / 4;
+/** The size to which a window shrinks. */
 export const SESSION_WINDOW_BYTES_MIN = 4 * 1024;
 /**
  * Maximum number of suspects in the cluster. Beyond this, an instance that times out is removed

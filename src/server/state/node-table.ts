@@ -123,9 +123,13 @@ export class NodeRecord extends TrackedRow implements RowOwner {
     const { parent, path, dataLength } = this;
     const headerBytes = Math.max(0, readHeaderLength(this) - HEADER_BYTES_INCLUDED);
     const bytes = OVERHEAD_BYTES.node + 2 * path.length + headerBytes + dataLength;
-    // Members also hold instances and settings in decoded form.
-    if (isServicesRoot(parent?.parent?.path)) return bytes + OVERHEAD_BYTES.instance + dataLength;
-    return isServicesRoot(parent?.path) ? bytes + OVERHEAD_BYTES.service + dataLength : bytes;
+    if (isServicesRoot(parent?.path)) return bytes + OVERHEAD_BYTES.service + dataLength;
+    if (!isServicesRoot(parent?.parent?.path)) return bytes;
+    // Members also hold an instance in decoded form. A large one may consist of many short tags.
+    return (
+      bytes +
+      Math.max(OVERHEAD_BYTES.instance + dataLength, 6 * (dataLength - OVERHEAD_BYTES.instance))
+    );
   }
 
   writeKey(writer: ByteWriter): void {

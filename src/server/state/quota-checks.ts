@@ -1,10 +1,16 @@
 /** Decides whether a write fits the quotas of its subtrees and the cluster's storage quota. */
-import { decodeSpec, encodeInstance, isInServicesTree } from '../../common/codec/instance.js';
+import {
+  decodeSpec,
+  encodeInstance,
+  isInServicesTree,
+  isServicePath,
+} from '../../common/codec/instance.js';
 import type { TransactOperation } from '../../common/model/command.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { NodeKind } from '../../common/model/node.js';
 import {
   describeThreshold,
+  getMemoryBudget,
   STORAGE_THRESHOLDS,
   type WriteClass,
 } from '../../common/model/storage-quota.js';
@@ -12,6 +18,8 @@ import { type ApplyContext, rejected } from './apply-context.js';
 import { isInstance, type NodeRecord } from './node-table.js';
 import { OVERHEAD_BYTES } from './storage-usage.js';
 
+/** Maximum data of an ephemeral node or a lock that may use the reserve. A larger one is a value. */
+const RESERVED_DATA_BYTES_MAX = 4 * 1024;
 /** The flags with which Consul's clients mark the keys of a semaphore, one of which is not locked. */
 const SEMAPHORE_FLAGS = String(0xe0f6_9a2b_aa41_4de0n);
 
@@ -27,9 +35,10 @@ export function checkStorage(
 ): RejectedOutcome | undefined {
   if (addedBytes <= 0 || (context.isInTransaction && usedBytes === undefined)) return undefined;
   const { storage } = context.state;
-  const bytesMax = storage.limitBytes * STORAGE_THRESHOLDS[writeClass];
+  const limitBytes = writeClass === 'update' ? getMemoryBudget(storage) : storage.limitBytes;
+  const bytesMax = limitBytes * STORAGE_THRESHOLDS[writeClass];
   if (bytesMax === 0 || (usedBytes ?? storage.usedBytes) + addedBytes <= bytesMax) return undefined;
-  const quota = `the cluster's storage quota of ${storage.limitBytes} bytes`;
+  const quota = `the cluster's storage quota of ${Number((limitBytes / 2 ** 20).toPrecision(4))} MiB, counting this write`;
   const hint =
     'delete data that `rollcall doctor` names, add memory to the members, or raise the quota with `rollcall quota set`';
   return rejected('QUOTA_EXCEEDED', `${describeThreshold(writeClass)} of ${quota}: ${hint}`);
@@ -62,7 +71,7 @@ export function checkUpdateQuota(
   if (bytes <= 0) return undefined;
   const rejection =
     checkSubtreeQuota(context, [node.path], false, bytes) ??
-    checkStorage(context, classifyUpdate(node), bytes);
+    checkStorage(context, classifyUpdate(node, data.length), bytes);
   if (rejection === undefined || !isInstance(node)) return rejection;
   return bytes > measureState(data) - measureState(node.data) ? rejection : undefined;
 }
@@ -90,13 +99,15 @@ export function checkSubtreeQuota(
 
 /** ZooKeeper's clients register and lock with ephemeral nodes, whose parents are empty containers. */
 function classifyNode(path: string, kind: NodeKind, bytes: number): WriteClass {
-  const isReserved = kind === 'ephemeral' || (kind === 'container' && bytes === 0);
+  const isReserved =
+    kind === 'ephemeral' ? bytes <= RESERVED_DATA_BYTES_MAX : kind === 'container' && bytes === 0;
   return isReserved || isInServicesTree(path) ? 'registration' : 'value';
 }
 
-export function classifyUpdate({ path, kind }: NodeRecord): WriteClass {
-  if (isInServicesTree(path)) return 'update';
-  return kind === 'ephemeral' ? 'registration' : 'value';
+export function classifyUpdate(node: NodeRecord, bytes = node.dataLength): WriteClass {
+  return isInstance(node) || isServicePath(node.path)
+    ? 'update'
+    : classifyNode(node.path, node.kind, bytes);
 }
 
 /**
@@ -114,8 +125,12 @@ export function classifyTransaction(
     const kind = operation.kind === 'create' ? operation.nodeKind : nodes.get(path)?.kind;
     const isLock =
       operation.kind === 'setKey' &&
+      data.length <= RESERVED_DATA_BYTES_MAX &&
       (Boolean(keys.getMetadata(path)?.holder || operation.lock?.lockIndex) ||
         operation.flags === SEMAPHORE_FLAGS);
+    const isRelease =
+      isLock && operation.lock?.holder === '' && (nodes.get(path)?.version ?? 0) > 0;
+    if (isRelease && operations.length === 1) return 'update';
     if (isLock || classifyNode(path, kind ?? 'persistent', data.length) !== 'value')
       writeClass = 'registration';
     else if (data.length > 0) return 'value';

@@ -92,6 +92,8 @@ export class SessionRecord extends PlainRow implements SessionFields {
   readonly placeholderKind: PlaceholderKind | undefined;
   readonly #window = new Fifo<WindowEntry>();
   #windowBytes = 0;
+  /** The table that contains the session, whose total it keeps up to date. */
+  totals: { windowBytes: number } | undefined = undefined;
   /**
    * The number of stored request results, counted from the oldest, whose hashes have already been
    * added to the running sums `#windowHigh` and `#windowLow`.
@@ -153,10 +155,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
   /** A placeholder is not charged, so that the client whose session it replaced can open another. */
   measure(): number {
     if (this.placeholderKind !== undefined) return 0;
-    return this.identities.reduce(
-      (bytes, { length }) => bytes + length,
-      OVERHEAD_BYTES.session + this.#windowBytes,
-    );
+    return this.identities.reduce((bytes, { length }) => bytes + length, OVERHEAD_BYTES.session);
   }
 
   get isFull(): boolean {
@@ -228,13 +227,18 @@ export class SessionRecord extends PlainRow implements SessionFields {
 
   #push({ seq, bodyHash, revision, outcome }: StoredOutcome): void {
     const bytes = outcomeBytes(outcome);
-    this.#windowBytes += bytes;
+    this.#addWindowBytes(bytes);
     this.#window.push({ seq, bodyHash, revision, outcome, bytes, hashHigh: 0, hashLow: 0 });
+  }
+
+  #addWindowBytes(bytes: number): void {
+    this.#windowBytes += bytes;
+    if (this.totals !== undefined) this.totals.windowBytes += bytes;
   }
 
   #dropFirst(): void {
     const entry = this.#window.shift()!;
-    this.#windowBytes -= entry.bytes;
+    this.#addWindowBytes(-entry.bytes);
     this.#windowHigh = (this.#windowHigh - entry.hashHigh) >>> 0;
     this.#windowLow = (this.#windowLow - entry.hashLow) >>> 0;
     if (this.#hashedCount > 0) this.#hashedCount--;
@@ -246,6 +250,8 @@ export class SessionTable {
   readonly #bySecret = new Map<string, SessionRecord>();
   readonly countByQuotaKey = new UsageCounter();
   readonly placeholders = new Set<SessionRecord>();
+  /** The size of the stored results of all sessions. */
+  windowBytes = 0;
 
   get size(): number {
     return this.#byId.size;
@@ -276,6 +282,8 @@ export class SessionTable {
 
   add(session: SessionRecord): void {
     this.#byId.set(session.id, session);
+    this.windowBytes += session.windowBytes;
+    session.totals = this;
     this.#bySecret.set(secretKey(session.secretHash), session);
     this.countByQuotaKey.add(session.quotaKey, 1);
     if (session.placeholderKind !== undefined) this.placeholders.add(session);
@@ -283,6 +291,8 @@ export class SessionTable {
 
   remove(session: SessionRecord): void {
     this.#byId.delete(session.id);
+    this.windowBytes -= session.windowBytes;
+    session.totals = undefined;
     this.#bySecret.delete(secretKey(session.secretHash));
     this.countByQuotaKey.add(session.quotaKey, -1);
     this.placeholders.delete(session);

@@ -31,6 +31,7 @@ import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../../common/mod
 import { qualifyPath, stripNamespaceRoot, toClientPath } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
 import type { Configuration } from '../../common/model/raft-log.js';
+import { getMemoryBudget } from '../../common/model/storage-quota.js';
 import { clearRecordedPrimaries } from './annotations/primary.js';
 import { updateAnnotations } from './annotations/update-annotations.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
@@ -43,7 +44,11 @@ import type { DirtyRows } from './dirty-tracking.js';
 import { previewDrain } from './drain-preview.js';
 import type { EventHistoryOptions } from './event-history.js';
 import { endAllLockSessions, endDependentSessions } from './key-locks/session-end.js';
-import { FIRST_REGISTRATION_AGE_MS_MAX, SESSION_WINDOW_BYTES_MIN } from './limits.js';
+import {
+  FIRST_REGISTRATION_AGE_MS_MAX,
+  SESSION_WINDOW_BYTES_MIN,
+  SESSION_WINDOWS_SHARE,
+} from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
 import { isInstance } from './node-table.js';
 import { endAllSessions, INTERNAL_ENVELOPE } from './placeholder-sessions.js';
@@ -392,11 +397,14 @@ function admitSequenceNumber(
   return rejectRequest(applyContext, rejected('WINDOW_FULL', ''));
 }
 
-/** Even rejections are stored, so windows shrink once the usage exceeds the members' memory. */
+/** Stored results have a bound apart from the storage quota, or rejected values would use its reserve. */
 function isWindowFull(session: SessionRecord, state: TreeState): boolean {
   if (session.isFull || session.windowBytes < SESSION_WINDOW_BYTES_MIN) return session.isFull;
-  const { usedBytes, limitBytes, capacityBytes } = state.storage;
-  return capacityBytes > 0 && usedBytes > Math.max(limitBytes, capacityBytes);
+  const { storage, sessions } = state;
+  return (
+    storage.capacityBytes > 0 &&
+    sessions.windowBytes > getMemoryBudget(storage) * SESSION_WINDOWS_SHARE
+  );
 }
 
 function replayStoredOutcome(

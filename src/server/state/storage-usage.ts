@@ -86,7 +86,7 @@ export function toConsumer(path: string): string {
   const root = extractNamespaceRoot(path);
   if (root !== ROOT) return `namespace ${toNamespaceName(root)}`;
   const end = path.indexOf('/', 1);
-  if (end < 0) return ROOT;
+  if (end < 0) return 'top-level nodes';
   const top = path.slice(0, end);
   const nextEnd = top === SERVICES_ROOT || top === KV_ROOT ? path.indexOf('/', end + 1) : -1;
   return nextEnd < 0 ? top : path.slice(0, nextEnd);

@@ -75,6 +75,8 @@ function checkStorageUsage({ nodes, sessions, tables, storage }: TreeState): voi
     for (const row of rows) bytes += row.measure(writer);
   for (const { entries } of new Set([...nodes.values()].map(({ access }) => access)))
     bytes += measureAcl(entries);
+  const windowBytes = [...sessions.values()].reduce((sum, it) => sum + it.windowBytes, 0);
+  assert(windowBytes === sessions.windowBytes, 'total size of the stored results is wrong');
   assert(bytes === storage.usedBytes, 'usage of the storage quota does not match the rows');
 }
 

@@ -29,6 +29,7 @@ import type { InstanceExtension } from '../../../common/model/instance-extension
 import { extractNamespaceRoot, toNamespaceName } from '../../../common/model/namespace.js';
 import { DELETE } from '../../../common/model/node.js';
 import { comparePaths, parentPath } from '../../../common/model/path.js';
+import { getMemoryBudget } from '../../../common/model/storage-quota.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { isBlocked } from '../instance-overrides.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
@@ -158,8 +159,7 @@ function beginSuspect(
   const { identities = [] } = extension?.owner ?? state.ownerOf(node) ?? {};
   // The node of an instance whose probe timed out stays, and so does its extension.
   const saved = { path, data, ...(source === 'session' && extension && { extension }) };
-  const { limitBytes, capacityBytes } = state.storage;
-  if (!isInstance(node) || !state.suspects.hasCapacity(saved, Math.max(limitBytes, capacityBytes)))
+  if (!isInstance(node) || !state.suspects.hasCapacity(saved, getMemoryBudget(state.storage)))
     return undefined;
   if (getSuspectTimeoutMs(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
   const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));

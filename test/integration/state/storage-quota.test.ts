@@ -10,6 +10,8 @@ import {
   STORAGE_THRESHOLDS,
 } from '../../../src/common/model/storage-quota.js';
 import { planStorageCapacity } from '../../../src/server/member/leader/default-quota.js';
+import { Tree } from '../../../src/server/state/state-machine.js';
+import type { TreeState } from '../../../src/server/state/state-tables.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { spec } from '../../support/builders/instance.js';
 import { propertyRuns } from '../../support/runner/property-runs.js';
@@ -37,7 +39,7 @@ import {
   TARGET,
   ttlCheck,
 } from '../../support/state/managed.js';
-import { anyWideScript } from './script-generators.js';
+import { anyWideScript } from '../../unit/state/script-generators.js';
 
 const MIB = 1024 * 1024;
 const UUID = '00000000-0000-0000-0000-000000000001';
@@ -82,6 +84,8 @@ const WRITES: Record<keyof typeof STORAGE_THRESHOLDS, Record<string, CommandBody
     'a container with data': create('/new', { nodeKind: 'container', data: bytes('v') }),
     'a longer value': set('/value', 'seven'),
     'an ACL': setAcl('/value', [{ scheme: 'digest', id: 'a:b', permissions: 31 }]),
+    'a large ephemeral node': create('/new', { nodeKind: 'ephemeral', data: new Uint8Array(5000) }),
+    'a large lock key': transact({ ...setKey('/kv/held'), data: new Uint8Array(5000) }),
     'a key': transact(setKey('/kv/new')),
     'a key beside a lock': acquire('/kv/lock', UUID, setKey('/kv/new')),
   },
@@ -97,6 +101,19 @@ const WRITES: Record<keyof typeof STORAGE_THRESHOLDS, Record<string, CommandBody
   },
   session: { 'a session': openBody() },
   update: {
+    'a release with a longer value': transact({
+      ...setKey('/kv/held'),
+      data: bytes('null'),
+      lock: { holder: '', lockIndex: 1 },
+    }),
+    'a setting': {
+      kind: 'setSettings',
+      service: 'web',
+      version: -1,
+      data: bytes('{}'),
+      actor: '',
+      reason: '',
+    },
     'a tag': withFields({ tags: { role: 'primary' } }),
     'a check': { kind: 'putCheck', ...TARGET, check: customCheck('disk', 'passing') },
   },
@@ -188,16 +205,38 @@ test('all servers of a full cluster become suspects when they time out, and can 
   expect(sessions.map((_, i) => start(i + 1))).not.toContain(undefined);
 });
 
-test('results that a client never acknowledges stop growing at the quota', () => {
-  const { driver, sender } = createState(0.99);
-  const { limitBytes } = getStorage(driver);
+test('unacknowledged results do not use the reserve, and stop growing at a quarter of the quota', () => {
+  const { driver, sender } = createState(0.9);
+  const { limitBytes, usedBytes } = getStorage(driver);
   driver.apply(setCapacity(limitBytes));
-  driver.checksInvariants = false;
-  const body = remove(`/${'x'.repeat(200)}`);
+  const body = remove(`/${'x'.repeat(4000)}`);
   let seq = 1;
   while (driver.executeForCode(body, { ...sender, seq }) !== 'WINDOW_FULL') seq++;
-  expect(getStorage(driver).usedBytes).toBeLessThan(limitBytes + 1024);
+  expect(getStorage(driver).usedBytes).toBe(usedBytes);
+  expect((seq - 2) * 8000).toBeLessThan(limitBytes / 4);
   expect(driver.executeForCode(body, { ...sender, seq, ackedSeq: seq })).toBe('NO_NODE');
+});
+
+test.each(Object.entries(WRITES.update))(
+  '%s is accepted far above a quota that is below the capacity',
+  (_, body) => {
+    const { driver } = createState(10);
+    driver.apply(setCapacity(96 * MIB));
+    expect(driver.execute(body)).not.toHaveProperty('code');
+  },
+);
+
+test.each([
+  ['deleted', '/a'],
+  ['rolled back', '/missing'],
+])('the ACLs of nodes that were %s are freed', (_, path) => {
+  const driver = new Driver(new Tree({ historyBytesMax: 100_000 }));
+  for (let i = 0; i < 300; i++) {
+    const acl = [{ scheme: 'digest', id: `${i}:${'x'.repeat(900)}`, permissions: 31 }];
+    driver.apply(transact(create('/a', { acl }), remove(path)));
+  }
+  const { state } = driver.tree as unknown as { state: TreeState };
+  expect(state.access.size).toBeLessThan(150);
 });
 
 test('a member that has loaded a checkpoint decides like the others, at any limit', () => {
@@ -253,7 +292,7 @@ describe('the default', () => {
     expect(applyAndPlan(setLimit(50 * MIB))).toBe(50);
     expect(applyAndPlan(setLimit(0))).toBe(3);
     expect(
-      applyAndPlan(register('web', 'c', { isStatic: true, data: new Uint8Array(300_000) })),
+      applyAndPlan(register('web', 'c', { isStatic: true, data: new Uint8Array(90_000) })),
     ).toBe(3);
     expect(applyAndPlan({ kind: 'deleteTree', path: '/jobs' })).toBe(1);
   });
