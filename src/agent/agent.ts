@@ -420,10 +420,10 @@ function createContext(options: AgentOptions): AgentContext {
     logger,
     metrics: new MetricsRegistry(),
     client: connectInternal(endpoints, { ...defaults, cacheDir: join(settings.dataDir, 'cache') }),
-    connect: (options) =>
-      options.token === undefined
+    connect: ({ token, ...options }) =>
+      token === undefined
         ? connectInternal(endpoints, { ...defaults, ...options })
-        : connectInternal(endpoints, { ...delegated, ...options }, { isDelegated: true }),
+        : connectInternal(endpoints, { ...delegated, ...options, token }, { isDelegated: true }),
   };
 }
 

@@ -51,9 +51,10 @@ async function start() {
     logger: NOOP_LOGGER,
   });
   onTestFinished(() => agent.close());
+  await expect.poll(() => owner.admin.host('host1'), { timeout: WAIT_TIMEOUT_MS }).toBeDefined();
   const as = (token: string, host = '127.0.0.1') =>
     new KvClient(agent.addresses.consul!.replace('127.0.0.1', host), { 'x-consul-token': token });
-  return { agent, endpoints, owner, ownerToken, createToken, as };
+  return { agent, consul, endpoints, owner, ownerToken, createToken, as };
 }
 
 test("load reports count only for the services on which the client's token may report", async () => {

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { Agent, type AgentOptions } from '../../../src/agent/agent.js';
 import type { Client } from '../../../src/client/index.js';
 import { parseHostPort } from '../../../src/common/lib/net/address.js';
@@ -108,9 +108,10 @@ export async function startIsolationCluster(
   await engine.start();
   const agentLog: string[] = [];
   const log = (...entry: unknown[]) => void agentLog.push(JSON.stringify(entry));
-  vi.stubEnv('ROLLCALL_TOKEN', tokens.agent);
-  onTestFinished(() => void vi.unstubAllEnvs());
-  const options = { logger: { ...NOOP_LOGGER, warn: log, error: log } };
+  const options = {
+    clientOptions: { token: tokens.agent },
+    logger: { ...NOOP_LOGGER, warn: log, error: log },
+  };
   const agents = [
     await startAgent(
       { host, address, containers: { socketPath: engine.socketPath, tokenFile } },
