@@ -38,6 +38,7 @@ import {
   type TargetGroup,
   VALUE_MARKER,
 } from '../../support/isolation/victim.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 interface NarrowToken {
   readonly grants: readonly string[];
@@ -226,5 +227,5 @@ test('every operation succeeds for an administrator, so that a refusal is due to
     }
   expect(failures).toEqual([]);
   // One call was reported to each xDS listener.
-  expect(await countReportedCalls(cluster)).toBe(4);
+  await expect.poll(() => countReportedCalls(cluster), { timeout: WAIT_TIMEOUT_MS }).toBe(4);
 });
