@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/common/model/command.js';
 import { HOST_DOWN_RETENTION_MS } from '../../../src/server/state/limits.js';
-import { set } from '../../support/state/driver.js';
+import { secretHash, set } from '../../support/state/driver.js';
 import {
   announce,
   drainHost,
@@ -130,6 +130,19 @@ describe('the name of a host', () => {
     const { session } = driver.startAgent('one', X, 'cert:agent');
     expect(driver.run(announce('one', X), 'cert:peer', { session })).toBe('done');
     expect(driver.run(failingCheck('one'), 'cert:peer', { session })).toBe('registered');
+  });
+
+  it('stays with an agent that reconnects with a new credential, once the old one is revoked', () => {
+    const driver = setUp();
+    const session = driver.open({ secret: 1 });
+    for (const body of [announce('one', X), failingCheck('one')])
+      driver.run(body, 'cert:agent', { session });
+    const attach = { kind: 'attachSession', session, secretHash: secretHash(1) } as const;
+    expect(driver.run(attach, 'cert:peer')).toBe('attached');
+    driver.execute(setRule('cert:agent', roleBinding('caller')));
+    driver.execute({ kind: 'reviewSession', session });
+    expect(driver.locate('db/named', 'db/plain')).toEqual(['one:DOWN', 'one:DOWN']);
+    expect(driver.startAgent('one', Y, 'cert:batch').code).toBe('DENIED');
   });
 
   it("cannot be the IP address of another identity's running agent", () => {

@@ -30,6 +30,7 @@ import type { NodeRecord } from '../node-table.js';
 import { checkStorage } from '../quota-checks.js';
 import { findRevokedResources } from '../rbac/revocation.js';
 import { constantTimeEqual, SessionRecord } from '../sessions.js';
+import { isSentBy } from './managed-instances.js';
 import { timeOutSession } from './suspect-instances.js';
 
 /** Opens a session. A repeated open finds the existing session by its secret and attaches to it. */
@@ -175,6 +176,10 @@ function attach(session: SessionRecord, context: ApplyContext): SessionAttached 
   session.lastRevision = context.revision;
   session.member = context.envelope.origin.member;
   session.identities = context.userIdentities ?? session.identities;
+  // An agent announces its host once per session, and may since have rotated its credential.
+  const host = context.state.hosts.findBySession(session.id);
+  if (host !== undefined && context.userIdentities !== undefined && !isSentBy(host, context))
+    context.state.hosts.set({ ...host, identities: context.userIdentities });
   context.sessionChange = { type: 'attached', session: session.id, epoch: session.epoch };
   return toAttachedOutcome(session);
 }
