@@ -2,9 +2,11 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { toLocalMachine } from '../../../src/agent/local-machine.js';
 import { IDENTITIES_MAX } from '../../../src/agent/registry/limits.js';
 import type { ServiceDefinition } from '../../../src/agent/registry/service-definition.js';
 import type { Client } from '../../../src/client/index.js';
+import { toHostEntry } from '../../../src/protocols/consul/registration-parser.js';
 import {
   apiService,
   fileService,
@@ -233,13 +235,19 @@ test('while the cluster is unreachable, the number of unverified tokens is bound
 
 test("a critical node check makes the agent's services DOWN even if the cluster refuses it", async () => {
   const token = await createToken('ledger');
-  const files = [fileService('_hosts', [ttlCheck('disk')], { port: 1 }), fileService('ledger')];
+  const files = [
+    fileService('_hosts', [ttlCheck('disk')], { id: 'a@host9', port: 1 }),
+    fileService('ledger'),
+  ];
   const agent = await new TestRegistry([harness.address], { token }).start(files, {
     host: 'host9',
   });
   const expectState = (state: string) => poll(() => read('ledger')).toMatchObject([{ state }]);
   await expectState('DOWN');
-  const passing = fileService('_hosts', [{ ...ttlCheck('load'), ...PASSING }], { port: 1 });
+  const passing = fileService('_hosts', [{ ...ttlCheck('load'), ...PASSING }], {
+    id: 'a@host9',
+    port: 1,
+  });
   await agent.reload([passing, files[1]!]);
   await expectState('UP');
   await agent.reload(files);
@@ -269,7 +277,8 @@ test("a refused node check of a container's token does not affect the agent's se
 });
 
 test("an agent with the role service writes its host's checks from its first start on", async () => {
-  const files = [fileService('_hosts', [ttlCheck('disk')], { id: 'own' })];
+  const { id } = toHostEntry('disk', toLocalMachine('host7')).spec;
+  const files = [fileService('_hosts', [ttlCheck('disk')], { id })];
   const settings = { host: 'host7', address: undefined };
   await admin.register('sdk', { address: '10.0.0.7', port: 80 }, { host: 'host7' });
   const agent = await new TestRegistry([harness.address], { token: agentToken }).start(
@@ -279,7 +288,7 @@ test("an agent with the role service writes its host's checks from its first sta
   const expectState = (state: string) => poll(() => read('sdk')).toMatchObject([{ state }]);
   const report = (status: 'passing' | 'critical') =>
     agent.instances.report(
-      { service: '_hosts', id: 'own', checkId: 'disk' },
+      { service: '_hosts', id, checkId: 'disk' },
       { status, output: '' },
       agent.caller(),
     );

@@ -40,7 +40,7 @@ function setUp(): HostDriver {
 
 function failingCheck(host: string, isStatic = false) {
   const extension = { checks: [customCheck('disk', 'critical')] };
-  return { ...registration('_hosts/disk', { address: X, host }, isStatic), extension };
+  return { ...registration(`_hosts/disk@${host}`, { address: X, host }, isStatic), extension };
 }
 
 describe('the checks of a host', () => {
@@ -66,9 +66,15 @@ describe('the checks of a host', () => {
     const asPeer = (body: CommandBody) => driver.run(body, 'cert:peer', { session: peer });
     for (const host of ['one', X, '']) expect(asPeer(failingCheck(host))).toBe('DENIED');
     driver.run(failingCheck('one'), 'cert:agent', { session });
-    expect(asPeer(failingCheck('two'))).toBe('DENIED');
+    expect(asPeer({ ...failingCheck('two'), id: 'disk@one' })).toBe('DENIED');
     driver.execute({ kind: 'reviewSession', session });
     expect(driver.locate('db/named', 'db/plain')).toEqual(['one:DOWN', 'one:DOWN']);
+  });
+
+  it.each(['disk@one', 'disk@one@two', 'disk', 'two'])('cannot occupy the ID %s', (id) => {
+    const driver = setUp();
+    const { session } = driver.startAgent('two', Y, 'cert:peer');
+    expect(driver.run({ ...failingCheck('two'), id }, 'cert:peer', { session })).toBe('DENIED');
   });
 
   it('cannot be moved to another host', () => {
@@ -76,11 +82,11 @@ describe('the checks of a host', () => {
     const { session } = driver.startAgent('two', Y, 'cert:peer');
     const run = (body: CommandBody) => driver.run(body, 'cert:peer', { session });
     run(failingCheck('two'));
-    const { service, id, incarnation } = driver.instance('_hosts/disk');
+    const { service, id, incarnation } = driver.instance('_hosts/disk@two');
     const { data } = failingCheck('one');
     const update = { kind: 'updateInstance', service, id, incarnation, data } as const;
     expect(run(update)).toBe('DENIED');
-    expect(run({ ...set('/services/_hosts/disk'), data })).toBe('DENIED');
+    expect(run({ ...set('/services/_hosts/disk@two'), data })).toBe('DENIED');
     expect(run({ ...update, data: failingCheck('two').data })).toBe('set');
     expect(run({ kind: 'deregister', service, id, incarnation, actor: '', reason: '' })).toBe(
       'deleted',

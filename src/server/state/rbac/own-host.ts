@@ -5,6 +5,7 @@
 import { findAuthenticatedIdentity } from '../../../common/admission/fair-share.js';
 import { decodeLocation, SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { extractNamespaceRoot, qualifyPath } from '../../../common/model/namespace.js';
+import { lastPathSegment } from '../../../common/model/path.js';
 import { isHostEntryPath } from '../annotations/host-checks.js';
 import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
@@ -18,8 +19,11 @@ export function isOwnHostEntry(
   if (!isHostEntryPath(path)) return false;
   const root = extractNamespaceRoot(path);
   const row = hosts.get(root, decodeLocation(data)?.host ?? '');
+  // The ID must name the host too, as by `toCatalogId`, or it could be one that another host needs.
+  const hostInId = lastPathSegment(path).split('@').slice(1).join('@');
   return (
     row !== undefined &&
+    row === hosts.get(root, hostInId) &&
     row.agents.length > 0 &&
     findAuthenticatedIdentity(row.identities) === findAuthenticatedIdentity(identities) &&
     rbac.isAllowed(identities, 'register', qualifyPath(root, SERVICES_ROOT))
