@@ -214,7 +214,7 @@ export interface Instance {
    * What the cluster has decided about the instance. No client can set these:
    * - failOpen: "true" while the instance is served in spite of its critical checks.
    * - host: the name of the host whose agent advertises the instance's `host` or address.
-   * - hostAddress: the address of that host's agent, if the instance has another.
+   * - hostAddress: the address of that host's agent, if the instance has another or has Consul data.
    * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
    * - checkScope: on a check of a host, the services that it can fail, as a JSON list.
    * - drainedHost: the name of the host whose drain covers the instance.

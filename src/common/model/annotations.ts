@@ -9,7 +9,7 @@ import type { PrimaryStatus } from './primary.js';
 export type InstanceAnnotations = {
   /** The host whose agent advertises the instance's host or address. Use `getHostName` to read it. */
   readonly host?: string;
-  /** The address that the agent of the instance's host advertises, if the instance has another. */
+  /** The address of the agent of the instance's host, if the instance has another or Consul data. */
   readonly hostAddress?: string;
   /** The checks of the instance's host, as a JSON list of `id` and `status`, the most severe first. */
   readonly hostChecks?: string;

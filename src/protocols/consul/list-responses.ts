@@ -8,6 +8,7 @@ import type { CatalogState, ServiceState } from '../../common/catalog/catalog-re
 import { effectiveInstances, receivesTraffic, route } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
+import { MultiMap } from '../../common/lib/collections/multi-map.js';
 import type { Time } from '../../common/lib/environment.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { getHostName, toHostKey } from '../../common/model/hosts.js';
@@ -232,8 +233,16 @@ export function checksBody(
     const all = routeCatalog(catalog);
     const routed =
       node === undefined ? all : yield* selectLazily(all, (instance) => isOnNode(instance, query));
-    const listed = yield* narrowMaintenance(routed);
-    yield* serializeChecks(listed, query, ({ Status }) => state === 'any' || Status === state);
+    const { instances, servedNodes } = yield* narrowMaintenance(routed);
+    // The instances of a catalog node have no `serfHealth` that could replace a critical one.
+    const failsServedNode = ({ Node, CheckID, ServiceID, Status }: ConsulCheck) =>
+      CheckID === 'serfHealth' &&
+      ServiceID === '' &&
+      Status === 'critical' &&
+      servedNodes.has(toHostKey(Node));
+    const isListed = (check: ConsulCheck) =>
+      (state === 'any' || check.Status === state) && !failsServedNode(check);
+    yield* serializeChecks(instances, query, isListed);
   }
   return getBody(catalog.services, { ...query, variant: ['checks', state] }, time, serialize());
 }
@@ -251,7 +260,7 @@ function* narrowMaintenance(instances: Iterable<ListedInstance>) {
       servedNodes.add(toHostKey(toNodeName(instance)));
     yield '';
   }
-  return all.map((instance): ListedInstance => {
+  const narrowed = all.map((instance): ListedInstance => {
     const last = instance.maintenance?.at(-1);
     if (last === undefined || !servedNodes.has(toHostKey(toNodeName(instance)))) return instance;
     return {
@@ -259,6 +268,7 @@ function* narrowMaintenance(instances: Iterable<ListedInstance>) {
       maintenance: isHostEntry(instance) ? [] : [{ ...last, scope: 'instance' }],
     };
   });
+  return { instances: narrowed, servedNodes };
 }
 
 function* serializeChecks(
@@ -317,13 +327,18 @@ export function servicesBody({ services }: Catalog, query: Selection & LocalRegi
 }
 
 /**
- * Returns which of two instances defines their node: a member or an agent, then an entry of `_hosts`,
- * and then the older one, so that a service cannot change a node by naming it.
+ * Returns the instance that defines a node: a member, else an entry of `_hosts`, else the oldest, so
+ * that a service cannot change a node by naming it. Any token can run an agent, so an agent replaces
+ * that instance only if the state machine has annotated it as one of that agent's host.
  */
-function selectNodeSource(first: ListedInstance, second: ListedInstance): ListedInstance {
-  const getRank = (item: ListedInstance) =>
-    item.isPoolMember ? -1 : isHostEntry(item) ? 0 : item.createRevision;
-  return getRank(second) < getRank(first) ? second : first;
+function selectNodeSource(instances: readonly ListedInstance[]): ListedInstance {
+  const getRank = (item: ListedInstance) => {
+    if (item.isPoolMember) return isHostEntry(item) ? Number.POSITIVE_INFINITY : -1;
+    return isHostEntry(item) ? 0 : item.createRevision;
+  };
+  const first = instances.reduce((a, b) => (getRank(b) < getRank(a) ? b : a));
+  if ((first.annotations?.host ?? first.annotations?.hostAddress) === undefined) return first;
+  return instances.find(({ isPoolMember }) => isPoolMember) ?? first;
 }
 
 /** Returns the body for /v1/catalog/nodes, sorted by name. */
@@ -333,16 +348,18 @@ export function nodesBody(
   time: Clock,
 ): Promise<Buffer> {
   function* serialize() {
-    const instanceByNode = new Map<string, Instance>();
+    const instancesByNode = new MultiMap<string, Instance>();
     for (const instance of [...services.values()].flat()) {
       const name = toHostKey(getHostName(instance));
-      if (hasNodeMeta(instance, query))
-        instanceByNode.set(name, selectNodeSource(instanceByNode.get(name) ?? instance, instance));
+      if (hasNodeMeta(instance, query)) instancesByNode.add(name, instance);
       yield '';
     }
     const nodes: object[] = [];
-    for (const name of [...instanceByNode.keys()].sort()) {
-      const node = toConsulNode(instanceByNode.get(name)!, query.localRegion);
+    for (const name of [...instancesByNode.keys()].sort()) {
+      const node = toConsulNode(
+        selectNodeSource([...instancesByNode.get(name)]),
+        query.localRegion,
+      );
       if (query.filter.matches(node)) nodes.push(node);
       yield* getEmptyPieces(query.filter);
     }
@@ -381,7 +398,7 @@ export function nodeBody(
       ids.add(key);
       return `${JSON.stringify(key)}:${JSON.stringify(service)}`;
     };
-    const node = toConsulNode(instances.reduce(selectNodeSource), query.localRegion);
+    const node = toConsulNode(selectNodeSource(instances), query.localRegion);
     yield `{"Node":${JSON.stringify(node)},"Services":`;
     yield format === 'map' ? '{' : '[';
     yield* joinLazily(matching, serializeEntry, ',');

@@ -64,7 +64,7 @@ const getCache = memoizeWeak(
   (_: Services) => new LruCache<string, Services>(CONSUL_CACHED_POOLS_MAX),
 );
 
-/** Returns the catalog with the pool added. Its services come first, and so define their nodes. */
+/** Returns the catalog with the pool added. Its services come first. */
 export function withPool(catalog: CatalogState, pool: readonly PoolMember[]): CatalogState {
   const [cache, key] = [getCache(catalog.services), JSON.stringify(pool)];
   const cached = cache.peek(key);

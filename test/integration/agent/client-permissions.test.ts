@@ -104,3 +104,20 @@ test("a session does not depend on another service's check with the same host an
   await batch.close();
   expect((await db.session('renew', id)).status).toBe(200);
 });
+
+test('a service cannot define the node of an agent that may register it', async () => {
+  const { consul, owner, createToken } = await start();
+  const token = await createToken('shop', 'register shop', 'read shop');
+  const shop = new KvClient(new URL(consul.base).host, { 'x-consul-token': token });
+  const expectNode = async () => {
+    const { body } = await shop.send('GET', '/v1/catalog/node/host1?consistent');
+    expect(body).toMatchObject({ Node: { Address: '10.0.0.1' } });
+  };
+  const named = await owner.register('shop', { address: 'host1', port: 82 });
+  await expectNode();
+  await named.close();
+  const Service = { Service: 'shop', Address: '10.0.0.1', Port: 81 };
+  const body = JSON.stringify({ Node: 'host1', Address: '10.9.9.9', Service });
+  expect((await shop.send('PUT', '/v1/catalog/register', body)).status).toBe(200);
+  await expectNode();
+});

@@ -68,9 +68,6 @@ const READ = /^(GET|query|ADS|DNS)/;
 /** The agent lists its own instances to every loopback client, even to one without a token. */
 const LOOPBACK_READ = 'agent: GET /v1/agent/';
 
-/** An agent defines the Consul node of its name. The entries of services keep their own node. */
-const NODE_OF_AGENT = /^stream: announceHost \S+ changed \/v1\/catalog\/node\/catalog-node /;
-
 /**
  * The operations that need more than the victim's names, with the error that an administrator
  * gets. Consul's health routes report the maintenance that an earlier route has started.
@@ -181,10 +178,14 @@ test.each(TOKENS)(
       await compare(`${listener}: a refused or asynchronous operation`);
     }
     // A claim must not keep the victim from using its own names either.
-    for (const write of [() => restartAgent(cluster), () => createVictim(cluster)])
+    const maintenance = [false, true].map(
+      (enable) => () =>
+        sendAsVictim(cluster, cluster.member.consul, `PUT /v1/agent/maintenance?enable=${enable}`),
+    );
+    for (const write of [() => restartAgent(cluster), () => createVictim(cluster), ...maintenance])
       await write().catch((error) => violations.push(`the victim was refused: ${error.message}`));
     if ((await countReportedCalls(cluster)) > 0) violations.push('a load report was counted');
-    expect(violations.filter((text) => !NODE_OF_AGENT.test(text))).toEqual([]);
+    expect(violations).toEqual([]);
   },
 );
 

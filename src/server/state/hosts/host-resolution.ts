@@ -39,15 +39,19 @@ export function resolveHost(
   return { host: host?.name, drainedHost: drained?.row?.name };
 }
 
-/** Returns the address of the agent of the host that an instance names, unless it has that itself. */
+/**
+ * Returns the address of the agent of the host that an instance names. It is omitted if the instance
+ * has that itself, unless it has Consul data, which can describe the host differently.
+ */
 export function findHostAddress(
   state: TreeState,
   path: string,
   { host, address }: InstanceLocation,
 ): string | undefined {
-  const row = state.hosts.get(extractNamespaceRoot(path), host);
+  const row = state.hosts.get(extractNamespaceRoot(path), host || address);
   if (row === undefined || !controlsService(state, row, parentPath(path)!)) return undefined;
-  return findAgents(row, address).length > 0 ? undefined : row.agents.at(-1)?.address;
+  if (findAgents(row, address).length === 0) return row.agents.at(-1)?.address;
+  return state.extensions.get(path)?.protocolData?.protocol === 'consul' ? address : undefined;
 }
 
 /** Returns the host that advertises an instance's address, of those that control its service. */

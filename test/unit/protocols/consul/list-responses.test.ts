@@ -142,6 +142,19 @@ test('node maintenance is listed by service while another instance on the node i
   expect(summarize(JSON.parse(String(body)))).toEqual(['_service_maintenance:a critical']);
 });
 
+test.each([
+  ['an agent that is down', { service: '_hosts', isPoolMember: true }],
+  ["another service's check", { checks: [{ ...toChecks('critical')[0]!, id: 'serfHealth' }] }],
+])('%s does not fail the serfHealth of a catalog node that is served', async (_, fields) => {
+  const instances = [
+    { ...instance({ id: 'other', host: 'n1', state: 'DOWN' }), ...fields },
+    consulInstance({ node: { name: 'n1', address: '10.1.1.1' } }, { host: 'n1' }),
+  ];
+  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
+  const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'critical' }, systemTime);
+  expect(summarize(JSON.parse(String(body)))).not.toContain('serfHealth critical');
+});
+
 test('the address of a node is an IP address, also if the instance has a host name', async () => {
   const address = 'app.example';
   const entries = await listHealth(
