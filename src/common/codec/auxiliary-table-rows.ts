@@ -122,6 +122,8 @@ export interface HostMaintenanceRow {
   /** The root of the host's namespace. */
   readonly root: string;
   readonly host: string;
+  /** The author's authenticated identity, or an empty string. Each has its own row for a host. */
+  readonly owner: string;
   readonly reason: string;
   /** The services that it covers, in the form of `HostDrain.services`. */
   readonly services: readonly string[];
@@ -301,7 +303,11 @@ const ROW_CODECS: {
   ],
   extension: [PATH_KEY, structCodec<Pick<ExtensionRow, 'extension'>>({ extension: EXTENSION })],
   hostMaintenance: [
-    structCodec<Pick<HostMaintenanceRow, 'root' | 'host'>>({ root: ANY_TEXT, host: HOST }),
+    structCodec<Pick<HostMaintenanceRow, 'root' | 'host' | 'owner'>>({
+      root: ANY_TEXT,
+      host: HOST,
+      owner: ANY_TEXT,
+    }),
     structCodec<Pick<HostMaintenanceRow, 'reason' | 'services' | 'identities'>>({
       reason: TEXT,
       services: listOf(ANY_TEXT),

@@ -11,6 +11,7 @@ import { EXTENSION } from '../../common/codec/instance-extension.js';
 import { decodeSettings } from '../../common/codec/service-settings.js';
 import { encodeWith } from '../../common/codec/struct-codec.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { MultiMap } from '../../common/lib/collections/multi-map.js';
 import type { CheckDefinition, HealthCheck } from '../../common/model/health-check.js';
 import type { Revision } from '../../common/model/id-types.js';
 import type { InstanceExtension, ManagedFilter } from '../../common/model/instance-extension.js';
@@ -189,29 +190,45 @@ export type ReadonlyExtensionTable = Omit<ExtensionTable, 'set' | 'load'>;
 
 /** The hosts that are in maintenance mode. A row's key is a path below its namespace's root. */
 export class HostMaintenanceTable extends PathTable<RetainedRow<HostMaintenanceRow>> {
+  readonly #byHost = new MultiMap<string, HostMaintenanceRow>();
+
   constructor(tracker: DirtyTracker) {
     super(tracker, HOSTS_IN_MAINTENANCE_MAX);
   }
 
-  get(root: string, host: string): HostMaintenanceRow | undefined {
-    return this.byPath.get(toHostKey(root, host))?.row;
+  /** Returns the rows of a host, sorted by owner so that all members see the same order. */
+  list(root: string, host: string): HostMaintenanceRow[] {
+    return [...this.#byHost.get(toHostKey(root, host))].sort((a, b) =>
+      a.owner < b.owner ? -1 : 1,
+    );
   }
 
   set(row: HostMaintenanceRow): void {
-    this.remove(row.root, row.host);
+    this.remove(row);
     this.tracker.markCreated(this.load(row));
   }
 
-  remove(root: string, host: string): void {
-    this.removeAt(toHostKey(root, host));
+  remove(row: HostMaintenanceRow): void {
+    this.removeAt(toRowKey(row));
+  }
+
+  override removeAt(key: string): boolean {
+    const row = this.byPath.get(key)?.row;
+    if (row !== undefined) this.#byHost.delete(toHostKey(row.root, row.host), row);
+    return super.removeAt(key);
   }
 
   load(row: HostMaintenanceRow): TrackedRow {
-    const key = toHostKey(row.root, row.host);
+    const key = toRowKey(row);
     const record = new RetainedRow(`m${key}`, row);
     this.byPath.set(key, record);
+    this.#byHost.add(toHostKey(row.root, row.host), row);
     return record;
   }
+}
+
+function toRowKey({ root, host, owner }: HostMaintenanceRow): string {
+  return toHostKey(root, JSON.stringify([host, owner]));
 }
 
 function toHostKey(root: string, host: string): string {

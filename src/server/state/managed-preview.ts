@@ -28,8 +28,8 @@ import { checkRegistration } from './commands/instance-registration.js';
 import {
   buildExtension,
   denyMember,
+  findOwnMaintenance,
   isReregistration,
-  isSentBy,
   listMaintenanceServices,
 } from './commands/managed-instances.js';
 import { isSameData } from './node-row-allocator.js';
@@ -122,11 +122,10 @@ function compareChecks(
 }
 
 function previewHostMaintenance(body: SetHostMaintenance, context: ApplyContext): ManagedPreview {
-  const row = context.state.hostMaintenance.get(context.root, body.host);
+  const row = findOwnMaintenance(body.host, context);
   const isUnchanged = body.isEnabled
     ? row?.reason === body.reason &&
-      isSentBy(row, context) &&
       row.services.join('/') === listMaintenanceServices(body.host, context).join('/')
-    : row === undefined;
+    : context.state.hostMaintenance.list(context.root, body.host).length === 0;
   return denyMember(context) ?? (isUnchanged ? UNCHANGED : CHANGED);
 }

@@ -50,6 +50,7 @@ import { isReapable } from './commands/node-writes.js';
 import type { RecordedDeparture } from './departed-instances.js';
 import type { EventHistoryPage } from './event-history.js';
 import type { HiddenNodes } from './hidden-nodes.js';
+import { findHostMaintenance } from './hosts/agent-permissions.js';
 import {
   countAgentProblems,
   type HostsPage,
@@ -202,9 +203,9 @@ export class TreeView {
     for (const { row } of this.state.extensions.records()) yield [row.path, row.extension.health];
   }
 
-  /** Returns the reason if the host is in maintenance mode. */
-  hostMaintenance(root: string, host: string): string | undefined {
-    return this.state.hostMaintenance.get(root, host)?.reason;
+  /** Returns the reason if the host is in maintenance mode for this client. */
+  hostMaintenance(root: string, host: string, identities: readonly string[]): string | undefined {
+    return findHostMaintenance(this.state, host, { root, identities })?.reason;
   }
 
   hosts(request: HostsRequest): HostsPage {

@@ -369,6 +369,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     table: 'hostMaintenance',
     root: '/',
     host: '10.0.0.1',
+    owner: 'token:web',
     reason: 'kernel',
     services: ['web'],
     identities: ['token:web'],

@@ -189,7 +189,7 @@ describe('the extension', () => {
     expect(loaded.digest()).toBe(driver.tree.digest());
     expect([...loaded.extensions.timedChecks()]).toEqual([...driver.tree.extensions.timedChecks()]);
     expect(loaded.extensions.findManaged('/', { checkId: 'y', id: 'a' })).toEqual([A]);
-    expect(loaded.hostMaintenance('/', HOST)).toBe('kernel');
+    expect(loaded.hostMaintenance('/', HOST, [])).toBe('kernel');
   });
 
   it("is confined to its namespace, and is removed with it like its host's maintenance mode", () => {
@@ -203,7 +203,7 @@ describe('the extension', () => {
     expect(driver.tree.extensions.findManaged(root, { host: HOST })).toEqual([root + A]);
     driver.execute({ kind: 'removeNamespace', name: 'staging', recursive: true, ...AUDIT_INFO });
     expect([...driver.tree.managedNodes()].map(({ path }) => path)).toEqual([A]);
-    expect(driver.tree.hostMaintenance(root, HOST)).toBeUndefined();
+    expect(driver.tree.hostMaintenance(root, HOST, [])).toBeUndefined();
   });
 
   it('has a limited number of checks, also when they are added one by one', () => {

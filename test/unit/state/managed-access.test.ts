@@ -8,8 +8,10 @@ import { mentioning } from '../../support/assertions/errors.js';
 import { register, START_TIME_MS } from '../../support/state/driver.js';
 import {
   A,
+  HOST,
   managed,
   readInstance,
+  reload,
   report,
   setHostMaintenance,
   setMaintenance,
@@ -109,6 +111,26 @@ it("a host's maintenance mode covers only its author's services, and another ide
   expect(driver.executeAs(OTHER, setHostMaintenance(undefined))).toBe('DENIED');
   expect(driver.executeAs(OPERATOR, setHostMaintenance(undefined))).toBe('done');
   expect(states()).toEqual(['UP', 'UP']);
+});
+
+it('each identity starts and ends its own maintenance mode of a host', () => {
+  const driver = setUp();
+  driver.execute(setRule('cert:db', roleBinding('service:db')));
+  driver.executeAs('cert:db', managed('a', {}, { service: 'db' }));
+  const run = (identity: string, reason?: string) => {
+    expect(driver.executeAs(identity, setHostMaintenance(reason))).toBe('done');
+    return [A, '/services/db/a'].map((path) => decodeInstance(driver.tree.get(path)!)!.state);
+  };
+  run(OWNER, 'kernel');
+  expect(driver.tree.hostMaintenance('/', HOST, ['cert:db'])).toBeUndefined();
+  expect(run('cert:db')).toEqual(['DOWN', 'UP']);
+  expect(run('cert:db', 'disk')).toEqual(['DOWN', 'DOWN']);
+  for (const tree of [driver.tree, reload(driver.tree)])
+    expect(tree.hostMaintenance('/', HOST, ['cert:reader'])).toBe('disk');
+  driver.execute(setRule('cert:db', roleBinding('caller')));
+  expect(run(OWNER)).toEqual(['UP', 'DOWN']);
+  run(OWNER, 'kernel');
+  expect(run(OPERATOR)).toEqual(['UP', 'UP']);
 });
 
 it.each([

@@ -341,8 +341,8 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   regions: { requiredPermission: () => 'anyRole', execute: listRegions },
   hostMaintenance: {
     requiredPermission: () => 'anyRole',
-    execute: (tree, { host }, { root }) => {
-      return { type: 'hostMaintenance', reason: tree.hostMaintenance(root, host) };
+    execute: (tree, { host }, { root, identities }) => {
+      return { type: 'hostMaintenance', reason: tree.hostMaintenance(root, host, identities) };
     },
   },
   preview: {

@@ -2,6 +2,7 @@
  * Applies the commands that change the checks and the maintenance mode of instances. Watchers
  * receive one event for each instance that a command changes.
  */
+import { findAuthenticatedIdentity } from '../../../common/admission/fair-share.js';
 import { instancePath, isRestored, unmarkRestored } from '../../../common/codec/instance.js';
 import { TOKEN_EXPIRED } from '../../../common/model/audit-records.js';
 import type {
@@ -30,7 +31,9 @@ import type {
 } from '../../../common/model/health-commands.js';
 import { NO_INDEX } from '../../../common/model/id-types.js';
 import type { InstanceExtension } from '../../../common/model/instance-extension.js';
+import { parentPath } from '../../../common/model/path.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
+import { controlsService, isOperator } from '../hosts/agent-permissions.js';
 import { HOSTS_IN_MAINTENANCE_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
 import { isRevokedInstance } from '../rbac/revocation.js';
@@ -39,6 +42,7 @@ import { canChangeInstance } from './instance-registration.js';
 import {
   checkExtension,
   denyMember,
+  findOwnMaintenance,
   isProbeResult,
   listMaintenanceServices,
   withHostMaintenance,
@@ -140,14 +144,29 @@ export function applySetHostMaintenance(body: SetHostMaintenance, context: Apply
   const denial = denyMember(context);
   if (denial !== undefined) return denial;
   const services = listMaintenanceServices(host, context);
-  if (!body.isEnabled) hostMaintenance.remove(root, host);
-  else if (hostMaintenance.get(root, host) !== undefined || hostMaintenance.hasCapacity(root))
-    hostMaintenance.set({ table: 'hostMaintenance', root, host, reason, services, identities });
+  const [own, sender] = [findOwnMaintenance(host, context), { root, identities }];
+  const owner = findAuthenticatedIdentity(identities) ?? '';
+  if (!body.isEnabled) {
+    for (const row of hostMaintenance.list(root, host))
+      if (row === own || isOperator(state, sender)) hostMaintenance.remove(row);
+  } else if (own !== undefined || hostMaintenance.hasCapacity(root))
+    hostMaintenance.set({
+      table: 'hostMaintenance',
+      root,
+      host,
+      owner,
+      reason,
+      services,
+      identities,
+    });
   else {
     const text = `${hostMaintenance.size} hosts are in maintenance mode, and ${HOSTS_IN_MAINTENANCE_MAX} is the limit: end it for some first`;
     return rejected('TOO_LARGE', text);
   }
+  const hasOtherOwner = hostMaintenance.list(root, host).some((row) => row.owner !== owner);
   for (const path of extensions.findManaged(root, { host })) {
+    // Another owner's token may have been revoked, and this request must not end its mode.
+    if (hasOtherOwner && !controlsService(state, sender, parentPath(path)!)) continue;
     const extension = extensions.get(path)!;
     const changed = withHostMaintenance(path, extension, context);
     if (changed !== extension) changeHealth(nodes.get(path)!, changed, context);

@@ -3,6 +3,7 @@
  * that a registration gets.
  */
 import { findAuthenticatedIdentity } from '../../../common/admission/fair-share.js';
+import type { HostMaintenanceRow } from '../../../common/codec/auxiliary-table-rows.js';
 import { decodeSpec, instancePath } from '../../../common/codec/instance.js';
 import type { Register } from '../../../common/model/command.js';
 import type { RejectedOutcome } from '../../../common/model/command-outcome.js';
@@ -101,12 +102,23 @@ export function buildExtension(
   return withHostMaintenance(path, { ...extension, owner }, context);
 }
 
+/** Returns the maintenance mode that the sender has started for a host. */
+export function findOwnMaintenance(
+  host: string,
+  context: ApplyContext,
+): HostMaintenanceRow | undefined {
+  return context.state.hostMaintenance
+    .list(context.root, host)
+    .find((row) => isSentBy(row, context));
+}
+
 /** Returns the services that a host's maintenance mode covers if it is started or repeated now. */
-export function listMaintenanceServices(host: string, { state, root }: ApplyContext): string[] {
+export function listMaintenanceServices(host: string, context: ApplyContext): string[] {
+  const { state, root } = context;
   const present = state.extensions
     .findManaged(root, { host })
     .map((path) => lastPathSegment(parentPath(path)!));
-  const covered = state.hostMaintenance.get(root, host)?.services;
+  const covered = findOwnMaintenance(host, context)?.services;
   return selectCoveredServices(present, covered) ?? [ALL_SERVICES];
 }
 
@@ -117,15 +129,13 @@ export function withHostMaintenance(
   context: ApplyContext,
 ): InstanceExtension {
   const { hostMaintenance, rbac } = context.state;
-  const row = hostMaintenance.get(extractNamespaceRoot(path), extension.owner!.host);
   const service = parentPath(path)!;
-  const isCovered = coversService(row?.services ?? [], lastPathSegment(service));
-  const isAllowed =
+  const isAllowed = ({ identities }: HostMaintenanceRow) =>
     rbac.mode !== 'enforce' ||
-    (['register', 'operate'] as const).some((verb) =>
-      rbac.isAllowed(row?.identities ?? [], verb, service),
-    );
-  const reason = isCovered && isAllowed ? row?.reason : undefined;
+    (['register', 'operate'] as const).some((verb) => rbac.isAllowed(identities, verb, service));
+  const reason = hostMaintenance
+    .list(extractNamespaceRoot(path), extension.owner!.host)
+    .find((row) => coversService(row.services, lastPathSegment(service)) && isAllowed(row))?.reason;
   return withMaintenance(extension, { scope: 'host', reason }, context);
 }
 

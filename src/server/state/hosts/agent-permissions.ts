@@ -2,6 +2,8 @@
  * What the agent of a host may affect. The cluster cannot verify a host's name or address, so they
  * count only within the agent's own permissions.
  */
+import { findAuthenticatedIdentity } from '../../../common/admission/fair-share.js';
+import type { HostMaintenanceRow } from '../../../common/codec/auxiliary-table-rows.js';
 import type { HostRow } from '../../../common/codec/host-row.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
@@ -34,4 +36,28 @@ export function listRegistrable({ rbac }: TreeState, { root, identities }: Clien
 export function hasPermissionsOf(state: TreeState, client: Client, other: Client): boolean {
   const services = listRegistrable(state, client);
   return listRegistrable(state, other).every((service) => coversService(services, service));
+}
+
+/** Returns whether a client may operate all services. */
+export function isOperator({ rbac }: TreeState, { root, identities }: Client): boolean {
+  return (
+    rbac.mode !== 'enforce' ||
+    rbac.isAllowed(identities, 'operate', qualifyPath(root, SERVICES_ROOT))
+  );
+}
+
+/**
+ * Returns the maintenance mode of a host as a client sees it: its own, or else one whose author
+ * controls all of the client's services. Clients with other services may share the address.
+ */
+export function findHostMaintenance(
+  state: TreeState,
+  host: string,
+  client: Client,
+): HostMaintenanceRow | undefined {
+  const rows = state.hostMaintenance.list(client.root, host);
+  return (
+    rows.find(({ owner }) => owner === (findAuthenticatedIdentity(client.identities) ?? '')) ??
+    rows.find((row) => isOperator(state, row) || hasPermissionsOf(state, row, client))
+  );
 }

@@ -41,6 +41,7 @@ import {
   isProbeResult,
   isSentBy,
 } from '../commands/managed-instances.js';
+import { findHostMaintenance } from '../hosts/agent-permissions.js';
 import { isOwnHostEntry } from './own-host.js';
 
 /** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
@@ -148,16 +149,16 @@ export function authorizeHealthChange(
 
 /**
  * Authorizes a change to the maintenance mode of a host. Any client that may register a service can
- * start it. Only the same identity or an operator can then change or end it.
+ * start and end its own. Ending another identity's, which would keep it DOWN, needs an operator.
  */
 export function authorizeHostMaintenance(
-  { host }: SetHostMaintenance,
+  { host, isEnabled }: SetHostMaintenance,
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { state, root, envelope } = context;
   const services = qualifyPath(root, SERVICES_ROOT);
-  const row = state.hostMaintenance.get(root, host);
-  const isOwn = row === undefined || isSentBy(row, context);
+  const row = findHostMaintenance(state, host, { root, identities: envelope.identities });
+  const isOwn = isEnabled || row === undefined || isSentBy(row, context);
   return isOwn && state.rbac.mayRegisterBelow(envelope.identities, services)
     ? undefined
     : checkGrant(context, 'operate', services);
