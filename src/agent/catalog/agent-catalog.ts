@@ -125,6 +125,10 @@ export class AgentCatalog implements CatalogReader<Principal> {
     return readOnce(this.#openCatalog(principal, wait.allowsEmpty), wait);
   }
 
+  recordDelay(_: Reader, delayMs: number): void {
+    this.#context.client.reportPoll(ALL_SERVICES, delayMs);
+  }
+
   /**
    * Watches a service. `onChange` is called whenever the state, its staleness or the client's
    * authorization may have changed. `getState` is authorized only after `ready` has resolved.

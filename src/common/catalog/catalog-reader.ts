@@ -106,4 +106,6 @@ export interface CatalogReader<Principal> {
    */
   readAll(principal: InRegion<Principal>): Promise<CatalogState>;
   waitForAnyChange(principal: InRegion<Principal>, wait: CatalogWaitOptions): Promise<CatalogState>;
+  /** Records that a reader of the whole catalog learns of changes this late, so that drains wait. */
+  recordDelay(principal: Principal, delayMs: number): void;
 }

@@ -273,6 +273,23 @@ export function effectiveInstances<T extends Routable>(
 }
 
 /**
+ * Memoizes a function of a service's instances and version policy, so that its result keeps its
+ * identity until the service changes.
+ */
+export function memoizeByService<Result>(
+  compute: (instances: readonly Instance[], versions: VersionPolicy | undefined) => Result,
+): typeof compute {
+  const results = new WeakMap<object, { versions: VersionPolicy | undefined; result: Result }>();
+  return (instances, versions) => {
+    const cached = results.get(instances);
+    if (cached !== undefined && cached.versions === versions) return cached.result;
+    const result = compute(instances, versions);
+    results.set(instances, { versions, result });
+    return result;
+  };
+}
+
+/**
  * Returns whether routing may change this instance's weight even without a traffic split: it has
  * weight 0, no port, is from a backup, or its service has failed over. If no instance needs routing, changes can be forwarded to
  * subscribers unmodified.

@@ -3,7 +3,7 @@
  */
 import type { EventBatch } from '../model/event.js';
 import type { Revision } from '../model/id-types.js';
-import { compareNodesByCreation, type TreeNode } from '../model/node.js';
+import type { TreeNode } from '../model/node.js';
 import { parentPath } from '../model/path.js';
 
 interface SnapshotHeader {
@@ -24,7 +24,7 @@ export interface SnapshotPart extends SnapshotHeader {
 
 /** A complete snapshot of one service, or of all services, at one revision. */
 export interface ServiceSnapshot extends SnapshotHeader {
-  /** The instance nodes in registration order. */
+  /** The instance nodes, in unspecified order. */
   readonly instances: readonly TreeNode[];
   /**
    * The node at the watched path: the service's node with its settings, or `/services` when
@@ -81,7 +81,6 @@ export class SnapshotAssembler {
         childrenRevision = Math.max(childrenRevision, nodeChildrenRevision, settingsRevision);
       }
     }
-    instances.sort(compareNodesByCreation);
     const service = this.#nodes.get(this.#path);
     return { instances, service, services, childrenRevision, revision, resync, isEpochChanged };
   }

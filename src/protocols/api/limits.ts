@@ -16,10 +16,6 @@ export const CATALOG_CACHE_CHANGES_MAX = 256;
  */
 export const RETAINED_INSTANCES_MAX = 1_000_000;
 /**
- * Maximum number of instances loaded into the catalog cache without yielding (a few milliseconds).
- */
-export const CATALOG_CACHE_READ_BATCH_MAX = 500;
-/**
  * Maximum number of empty, unused services in the catalog cache, as created by queries for unknown
  * names (about 10 KB each).
  */

@@ -16,7 +16,7 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../http-common/compat-api.js';
-import { encodeInSlices } from '../http-common/response-body-cache.js';
+import { encodeInSlices } from '../http-common/response-body.js';
 import { type AgentEndpoint, type AgentSettings, getLocalAgent, toMemberRoute } from './agent.js';
 import { type ClusterAccess, JSON_TYPE, jsonResponse, listPool } from './catalog-endpoints.js';
 import { toAgentChecks, toNamedChecks, toNodeMaintenanceCheck } from './check-entries.js';
@@ -74,7 +74,7 @@ function* serializeMap<Entry extends object>(
   filter: Filter,
   getKey: (entry: Entry) => string,
 ) {
-  const matching = yield* selectLazily(entries, (entry) => filter.matches(entry), filter);
+  const matching = yield* selectLazily(entries, (entry) => filter.matches(entry));
   yield `${JSON.stringify(toSortedObject(matching.map((entry) => [getKey(entry), entry])))}\n`;
 }
 

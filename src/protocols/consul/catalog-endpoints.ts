@@ -7,6 +7,7 @@
 import type {
   CatalogReader,
   CatalogState,
+  CatalogWaitOptions,
   InRegion,
   ServiceState,
 } from '../../common/catalog/catalog-reader.js';
@@ -19,6 +20,8 @@ import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { Principal } from '../api/member-fanout.js';
 import { SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
+import type { ResponseBody } from '../http-common/response-body.js';
+import { waitForNewResponse } from './catalog-queries.js';
 import { parseConsistency, toLeaderHeaders } from './consistency.js';
 import { createNoPathError, parseDatacenter, requireLocalDatacenter } from './datacenter.js';
 import { rejectFilter } from './filter/filter.js';
@@ -126,19 +129,29 @@ function toLookupError(error: unknown, { region }: InRegion<Principal>): unknown
 async function readCatalog(
   request: CompatRequest,
   { catalogCache }: CatalogDeps,
+  wait: CatalogWaitOptions | undefined,
 ): Promise<CatalogState> {
-  const [principal, wait] = [toReader(request), parseWaitOptions(request.query, Math.random())];
+  const principal = toReader(request);
   try {
     if (wait === undefined) return await catalogCache.readAll(principal);
-    return await request.longPoll((signal) =>
-      catalogCache.waitForAnyChange(principal, { ...wait, signal }),
-    );
+    return await catalogCache.waitForAnyChange(principal, wait);
   } catch (error) {
     throw toLookupError(error, principal);
   }
 }
 
 type Handler<Deps> = CompatRoute<Deps>['handle'];
+
+interface ReadOptions {
+  readonly isRemote: boolean;
+  /** Set for a blocking query on the whole catalog. */
+  readonly wait?: CatalogWaitOptions | undefined;
+}
+
+/** The service `consul` is read from the whole catalog, like the lists that name no service. */
+function readsCatalog({ pathParams: { name } }: CompatRequest, isRemote: boolean): boolean {
+  return name === undefined || (!isRemote && name.toLowerCase() === SERVER_SERVICE);
+}
 
 type ListHandler<Deps> = (
   request: CompatRequest,
@@ -156,13 +169,24 @@ function createListHandler<
   Query extends object,
 >(
   parse: (request: CompatRequest, deps: Deps) => Omit<NoInfer<Query>, keyof LocalRegion>,
-  read: (request: CompatRequest, deps: Deps, isRemote: boolean) => Promise<State>,
-  encode: (state: State, query: Query, time: Time) => Promise<Buffer>,
+  read: (request: CompatRequest, deps: Deps, options: ReadOptions) => Promise<State>,
+  encode: (state: State, query: Query, time: Time) => Promise<ResponseBody>,
 ): ListHandler<Deps> {
   return async (request, deps, localRegion) => {
     const query = { ...parse(request, deps), localRegion } as Query;
     const isRemote = (parseDatacenter(request.query) ?? localRegion) !== localRegion;
-    const state = await read(request, deps, isRemote);
+    const { time, catalogCache } = deps;
+    const evaluate = async (wait?: CatalogWaitOptions) => {
+      const state = await read(request, deps, { isRemote, wait });
+      return { state, body: await encode(state, query, time) };
+    };
+    const onDelay = (delayMs: number) => catalogCache.recordDelay(toPrincipal(request), delayMs);
+    const wait = readsCatalog(request, isRemote) && parseWaitOptions(request.query, Math.random());
+    const { state, body } = await (wait
+      ? request.longPoll((signal) =>
+          waitForNewResponse({ time, evaluate, onDelay }, { ...wait, signal }),
+        )
+      : evaluate());
     const { lastChangeRevision, staleMs } = state;
     if (staleMs !== undefined && parseConsistency(request.query) === 'consistent')
       throw new RollcallError(
@@ -172,26 +196,39 @@ function createListHandler<
     const headers = { 'x-consul-index': String(lastChangeRevision), ...JSON_TYPE };
     if (staleMs !== undefined)
       Object.assign(headers, toLeaderHeaders({ isKnown: false, ageMs: staleMs }));
-    return { headers, body: await encode(state, query, deps.time) };
+    return { headers, body };
   };
 }
 
 /** Returns the readers that add the cluster's members, or also its agents, to the local catalog. */
 function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
-  const readServices = async (request: CompatRequest, deps: Deps, isRemote: boolean) =>
-    withPool(await readCatalog(request, deps), isRemote ? [] : await cluster.listServers(deps));
-  const readChecks = async (request: CompatRequest, deps: Deps, isRemote: boolean) =>
+  const readServices = async (
+    request: CompatRequest,
+    deps: Deps,
+    { isRemote, wait }: ReadOptions,
+  ) =>
     withPool(
-      await readCatalog(request, deps),
+      await readCatalog(request, deps, wait),
+      isRemote ? [] : await cluster.listServers(deps),
+    );
+  const readChecks = async (request: CompatRequest, deps: Deps, { isRemote, wait }: ReadOptions) =>
+    withPool(
+      await readCatalog(request, deps, wait),
       isRemote ? [] : await listPool(cluster, request, deps),
     );
   // A failover moves the traffic of a service, but no node.
   const readNodes: typeof readChecks = async (...args) => toLocalCatalog(await readChecks(...args));
-  const readInstances = async (request: CompatRequest, deps: Deps, isRemote: boolean) => {
-    if (isRemote || request.pathParams.name!.toLowerCase() !== SERVER_SERVICE)
-      return readService(request, deps);
+  const readInstances = async (
+    request: CompatRequest,
+    deps: Deps,
+    { isRemote, wait }: ReadOptions,
+  ) => {
+    if (!readsCatalog(request, isRemote)) return readService(request, deps);
     // Clients read each service that they can list, so this one needs no permission of its own.
-    const catalog = withPool(await readCatalog(request, deps), await requireServers(cluster, deps));
+    const catalog = withPool(
+      await readCatalog(request, deps, wait),
+      await requireServers(cluster, deps),
+    );
     return {
       ...catalog,
       instances: catalog.services.get(SERVER_SERVICE)!,

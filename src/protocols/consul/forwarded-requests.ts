@@ -14,6 +14,7 @@ import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/
 import { needsAuthentication } from '../http-common/compat-listener.js';
 import { createMemberBackend } from '../http-common/compat-server.js';
 import { LongPollLimiter, ResponseScheduler } from '../http-common/request-limits.js';
+import { ResponseBody } from '../http-common/response-body.js';
 import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
 import { toLocalRoute } from './datacenter.js';
 import { createTooManyKeysError } from './kv/query.js';
@@ -62,7 +63,7 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
     const request = { ...toRequest(message, agent, identities), longPoll };
     await backend.authorize(toPrincipal(request));
     const response = await route.handle(request, backend.deps);
-    const bytes = Buffer.byteLength(response.body ?? '');
+    const bytes = ResponseBody.from(response.body ?? '').length;
     if (bytes > CONSUL_FORWARDED_BYTES_MAX)
       throw createTooManyKeysError(CONSUL_FORWARDED_BYTES_MAX);
     if (route.verb === 'GET') await scheduler.waitOrReject(bytes);
@@ -77,7 +78,7 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
       if (!isRollcallError(error) || MEMBER_ERRORS.includes(error.code)) throw error;
       return CONSUL_PROTOCOL.toErrorResponse(error);
     });
-    return { status, headers, body: typeof body === 'string' ? Buffer.from(body) : body };
+    return { status, headers, body: Buffer.concat(ResponseBody.from(body).chunks) };
   };
 }
 

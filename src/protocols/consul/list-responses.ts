@@ -5,25 +5,24 @@
  */
 
 import type { CatalogState, ServiceState } from '../../common/catalog/catalog-reader.js';
-import { effectiveInstances, receivesTraffic, route } from '../../common/catalog/routing.js';
+import { effectiveInstances, memoizeByService, route } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
 import { MultiMap } from '../../common/lib/collections/multi-map.js';
-import type { Time } from '../../common/lib/environment.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { getHostName, toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
-import type { VersionPolicy } from '../../common/model/split.js';
+import type { SliceTime } from '../api/time-slicing.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
-import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
 import {
-  type ConsulCheck,
-  isPassing,
-  toConsulChecks,
-  toNodeChecks,
-  toSerfChecks,
-} from './check-entries.js';
-import type { Filter } from './filter/filter.js';
+  cachePart,
+  encodeInSlices,
+  joinLazily,
+  type Piece,
+  type ResponseBody,
+} from '../http-common/response-body.js';
+import { BodyCache } from '../http-common/response-body-cache.js';
+import { type ConsulCheck, isPassing, toConsulChecks, toNodeChecks } from './check-entries.js';
 import {
   type ListedInstance,
   toCatalogEntry,
@@ -31,8 +30,13 @@ import {
   toConsulService,
   toConsulTags,
   toNodeMeta,
-  toNodeName,
 } from './json-entries.js';
+import {
+  type NodeCheck,
+  narrowMaintenance,
+  resolveNodeCheck,
+  summarizeNodes,
+} from './node-summaries.js';
 import type { InstanceSelection, Selection } from './query-options.js';
 
 /**
@@ -76,12 +80,6 @@ function getEntries({ localRegion }: LocalRegion): Entries {
   return entries;
 }
 
-const getChecks = memoizeWeak((instance: ListedInstance) => [
-  ...toSerfChecks(instance),
-  ...toConsulChecks(instance),
-]);
-const getCheckText = memoizeWeak((check: ConsulCheck) => JSON.stringify(check));
-
 export type Endpoint = 'health' | 'catalog';
 
 export interface LocalRegion {
@@ -89,7 +87,6 @@ export interface LocalRegion {
   readonly localRegion: string;
 }
 
-type Clock = Pick<Time, 'defer'>;
 type Catalog = Pick<CatalogState, 'services' | 'versionPolicies'>;
 type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
@@ -111,9 +108,9 @@ interface BodyKey extends NodeSelection, Partial<LocalRegion> {
 function getBody(
   list: object,
   { variant, filter, nodeMeta, node, machine, localRegion }: BodyKey,
-  time: Clock,
-  pieces: Iterable<string>,
-): Promise<Buffer> {
+  time: SliceTime,
+  pieces: Iterable<Piece>,
+): Promise<ResponseBody> {
   const isCommon = filter.key === '' && nodeMeta.length === 0 && node === undefined;
   const key = JSON.stringify([variant, node, machine, nodeMeta, localRegion]) + filter.key;
   return (isCommon ? commonBodies : narrowedBodies).get(list, key, () =>
@@ -131,21 +128,22 @@ const isFromConsul = (instance: Instance) => getConsulServiceData(instance) !== 
  * Applies the routing rule. Consul registrations show their weights as written, unless a traffic
  * split scales them, or the list has instances of other protocols, whose weights have another unit.
  */
-function routeInstances(
-  instances: readonly Instance[],
-  versions: VersionPolicy | undefined,
-): readonly ListedInstance[] {
+const routeInstances = memoizeByService((instances, versions): readonly ListedInstance[] => {
   const routed = effectiveInstances(instances, versions, WEIGHTS);
   const isScaled = versions !== undefined && route(instances, versions).sides !== undefined;
   if (!isScaled && routed.every(isFromConsul)) return routed;
   return routed.map((instance) =>
     isFromConsul(instance) ? withEffectiveWeight(instance) : instance,
   );
-}
+});
 
 function* routeCatalog({ services, versionPolicies }: Catalog): Generator<ListedInstance> {
   for (const [name, instances] of services)
     yield* routeInstances(instances, versionPolicies.get(name));
+}
+
+function isUnfiltered({ filter, nodeMeta }: Selection): boolean {
+  return filter.key === '' && nodeMeta.length === 0;
 }
 
 function hasNodeMeta(instance: Instance, { nodeMeta }: Selection): boolean {
@@ -161,25 +159,12 @@ const lowerCaseTags = memoizeWeak((instance: Instance) =>
   toConsulTags(instance).map((tag) => tag.toLowerCase()),
 );
 
-/**
- * Returns the empty pieces to yield for an examined entry: one for each comparison of the filter, so
- * that a long filter over large entries does not block the event loop.
- */
-const getEmptyPieces = memoizeWeak(({ comparisons }: Filter): readonly string[] =>
-  Array(Math.max(1, comparisons)).fill(''),
-);
-
-/** Yields empty pieces for each item, and returns those that pass the test, which runs `filter`. */
-export function* selectLazily<Item>(
-  items: Iterable<Item>,
-  test: (item: Item) => boolean,
-  filter?: Filter,
-) {
-  const pieces = filter === undefined ? [''] : getEmptyPieces(filter);
+/** Yields an empty piece for each item, and returns those that pass the test. */
+export function* selectLazily<Item>(items: Iterable<Item>, test: (item: Item) => boolean) {
   const selected: Item[] = [];
   for (const item of items) {
     if (test(item)) selected.push(item);
-    yield* pieces;
+    yield '';
   }
   return selected;
 }
@@ -187,7 +172,11 @@ export function* selectLazily<Item>(
 type ServiceQuery = InstanceSelection & LocalRegion & { readonly endpoint: Endpoint };
 
 /** Returns the body for /v1/health/service/NAME or /v1/catalog/service/NAME. */
-export function serviceBody(service: Service, query: ServiceQuery, time: Clock): Promise<Buffer> {
+export function serviceBody(
+  service: Service,
+  query: ServiceQuery,
+  time: SliceTime,
+): Promise<ResponseBody> {
   const variant = [query.endpoint, query.passingOnly, query.tags];
   return getBody(service.instances, { variant, ...query }, time, serializeService(service, query));
 }
@@ -205,122 +194,128 @@ function* serializeService({ instances, settings }: Service, query: ServiceQuery
     hasNodeMeta(instance, query) &&
     (!hasFilter || filter.matchesIgnoring(getEntry(instance), ROUTED_FIELDS));
   const selectsAll = !hasFilter && tags.length + nodeMeta.length === 0;
-  const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected, filter);
+  const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected);
   const routed = routeInstances(selected, parseVersionPolicy(settings));
   const matching = hasFilter
-    ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)), filter)
+    ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)))
     : routed;
   yield* jsonArray(passingOnly ? matching.filter(isPassing) : matching, getText);
 }
 
 /** Returns the body for /v1/health/checks/NAME: the checks of a service, but not of its nodes. */
-export function serviceChecksBody({ instances, settings }: Service, query: Selection, time: Clock) {
+export function serviceChecksBody(
+  { instances, settings }: Service,
+  query: Selection,
+  time: SliceTime,
+) {
   function* serialize() {
     const routed = routeInstances(instances, parseVersionPolicy(settings));
-    yield* serializeChecks(routed, query, ({ ServiceID }) => ServiceID !== '');
+    yield* jsonArray([routed], (list) => serializeServiceChecks(list, { ...query, state: 'any' }));
   }
   return getBody(instances, { ...query, variant: ['checks'] }, time, serialize());
 }
 
+type CheckQuery = NodeSelection & { readonly state: string };
+
+/** The states whose lists are cached by service. A client can name any other. */
+const CHECK_STATES = ['any', 'passing', 'warning', 'critical'];
+
 /** Returns the body for /v1/health/state/STATE or, with a `node`, for /v1/health/node/NAME. */
 export function checksBody(
   catalog: Catalog,
-  query: NodeSelection & { readonly state: string },
-  time: Clock,
-): Promise<Buffer> {
-  const { state, node } = query;
-  function* serialize() {
-    const all = routeCatalog(catalog);
-    const routed =
-      node === undefined ? all : yield* selectLazily(all, (instance) => isOnNode(instance, query));
-    const { instances, servedNodes } = yield* narrowMaintenance(routed);
-    // The instances of a catalog node have no `serfHealth` that could replace a critical one.
-    const failsServedNode = ({ Node, CheckID, ServiceID, Status }: ConsulCheck) =>
-      CheckID === 'serfHealth' &&
-      ServiceID === '' &&
-      Status === 'critical' &&
-      servedNodes.has(toHostKey(Node));
-    const isListed = (check: ConsulCheck) =>
-      (state === 'any' || check.Status === state) && !failsServedNode(check);
-    yield* serializeChecks(instances, query, isListed);
-  }
-  return getBody(catalog.services, { ...query, variant: ['checks', state] }, time, serialize());
+  query: CheckQuery,
+  time: SliceTime,
+): Promise<ResponseBody> {
+  const variant = ['checks', query.state];
+  return getBody(catalog.services, { ...query, variant }, time, serializeAllChecks(catalog, query));
 }
 
-/**
- * Returns the instances, with node maintenance turned into service maintenance on each node that still
- * has a served instance. Clients skip all services of a node that has `_node_maintenance`.
- */
-function* narrowMaintenance(instances: Iterable<ListedInstance>) {
-  const all: ListedInstance[] = [];
+function* serializeAllChecks({ services, versionPolicies }: Catalog, query: CheckQuery) {
+  const lists: (readonly ListedInstance[])[] = [];
   const servedNodes = new Set<string>();
-  for (const instance of instances) {
-    all.push(instance);
-    if (!instance.isPoolMember && !isHostEntry(instance) && receivesTraffic(instance))
-      servedNodes.add(toHostKey(toNodeName(instance)));
+  for (const [name, instances] of services) {
+    const routed = routeInstances(instances, versionPolicies.get(name));
+    const list = query.node === undefined ? routed : routed.filter((it) => isOnNode(it, query));
+    if (list.length > 0) lists.push(list);
+    for (const node of (yield* summarizeNodes(list)).servedNodes) servedNodes.add(node);
     yield '';
   }
-  const narrowed = all.map((instance): ListedInstance => {
-    const last = instance.maintenance?.at(-1);
-    if (last === undefined || !servedNodes.has(toHostKey(toNodeName(instance)))) return instance;
-    return {
-      ...instance,
-      maintenance: isHostEntry(instance) ? [] : [{ ...last, scope: 'instance' }],
-    };
-  });
-  return { instances: narrowed, servedNodes };
+  // The checks of a node are listed once, although several of its instances may have them.
+  const nodeChecks = new Map<string, NodeCheck>();
+  for (const [i, list] of lists.entries()) {
+    if ((yield* summarizeNodes(list)).hasMaintenance)
+      lists[i] = narrowMaintenance(list, servedNodes);
+    // Clients skip a node whose `serfHealth` is critical, so it passes if an instance there is served.
+    for (const entry of (yield* summarizeNodes(lists[i]!)).checks)
+      if ((entry.isServed || !nodeChecks.has(entry.key)) && hasNodeMeta(entry.instance, query))
+        nodeChecks.set(entry.key, entry);
+    yield '';
+  }
+  const serializeNodeCheck = (entry: NodeCheck) => {
+    const { check, text } = resolveNodeCheck(entry);
+    // The instances of a catalog node have no `serfHealth` that could replace a critical one.
+    const failsServedNode =
+      check.CheckID === 'serfHealth' &&
+      check.Status === 'critical' &&
+      servedNodes.has(toHostKey(check.Node));
+    return isSelectedCheck(check, query) && !failsServedNode ? text : '';
+  };
+  const parts = [
+    joinLazily(nodeChecks.values(), serializeNodeCheck, ','),
+    joinLazily(lists, (list) => serializeServiceChecks(list, query), ','),
+  ];
+  yield* jsonArray(parts, (part) => part);
 }
 
-function* serializeChecks(
-  instances: Iterable<Instance>,
-  query: Selection,
-  isListed: (check: ConsulCheck) => boolean,
-) {
-  const checks: ConsulCheck[] = [];
-  // The checks of a node are listed once, although several of its instances may have them.
-  const nodeChecks = new Map<string, ConsulCheck>();
-  const toKey = ({ Node, CheckID }: ConsulCheck) => `${toHostKey(Node)}\n${CheckID}`;
-  for (const instance of instances) {
-    for (const check of hasNodeMeta(instance, query) ? getChecks(instance) : []) {
-      if (check.ServiceID !== '') checks.push(check);
-      // Clients skip a node whose `serfHealth` is critical, so it passes if an instance there is served.
-      else if (
-        !nodeChecks.has(toKey(check)) ||
-        (!isHostEntry(instance) && receivesTraffic(instance))
-      )
-        nodeChecks.set(toKey(check), check);
-    }
-    yield '';
-  }
-  const { filter } = query;
-  const isSelected = (check: ConsulCheck) => isListed(check) && filter.matches(check);
-  const selected = yield* selectLazily([...nodeChecks.values(), ...checks], isSelected, filter);
-  yield* jsonArray(selected, getCheckText);
+function isSelectedCheck(check: ConsulCheck, { state, filter }: CheckQuery): boolean {
+  return (state === 'any' || check.Status === state) && filter.matches(check);
 }
+
+function serializeServiceChecks(instances: readonly ListedInstance[], query: CheckQuery) {
+  const serializeInstance = (instance: ListedInstance) =>
+    (hasNodeMeta(instance, query) ? toConsulChecks(instance) : [])
+      .filter((check) => check.ServiceID !== '' && isSelectedCheck(check, query))
+      .map((check) => JSON.stringify(check))
+      .join();
+  const serialize = () => joinLazily(instances, serializeInstance, ',');
+  const isCached = isUnfiltered(query) && CHECK_STATES.includes(query.state);
+  return isCached ? cachePart(instances, `checks ${query.state}`, serialize) : serialize();
+}
+
+/** Each service's entry in the unfiltered list of services. */
+const serviceEntries = new WeakMap<readonly Instance[], string>();
 
 /** Returns the body for /v1/catalog/services: the names and tags of the selected instances. */
-export function servicesBody({ services }: Catalog, query: Selection & LocalRegion, time: Clock) {
+export function servicesBody(
+  { services }: Catalog,
+  query: Selection & LocalRegion,
+  time: SliceTime,
+) {
   const { filter } = query;
   const isSelected = (instance: Instance) =>
     !isHostEntry(instance) &&
     hasNodeMeta(instance, query) &&
     (filter.key === '' || filter.matches(getEntries(query).catalog.getEntry(instance)));
-  function* serialize() {
-    let separator = '';
-    yield '{';
-    for (const [name, instances] of services) {
-      let tags: Set<string> | undefined;
-      for (const instance of instances) {
-        if (isSelected(instance)) {
-          tags ??= new Set();
-          for (const tag of toConsulTags(instance)) tags.add(tag);
-        }
-        yield* getEmptyPieces(filter);
-      }
-      if (tags === undefined) continue;
-      yield `${separator}${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
-      separator = ',';
+  const cache = isUnfiltered(query) ? serviceEntries : undefined;
+  function* serializeEntry(name: string, instances: readonly Instance[]) {
+    const selected = yield* selectLazily(instances, isSelected);
+    const tags = new Set<string>();
+    for (const instance of selected) {
+      for (const tag of toConsulTags(instance)) tags.add(tag);
+      yield '';
     }
+    const text =
+      selected.length === 0 ? '' : `${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
+    cache?.set(instances, text);
+    yield text;
+  }
+  function* serialize() {
+    yield '{';
+    yield* joinLazily(
+      services,
+      ([name, list]) => cache?.get(list) ?? serializeEntry(name, list),
+      ',',
+    );
     yield '}\n';
   }
   return getBody(services, { ...query, variant: ['services'] }, time, serialize());
@@ -345,8 +340,8 @@ function selectNodeSource(instances: readonly ListedInstance[]): ListedInstance 
 export function nodesBody(
   { services }: Catalog,
   query: Selection & LocalRegion,
-  time: Clock,
-): Promise<Buffer> {
+  time: SliceTime,
+): Promise<ResponseBody> {
   function* serialize() {
     const instancesByNode = new MultiMap<string, Instance>();
     for (const instance of [...services.values()].flat()) {
@@ -361,7 +356,7 @@ export function nodesBody(
         query.localRegion,
       );
       if (query.filter.matches(node)) nodes.push(node);
-      yield* getEmptyPieces(query.filter);
+      yield '';
     }
     yield* jsonArray(nodes, (node) => JSON.stringify(node));
   }
@@ -375,8 +370,8 @@ export function nodesBody(
 export function nodeBody(
   catalog: Catalog,
   query: NodeSelection & LocalRegion & { readonly format: 'map' | 'list' },
-  time: Clock,
-): Promise<Buffer> {
+  time: SliceTime,
+): Promise<ResponseBody> {
   const { filter, format } = query;
   function* serialize() {
     const instances = yield* selectLazily(routeCatalog(catalog), (item) => isOnNode(item, query));
@@ -387,7 +382,6 @@ export function nodeBody(
     const matching = yield* selectLazily(
       instances,
       (instance) => !isHostEntry(instance) && filter.matches(toConsulService(instance)),
-      filter,
     );
     const ids = new Set<string>();
     const serializeEntry = (instance: ListedInstance) => {
@@ -407,7 +401,10 @@ export function nodeBody(
   return getBody(catalog.services, { ...query, variant: ['node', format] }, time, serialize());
 }
 
-export function* jsonArray<Item>(items: readonly Item[], serialize: (item: Item) => string) {
+export function* jsonArray<Item>(
+  items: readonly Item[],
+  serialize: (item: Item) => string | Iterable<Piece>,
+) {
   yield '[';
   yield* joinLazily(items, serialize, ',');
   yield ']\n';

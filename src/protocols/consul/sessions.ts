@@ -29,7 +29,7 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../http-common/compat-api.js';
-import { encodeInSlices } from '../http-common/response-body-cache.js';
+import { encodeInSlices } from '../http-common/response-body.js';
 import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
 import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
 import { getNodeAgent } from './catalog-registration.js';

@@ -8,9 +8,12 @@
  * `RENEWAL_INTERVAL_MS` later.
  */
 
+import type { CatalogState } from '../../common/catalog/catalog-reader.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import { runInSlices, type Steps } from '../api/time-slicing.js';
 import type { TtlSpec } from '../api/ttl-registration.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { getEurekaMetadata, type HasProtocolData, withEurekaMetadata } from './metadata.js';
@@ -69,12 +72,8 @@ async function renewSessions(
     identities: [LOCAL_MEMBER_IDENTITY],
     namespace,
   });
-  for (const instance of [...services.values()].flat()) {
+  for (const instance of await runInSlices(listLongLeases(services, time.wallMs()), time)) {
     if (signal.aborted) return;
-    // The lease of a copy is renewed in its own region.
-    if (instance.region !== undefined) continue;
-    const { renewUntil = 0 } = getEurekaMetadata(instance.extension);
-    if (time.wallMs() >= renewUntil + RENEWAL_INTERVAL_MS) continue;
     try {
       const owner = await ttlRegistrations.resolveCheckOwner(instance, DELEGATION, namespace);
       await ttlRegistrations.renew(instance, owner);
@@ -83,4 +82,17 @@ async function renewSessions(
       if (!isRollcallError(error)) throw error;
     }
   }
+}
+
+function* listLongLeases(services: CatalogState['services'], wallMs: number): Steps<Instance[]> {
+  const leases: Instance[] = [];
+  for (const instances of services.values())
+    for (const instance of instances) {
+      const { renewUntil = 0 } = getEurekaMetadata(instance.extension);
+      // The lease of a copy is renewed in its own region.
+      if (instance.region === undefined && wallMs < renewUntil + RENEWAL_INTERVAL_MS)
+        leases.push(instance);
+      yield;
+    }
+  return leases;
 }

@@ -1,18 +1,24 @@
 /**
  * Encodes the catalog as Eureka responses (all applications, one application or one instance) in
- * JSON and XML. Eureka clients verify a delta with a hash that only counts instances, so a delta
- * contains the full list, which is correct after any gap. It also lists recently removed instances
- * as DELETED, for clients that do not verify the hash.
+ * JSON and XML. Eureka clients verify a delta with a hash that only counts instances, so the delta of
+ * a small catalog contains the full list, which is correct after any gap. That of a large one has
+ * the recent changes. Both list removed instances as DELETED, for clients that ignore the hash.
  */
 
 import type { CatalogState, ServiceState } from '../../common/catalog/catalog-reader.js';
-import { effectiveInstances } from '../../common/catalog/routing.js';
+import { effectiveInstances, memoizeByService } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
-import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { groupBy, memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
 import type { Time } from '../../common/lib/environment.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
-import { BodyCache, encodeInSlices, joinLazily } from '../http-common/response-body-cache.js';
+import {
+  cachePart,
+  encodeInSlices,
+  joinLazily,
+  type ResponseBody,
+} from '../http-common/response-body.js';
+import { BodyCache } from '../http-common/response-body-cache.js';
 import {
   type EurekaInstanceInfo,
   getVipAddress,
@@ -31,10 +37,6 @@ interface FormatWriter {
   readonly applicationsEnvelope: (lastChangeRevision: number, hash: string) => Delimiters;
   readonly applicationEnvelope: Delimiters;
   readonly application: (name: string) => Delimiters;
-  /**
-   * Serializes an instance. The result is memoized while the instance is unchanged, because every
-   * change resends the full list.
-   */
   readonly instance: (instance: Instance) => string;
   readonly deletedInstance: (instance: Instance) => string;
 }
@@ -48,8 +50,10 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     },
     applicationEnvelope: ['{"application":', '}'],
     application: (name) => [`{"name":${JSON.stringify(name)},"instance":[`, ']}'],
-    instance: memoizeWeak((instance) => instanceJson(toInstanceInfo(instance, 'ADDED'))),
-    deletedInstance: memoizeWeak((instance) => instanceJson(toInstanceInfo(instance, 'DELETED'))),
+    instance: memoizeWeakOnReuse((instance) => instanceJson(toInstanceInfo(instance, 'ADDED'))),
+    deletedInstance: memoizeWeakOnReuse((instance) =>
+      instanceJson(toInstanceInfo(instance, 'DELETED')),
+    ),
   },
   xml: {
     itemSeparator: '',
@@ -59,8 +63,10 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     },
     applicationEnvelope: ['', ''],
     application: (name) => [`<application>${xmlElement('name', name)}`, '</application>'],
-    instance: memoizeWeak((instance) => instanceXml(toInstanceInfo(instance, 'ADDED'))),
-    deletedInstance: memoizeWeak((instance) => instanceXml(toInstanceInfo(instance, 'DELETED'))),
+    instance: memoizeWeakOnReuse((instance) => instanceXml(toInstanceInfo(instance, 'ADDED'))),
+    deletedInstance: memoizeWeakOnReuse((instance) =>
+      instanceXml(toInstanceInfo(instance, 'DELETED')),
+    ),
   },
 };
 
@@ -74,59 +80,60 @@ type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
 type Catalog = Pick<CatalogState, 'services' | 'versionPolicies' | 'lastChangeRevision'>;
 
-/** The removed instances that a delta lists. */
-export interface Deletions {
-  readonly instances: readonly Instance[];
-  /** Identifies the list among those for the same catalog. */
+type ByService = ReadonlyMap<string, readonly Instance[]>;
+
+/** The changes of the last three minutes. An instance can be both updated and removed. */
+export interface Delta {
+  /** Only the IDs are used, to select from what the client may read. */
+  readonly updated: ByService;
+  readonly removed: ByService;
+  /** False if the member lacks some, because it has just started or there were too many. */
+  readonly isComplete: boolean;
+  /** Identifies the delta among those for the same catalog. */
   readonly key: string;
 }
+
+/** The largest catalog whose delta is the full list. */
+const FULL_DELTA_INSTANCES_MAX = 1_000;
+const NO_INSTANCES: readonly Instance[] = [];
 
 const bodies = new BodyCache();
 /** Clients choose the VIP addresses, so these bodies must not evict those of the full list. */
 const vipBodies = new BodyCache();
+
+const routeService = memoizeByService((instances, versions) =>
+  effectiveInstances(instances, versions, WEIGHTS),
+);
 
 /** Returns the instances of one service that appear in Eureka's lists. */
 export function listInstances(
   { services, versionPolicies }: Catalog,
   name: string,
 ): readonly Instance[] {
-  if (name === HOSTS_SERVICE) return [];
-  return effectiveInstances(services.get(name) ?? [], versionPolicies.get(name), WEIGHTS);
+  const instances = name === HOSTS_SERVICE ? undefined : services.get(name);
+  return instances ? routeService(instances, versionPolicies.get(name)) : NO_INSTANCES;
 }
 
-function listAllInstances(catalog: Catalog): readonly Instance[] {
-  return [...catalog.services.keys()].flatMap((name) => listInstances(catalog, name));
-}
-
-/** Returns the key by which Eureka clients tell instances apart. */
-export function toInstanceKey({ service, id }: Instance): string {
-  return `${service.toUpperCase()}/${id}`;
-}
-
-/**
- * Returns the Eureka response body that lists all applications. It is cached per revision and
- * format.
- */
-export function encodeApplications(catalog: Catalog, format: Format, time: Time): Promise<Buffer> {
+/** Returns the body that lists all applications. It is cached per revision and format. */
+export function encodeApplications(
+  catalog: Catalog,
+  format: Format,
+  time: Time,
+): Promise<ResponseBody> {
   return bodies.get(catalog.services, format, () =>
-    encodeInSlices(serializeApplications(catalog, listAllInstances(catalog), format), time),
+    encodeInSlices(serializeCatalog(catalog, format), time),
   );
 }
 
-/** All applications and the removed instances, encoded once for each revision and format. */
 export function encodeDelta(
   catalog: Catalog,
-  deletions: Deletions,
+  delta: Delta,
   format: Format,
   time: Time,
-): Promise<Buffer> {
-  if (deletions.instances.length === 0) return encodeApplications(catalog, format, time);
-  return bodies.get(catalog.services, `${format} ${deletions.key}`, () => {
-    const instances = listAllInstances(catalog);
-    const listed = new Set(instances.map(toInstanceKey));
-    const deleted = deletions.instances.filter((instance) => !listed.has(toInstanceKey(instance)));
-    return encodeInSlices(serializeApplications(catalog, instances, format, deleted), time);
-  });
+): Promise<ResponseBody> {
+  return bodies.get(catalog.services, `${format} ${delta.key}`, () =>
+    encodeInSlices(serializeCatalog(catalog, format, { delta }), time),
+  );
 }
 
 /** The instances that have `address` in their comma-separated list of VIP addresses. */
@@ -135,13 +142,12 @@ export function encodeVip(
   { field, address }: { readonly field: VipField; readonly address: string },
   format: Format,
   time: Time,
-): Promise<Buffer> {
-  return vipBodies.get(catalog.services, `${format} ${field} ${address}`, () => {
-    const instances = listAllInstances(catalog).filter((instance) =>
-      getVipAddress(instance, field).split(',').includes(address),
-    );
-    return encodeInSlices(serializeApplications(catalog, instances, format), time);
-  });
+): Promise<ResponseBody> {
+  const filter = (instance: Instance) =>
+    getVipAddress(instance, field).split(',').includes(address);
+  return vipBodies.get(catalog.services, `${format} ${field} ${address}`, () =>
+    encodeInSlices(serializeCatalog(catalog, format, { filter }), time),
+  );
 }
 
 /** Returns the Eureka response body for one application. It is cached per revision and format. */
@@ -149,14 +155,18 @@ export function encodeApplication(
   { instances, settings }: Service,
   format: Format,
   time: Time,
-): Promise<Buffer> {
-  return bodies.get(instances, format, () => {
-    const routedInstances = effectiveInstances(instances, parseVersionPolicy(settings), WEIGHTS);
-    return encodeInSlices(
-      serializeList(routedInstances, FORMAT_WRITERS[format].applicationEnvelope, format),
-      time,
+): Promise<ResponseBody> {
+  function* serialize() {
+    const [opening, closing] = FORMAT_WRITERS[format].applicationEnvelope;
+    yield opening;
+    yield* serializeApplication(
+      [routeService(instances, parseVersionPolicy(settings))],
+      [],
+      format,
     );
-  });
+    yield closing;
+  }
+  return bodies.get(instances, format, () => encodeInSlices(serialize(), time));
 }
 
 /**
@@ -178,52 +188,94 @@ export function encodeInstance(
   return format === 'json' ? `{"instance":${text}}` : text;
 }
 
-function serializeApplications(
-  { lastChangeRevision }: Catalog,
-  instances: readonly Instance[],
-  format: Format,
-  deleted: readonly Instance[] = [],
-) {
-  const hash = computeAppsHashCode(instances);
-  const delimiters = FORMAT_WRITERS[format].applicationsEnvelope(lastChangeRevision, hash);
-  return serializeList([...instances, ...deleted], delimiters, format, new Set(deleted));
+const countStatuses = memoizeWeak((instances: readonly Instance[]) =>
+  [...groupBy(instances, toEurekaStatus)].map(([status, { length }]) => [status, length] as const),
+);
+
+function isLarge({ services }: Catalog): boolean {
+  let count = 0;
+  for (const [name, { length }] of services) {
+    if (name !== HOSTS_SERVICE) count += length;
+    if (count > FULL_DELTA_INSTANCES_MAX) return true;
+  }
+  return false;
 }
 
-function* serializeList(
-  instances: readonly Instance[],
-  [openingText, closingText]: Delimiters,
+function* serializeCatalog(
+  catalog: Catalog,
   format: Format,
-  deleted?: ReadonlySet<Instance>,
+  {
+    delta,
+    filter,
+  }: { readonly delta?: Delta; readonly filter?: (instance: Instance) => boolean } = {},
 ) {
-  const writer = FORMAT_WRITERS[format];
-  const { application, itemSeparator } = writer;
-  const serializeInstance = (instance: Instance) =>
-    deleted?.has(instance) ? writer.deletedInstance(instance) : writer.instance(instance);
-  let separator = '';
-  yield openingText;
+  const lists = new Map<string, readonly Instance[]>();
+  const counts: Record<string, number> = {};
+  const updated = delta?.isComplete && isLarge(catalog) ? delta.updated : undefined;
+  const changedApps =
+    updated &&
+    new Set([...updated.keys(), ...delta!.removed.keys()].map((name) => name.toUpperCase()));
+  for (const name of catalog.services.keys()) {
+    const listed = listInstances(catalog, name);
+    const instances = filter ? listed.filter(filter) : listed;
+    if (changedApps?.has(name.toUpperCase()) ?? true) lists.set(name, instances);
+    for (const [status, count] of countStatuses(instances))
+      counts[status] = (counts[status] ?? 0) + count;
+    yield '';
+  }
+  // Eureka's `apps__hashcode` is the number of instances in each status, such as "DOWN_1_UP_9_".
+  const hash = Object.keys(counts)
+    .sort()
+    .map((status) => `${status}_${counts[status]}_`)
+    .join('');
+  const serialize = (names: readonly string[]) => {
+    const select = (byService: ByService | undefined) =>
+      names.map((name) => byService?.get(name) ?? NO_INSTANCES);
+    const [listed, removed] = [select(lists), select(delta?.removed).flat()];
+    const deleted = removed.length > 0 ? removed.filter(hasId(listed.flat(), false)) : removed;
+    if (updated === undefined) return serializeApplication(listed, deleted, format);
+    const added = listed.flat().filter(hasId([...select(updated).flat(), ...removed], true));
+    return serializeApplication([added], deleted, format);
+  };
   // Clients use upper-case names, so services that differ only in case are one application.
-  for (const [name, appInstances] of groupBy(instances, ({ service }) => service.toUpperCase())) {
-    const [prefix, suffix] = application(name);
-    yield separator + prefix;
-    yield* joinLazily(appInstances, serializeInstance, itemSeparator);
-    yield suffix;
-    separator = itemSeparator;
-  }
-  yield closingText;
+  const names = new Set([...lists.keys(), ...(delta?.removed.keys() ?? [])]);
+  const { applicationsEnvelope, itemSeparator } = FORMAT_WRITERS[format];
+  const [opening, closing] = applicationsEnvelope(catalog.lastChangeRevision, hash);
+  yield opening;
+  yield* joinLazily(
+    groupBy(names, (name) => name.toUpperCase()).values(),
+    serialize,
+    itemSeparator,
+  );
+  yield closing;
 }
 
-/**
- * Computes Eureka's `apps__hashcode`, the number of instances in each status, such as
- * "DOWN_1_UP_9_".
- */
-function computeAppsHashCode(instances: readonly Instance[]): string {
-  const counts = new Map<string, number>();
-  for (const instance of instances) {
-    const status = toEurekaStatus(instance);
-    counts.set(status, (counts.get(status) ?? 0) + 1);
-  }
-  const statuses = [...counts.keys()].sort();
-  return statuses.map((status) => `${status}_${counts.get(status)}_`).join('');
+/** Returns a test for whether an instance's ID is, or is not, that of one of `instances`. */
+function hasId(instances: readonly Instance[], isAmong: boolean) {
+  const ids = new Set(instances.map(({ id }) => id));
+  return ({ id }: Instance) => ids.has(id) === isAmong;
+}
+
+/** Yields one application with the instances of its services, or nothing if there are none. */
+function* serializeApplication(
+  lists: readonly (readonly Instance[])[],
+  deleted: readonly Instance[],
+  format: Format,
+) {
+  const { application, itemSeparator, instance, deletedInstance } = FORMAT_WRITERS[format];
+  const first = [...lists, deleted].find(({ length }) => length > 0)?.[0];
+  if (first === undefined) return;
+  const parts = lists.map((list) =>
+    cachePart(list, `eureka ${format}`, () => joinLazily(list, instance, itemSeparator)),
+  );
+  const [opening, closing] = application(first.service.toUpperCase());
+  yield opening;
+  yield* joinLazily(
+    [...parts, joinLazily(deleted, deletedInstance, itemSeparator)],
+    (part) => part,
+    itemSeparator,
+  );
+  yield closing;
 }
 
 function instanceJson(info: EurekaInstanceInfo): string {

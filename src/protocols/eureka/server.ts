@@ -19,9 +19,11 @@ import {
   createErrorMapper,
 } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
+import type { ResponseBody } from '../http-common/response-body.js';
 import type { VipField } from './instance-conversion.js';
 import { extendLease, getLeaseDelegation, startLeaseRenewer } from './long-leases.js';
 import { getEurekaMetadata } from './metadata.js';
+import { getRecentChanges } from './recent-changes.js';
 import { mergeMetadata, parseRegistration } from './registration.js';
 import { parseInstanceBody, readInteger } from './request-body.js';
 import {
@@ -33,14 +35,13 @@ import {
   type Format,
 } from './response-encoders.js';
 import { inheritOverride, parseStatus, removeOverride, setOverride } from './status.js';
-import { getTombstones } from './tombstones.js';
 
 /** Chooses the response format. Clients that do not ask for JSON expect XML. */
 function negotiateFormat({ headers }: Pick<CompatRequest, 'headers'>): Format {
   return headers.accept?.includes('json') === true ? 'json' : 'xml';
 }
 
-function createResponse(format: Format, body: string | Buffer): CompatResponse {
+function createResponse(format: Format, body: string | ResponseBody): CompatResponse {
   return { headers: { 'content-type': `application/${format}` }, body };
 }
 
@@ -53,8 +54,8 @@ const ALL_SERVICES = '';
 async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
   const principal = { identities, namespace: deps.namespace };
   const catalog = await deps.catalogCache.readAll(principal);
-  // Every instance that a client has seen must get a tombstone when it is removed.
-  await getTombstones(deps).refresh();
+  // Every instance that a client has seen must be listed as deleted when it is removed.
+  await getRecentChanges(deps).refresh();
   // Record a fixed poll interval for Eureka clients, which determines how long draining instances
   // wait. The real interval cannot be measured when several clients share an address.
   deps.service.readers.recordPoll(
@@ -76,13 +77,13 @@ async function getDelta(request: CompatRequest, deps: CompatDeps): Promise<Compa
     // A client is denied the list once the last instance that it may read is gone. It must still
     // learn of that deletion, or it would keep calling the instance.
     if (!isRollcallError(error, 'DENIED')) throw error;
-    const fullCatalog = await getTombstones(deps).refresh();
-    if (getTombstones(deps).list(request.identities).instances.length === 0) throw error;
+    const fullCatalog = await getRecentChanges(deps).refresh();
+    if (getRecentChanges(deps).list(request.identities).removed.size === 0) throw error;
     return { ...fullCatalog, services: new Map() };
   });
-  const deletions = getTombstones(deps).list(request.identities);
+  const delta = getRecentChanges(deps).list(request.identities);
   const format = negotiateFormat(request);
-  return createResponse(format, await encodeDelta(catalog, deletions, format, deps.time));
+  return createResponse(format, await encodeDelta(catalog, delta, format, deps.time));
 }
 
 function createVipHandler(field: VipField): CompatRoute['handle'] {
@@ -177,7 +178,7 @@ export const EUREKA_API: CompatApi = {
     return `Bearer ${password.join(':')}`;
   },
   startBackgroundTasks: (deps) => {
-    const stopTombstones = getTombstones(deps).start();
+    const stopTombstones = getRecentChanges(deps).start();
     const stopLeaseRenewer = startLeaseRenewer(deps);
     return () => {
       stopTombstones();

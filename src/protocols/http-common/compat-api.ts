@@ -15,6 +15,7 @@ import type { ManagedInstances } from '../api/managed-instances.js';
 import type { Principal } from '../api/member-fanout.js';
 import type { Operation } from '../api/operation.js';
 import type { TtlRegistrations } from '../api/ttl-registration.js';
+import type { ResponseBody } from './response-body.js';
 
 /** One request to a compatibility API. */
 export interface CompatRequest {
@@ -47,10 +48,10 @@ export interface CompatResponse {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * The response body. Reuse the same Buffer for identical responses, so that it is compressed only
+   * The response body. Reuse the same `ResponseBody` for identical responses, so that it is compressed only
    * once for all clients.
    */
-  readonly body?: string | Buffer;
+  readonly body?: string | Buffer | ResponseBody;
 }
 
 /** The dependencies available to the handlers of a compatibility API. */

@@ -6,12 +6,9 @@
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
 import { SharedBudget } from '../../common/admission/fair-share.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { unmapIpv4 } from '../../common/lib/net/address.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
@@ -29,6 +26,7 @@ import type { HostCheck } from './host-check.js';
 import { startHttpListener } from './http-listener.js';
 import { HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
 import { LongPollLimiter, ResponseScheduler, readBody } from './request-limits.js';
+import { ResponseBody } from './response-body.js';
 
 /** The process that serves a compatibility API: a member or an agent. */
 export interface CompatBackend<Deps> extends ListenerDeps {
@@ -88,9 +86,6 @@ export async function needsAuthentication(
   if (authorization === '') return false;
   return !api.isForeignCredential?.(authorization) || (await backend.isAccessEnforced());
 }
-
-const compress = promisify(gzip);
-const compressCached = memoizeWeak((body: Buffer) => compress(body));
 
 /** Authenticates requests and dispatches them to the handlers in the API's route table. */
 class CompatDispatcher<Deps> {
@@ -235,13 +230,13 @@ class CompatDispatcher<Deps> {
     hasWaited = false,
   ): Promise<Response> {
     const { incoming, outgoing } = c.env;
-    const isLargeBody = Buffer.byteLength(body) >= HTTP_COMPRESSION_BYTES_MIN;
+    const plainBody = ResponseBody.from(body);
+    const isLargeBody = plainBody.length >= HTTP_COMPRESSION_BYTES_MIN;
     const shouldCompress =
       isLargeBody && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
-    const compressedBody =
-      shouldCompress && (typeof body === 'string' ? compress(body) : compressCached(body));
-    const bytes = compressedBody ? await compressedBody : body;
-    const length = Buffer.byteLength(bytes);
+    const { chunks, length } = shouldCompress
+      ? await plainBody.gzip(this.#context.time)
+      : plainBody;
     if (length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
       await this.#responseScheduler.waitOrReject(length);
     // Spread the responses to blocking queries over several event-loop iterations, because all
@@ -251,7 +246,8 @@ class CompatDispatcher<Deps> {
     if (shouldCompress) allHeaders['content-encoding'] = 'gzip';
     if (status !== 204) allHeaders['content-length'] = length;
     outgoing.writeHead(status, allHeaders);
-    outgoing.end(bytes);
+    for (const chunk of chunks.slice(0, -1)) outgoing.write(chunk);
+    outgoing.end(chunks.at(-1));
     return RESPONSE_ALREADY_SENT;
   }
 }

@@ -3,48 +3,12 @@
  * event loop.
  */
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import type { Time } from '../../common/lib/environment.js';
-import {
-  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-  HTTP_INSTANCES_AT_ONCE_MAX,
-} from '../../common/model/limits.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
 import { HTTP_CACHED_BODIES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR } from './limits.js';
-
-/**
- * Concatenates lazily produced strings into a buffer, yielding to the event loop after every
- * HTTP_INSTANCES_AT_ONCE_MAX strings.
- */
-export async function encodeInSlices(
-  texts: Iterable<string>,
-  time: Pick<Time, 'defer'>,
-): Promise<Buffer> {
-  const slices: Buffer[] = [];
-  let [slice, count] = ['', 0];
-  for (const text of texts) {
-    slice += text;
-    if (++count % HTTP_INSTANCES_AT_ONCE_MAX > 0) continue;
-    slices.push(Buffer.from(slice));
-    slice = '';
-    await new Promise<void>((resolve) => time.defer(resolve));
-  }
-  return Buffer.concat([...slices, Buffer.from(slice)]);
-}
-
-/** Yields the serialized items, each after the first preceded by `separator`. */
-export function* joinLazily<Item>(
-  items: Iterable<Item>,
-  serialize: (item: Item) => string,
-  separator: string,
-): Generator<string> {
-  let prefix = '';
-  for (const item of items) {
-    yield prefix + serialize(item);
-    prefix = separator;
-  }
-}
+import type { ResponseBody } from './response-body.js';
 
 interface Entry {
-  readonly body: Promise<Buffer>;
+  readonly body: Promise<ResponseBody>;
   /** The size of the body, or 0 while it is being encoded. */
   bytes: number;
 }
@@ -62,7 +26,7 @@ export class BodyCache {
    * Returns the cached body, or encodes it. Requests that arrive during the encoding share its
    * result.
    */
-  get(list: object, key: string, encode: () => Promise<Buffer>): Promise<Buffer> {
+  get(list: object, key: string, encode: () => Promise<ResponseBody>): Promise<ResponseBody> {
     const entries = this.#getEntries(list);
     const cachedEntry = entries.get(key);
     if (cachedEntry !== undefined) return cachedEntry.body;

@@ -21,6 +21,7 @@ import {
 import { parseInstanceSelection } from '../../../src/protocols/consul/query-options.js';
 import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instance-selection.js';
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
+import type { ResponseBody } from '../../../src/protocols/http-common/response-body.js';
 import { instance } from '../../support/builders/instance.js';
 
 const SPLIT = { tag: 'version', value: '2', oldValues: [''], weight: 50, seed: 's' };
@@ -107,7 +108,7 @@ const makeCatalog = (instances: readonly Instance[]) => ({
   versionPolicies: new Map([['web', { split: SPLIT }]]),
   lastChangeRevision: 1,
 });
-const parse = async (body: Promise<Buffer>) => JSON.parse(String(await body));
+const parse = async (body: Promise<ResponseBody>) => JSON.parse(String(await body));
 const areStrings = (values: unknown[]) => values.every((value) => typeof value === 'string');
 const isInt32 = (value: number) => (value | 0) === value;
 

@@ -5,7 +5,6 @@
 
 import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
 import type { InstanceChange } from '../../../common/catalog/instance-changes.js';
-import { applyFilter } from '../../../common/catalog/instance-filter.js';
 import {
   type NodeChange,
   readSettingsView,
@@ -28,6 +27,7 @@ import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
+import type { Steps } from '../time-slicing.js';
 import type { DecodedSnapshot, MaterializedView, WatchedChange } from './materializer.js';
 
 /** The instance changes in the revision range from `after` (exclusive) to `until` (inclusive). */
@@ -194,7 +194,11 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   readonly depth = 2;
   readonly scope = 'subtree';
   readonly #clusterEpoch: string;
-  readonly #services = new Map<string, ServiceView>();
+  #services = new Map<string, ServiceView>();
+  /** The instances of each view. They are sorted by name again only after a service was added. */
+  #lists = new Map<string, readonly Instance[]>();
+  #isSorted = false;
+  size = 0;
   readonly #versionPolicies = new Map<string, VersionPolicy>();
   /** The settings from which `#versionPolicies` were parsed. */
   readonly #policySettings = new Map<string, SettingsView>();
@@ -207,12 +211,6 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   constructor(clusterEpoch: string, region?: string) {
     this.#region = region;
     this.#clusterEpoch = clusterEpoch;
-  }
-
-  get size(): number {
-    let size = 0;
-    for (const { instances } of this.#services.values()) size += instances.length;
-    return size;
   }
 
   get changed(): number {
@@ -241,24 +239,38 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     this.#revision = Math.max(this.#revision, revision);
   }
 
-  replace({ revision, instances, services, childrenRevision }: DecodedSnapshot): void {
-    this.#services.clear();
+  replace(snapshot: DecodedSnapshot): void {
+    for (const _ of this.replaceInSteps(snapshot));
+  }
+
+  *replaceInSteps({ revision, instances, services, childrenRevision }: DecodedSnapshot): Steps {
+    // Derive the last-change revision from the data, so that it is equal on all members. Otherwise
+    // a blocking query that alternates between members would never block.
+    let changeRevision = Math.max(childrenRevision, 1);
+    const byService = new Map<string, Instance[]>();
+    for (const instance of instances) {
+      changeRevision = Math.max(changeRevision, instance.revision);
+      if (!byService.get(instance.service)?.push(instance))
+        byService.set(instance.service, [instance]);
+      yield;
+    }
+    const views = new Map<string, ServiceView>();
+    for (const [service, list] of byService) {
+      const view = new ServiceView({ region: this.#region });
+      view.replaceWith({ instances: list, revision });
+      if (view.instances.length > 0) views.set(service, view);
+      yield;
+    }
+    this.#services = views;
+    this.#lists.clear();
+    this.size = 0;
+    for (const [service, view] of views) this.#setList(service, view.instances);
     this.#versionPolicies.clear();
     this.#policySettings.clear();
     for (const service of services) this.#updateVersionPolicy(service.path, service);
-    for (const [service, serviceInstances] of groupBy(
-      applyFilter(instances, { region: this.#region }),
-      (instance) => instance.service,
-    ))
-      this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
     this.#cachedState = undefined;
     this.#revision = revision;
-    // Derive the last-change revision from the data, so that it is equal on all members. Otherwise
-    // a blocking query that alternates between members would never block.
-    this.#changeRevision = instances.reduce(
-      (maxRevision, instance) => Math.max(maxRevision, instance.revision),
-      Math.max(childrenRevision, 1),
-    );
+    this.#changeRevision = changeRevision;
   }
 
   apply(changes: readonly NodeChange[], revision: number): boolean {
@@ -276,7 +288,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     )) {
       const view = this.#getOrCreateView(service);
       if (view.apply(serviceChanges, revision).length > 0) hasChanged = true;
-      if (view.instances.length === 0) this.#services.delete(service);
+      this.#setList(service, view.instances);
     }
     hasChanged ||= hasUnlistedChange(changes);
     if (hasChanged) this.#changeRevision = revision;
@@ -299,9 +311,21 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     }
   }
 
+  #setList(service: string, instances: readonly Instance[]): void {
+    const previous = this.#lists.get(service);
+    this.size += instances.length - (previous?.length ?? 0);
+    this.#isSorted &&= previous !== undefined;
+    this.#lists.set(service, instances);
+    if (instances.length > 0) return;
+    this.#lists.delete(service);
+    this.#services.delete(service);
+  }
+
   #sortedServices(): CatalogState['services'] {
-    const names = [...this.#services.keys()].sort();
-    return new Map(names.map((name) => [name, this.#services.get(name)!.instances]));
+    if (!this.#isSorted)
+      this.#lists = new Map([...this.#lists].sort(([a], [b]) => (a < b ? -1 : 1)));
+    this.#isSorted = true;
+    return new Map(this.#lists);
   }
 
   /** Updates the service's traffic split from the settings in its node. */

@@ -12,7 +12,7 @@ import type {
   InRegion,
   ServiceState,
 } from '../../../common/catalog/catalog-reader.js';
-import { instancePath, servicePath } from '../../../common/codec/instance.js';
+import { instancePath, SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { formatEpochToken } from '../../../common/model/cluster-epoch.js';
@@ -94,6 +94,10 @@ export class CatalogCache implements CatalogReader<Principal> {
   readonly #getReadableCache = memoizeWeak((_rulesVersion: object) =>
     memoizeWeak((_aclVersion: object) => memoizeWeak((_: Services) => new Map<string, Services>())),
   );
+  /** For each version of the rules and the ACLs, the lists of which no ACL hides anything. */
+  readonly #getOpenLists = memoizeWeak((_rulesVersion: object) =>
+    memoizeWeak((_aclVersion: object) => new WeakSet<readonly Instance[]>()),
+  );
   #stopTasks: (() => void) | undefined;
 
   constructor(context: CatalogCacheContext) {
@@ -128,6 +132,10 @@ export class CatalogCache implements CatalogReader<Principal> {
       authorize();
       await materializer.waitForChange(wait, authorize);
     }).then((catalog) => this.#filterForReader(reader, catalog, wait.allowsEmpty));
+  }
+
+  recordDelay(reader: Reader, delayMs: number): void {
+    this.#context.service.readers.recordPoll(resolveNamespaceRoot(reader), ALL_SERVICES, delayMs);
   }
 
   /**
@@ -404,19 +412,30 @@ export class CatalogCache implements CatalogReader<Principal> {
 
   #filterReadable(allServices: Services, { identities }: Principal, root: string): Services {
     const { access } = this.#context.service;
+    // In report mode, each service that a client would be denied must be recorded.
+    const mayReadAll =
+      access.mode !== 'report' &&
+      access.allows(identities, 'read', qualifyPath(root, SERVICES_ROOT));
+    if (mayReadAll && !access.hasAnyAcl) return allServices;
     const servicesByReader = this.#getReadableCache(access.rulesVersion)(access.aclVersion)(
       allServices,
     );
     const key = identities.join(' ');
     const cachedServices = servicesByReader.get(key);
     if (cachedServices !== undefined) return cachedServices;
-    const isVisible = ({ service, id }: Instance) =>
-      access.isVisibleByAcl(identities, qualifyPath(root, instancePath(service, id)));
+    const isVisibleTo =
+      (client: readonly string[]) =>
+      ({ service, id }: Instance) =>
+        access.isVisibleByAcl(client, qualifyPath(root, instancePath(service, id)));
+    const openLists = this.#getOpenLists(access.rulesVersion)(access.aclVersion);
     const services = new Map<string, readonly Instance[]>();
     for (const [name, instances] of allServices) {
       const path = qualifyPath(root, servicePath(name));
       if (access.checkAccess(identities, 'read', path) !== undefined) continue;
-      const visibleInstances = instances.filter(isVisible);
+      const isOpen =
+        !access.hasAnyAcl || openLists.has(instances) || instances.every(isVisibleTo([]));
+      if (isOpen && access.hasAnyAcl) openLists.add(instances);
+      const visibleInstances = isOpen ? instances : instances.filter(isVisibleTo(identities));
       if (visibleInstances.length > 0)
         services.set(
           name,

@@ -32,6 +32,8 @@ export class MaterializerCache {
   /** The unused entries that had no instances when they were released. */
   readonly #empty = new Set<CacheEntry>();
   #totalSize = 0;
+  /** The largest view is exempt from the size limit, or every other read would evict a large catalog. */
+  #largest: CacheEntry | undefined;
 
   get isEmpty(): boolean {
     return this.#entries.size === 0;
@@ -101,6 +103,7 @@ export class MaterializerCache {
     const { size } = materializer;
     this.#totalSize += size - entry.size;
     entry.size = size;
+    if (size > (this.#largest?.size ?? 0)) this.#largest = entry;
     entry.measuredAt = materializer.changed;
   }
 
@@ -110,12 +113,13 @@ export class MaterializerCache {
       this.#evict(entry);
     }
     for (const entry of this.#unused) {
-      if (this.#totalSize <= CATALOG_CACHE_INSTANCES_MAX) break;
-      this.#evict(entry);
+      if (this.#totalSize - (this.#largest?.size ?? 0) <= CATALOG_CACHE_INSTANCES_MAX) break;
+      if (entry !== this.#largest) this.#evict(entry);
     }
   }
 
   #evict(entry: CacheEntry): void {
+    if (entry === this.#largest) this.#largest = undefined;
     this.#entries.delete(entry.key);
     this.#unused.delete(entry);
     this.#empty.delete(entry);

@@ -5,12 +5,12 @@
  */
 
 import type { CatalogWaitOptions } from '../../../common/catalog/catalog-reader.js';
-import { decodeInstances } from '../../../common/catalog/instance-filter.js';
 import type { NodeChange } from '../../../common/catalog/service-view.js';
 import {
   type ServiceSnapshot,
   SnapshotAssembler,
 } from '../../../common/catalog/snapshot-assembler.js';
+import { decodeInstance } from '../../../common/codec/instance.js';
 import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { RollcallError } from '../../../common/model/errors.js';
@@ -25,8 +25,9 @@ import type { TreeNode } from '../../../common/model/node.js';
 import { ROOT } from '../../../common/model/path.js';
 import type { Attachment, Delivery, ReadRequest } from '../../../server/member/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
-import { CATALOG_CACHE_READ_BATCH_MAX, POLLERS_PER_SERVICE_MAX } from '../limits.js';
+import { POLLERS_PER_SERVICE_MAX } from '../limits.js';
 import { getRejection } from '../operation.js';
+import { runInSlices, type Steps } from '../time-slicing.js';
 
 /** All instances at one revision, decoded from their nodes. */
 export interface DecodedSnapshot {
@@ -59,6 +60,8 @@ export interface MaterializedView<State> {
    */
   readonly changed: number;
   replace(snapshot: DecodedSnapshot): void;
+  /** Like `replace`, for a view that takes long to build. Its state changes in the last step. */
+  replaceInSteps?(snapshot: DecodedSnapshot): Steps;
   /** Applies the changes of one revision. Returns false if the visible state did not change. */
   apply(changes: readonly WatchedChange[], revision: number): boolean;
   /** Records that the view contains everything up to this revision. */
@@ -132,8 +135,11 @@ export class Materializer<State = unknown> implements CallSink {
    * again while a resync is loading, because the view is then behind the member's tree.
    */
   get isReady(): boolean {
-    const isLoading = this.#partialSnapshot !== undefined || this.#deferredDeliveries !== undefined;
-    return this.#hasSnapshot && !isLoading && this.#isLeaderConfirmed;
+    return this.#hasSnapshot && !this.#isLoading && this.#isLeaderConfirmed;
+  }
+
+  get #isLoading(): boolean {
+    return this.#partialSnapshot !== undefined || this.#deferredDeliveries !== undefined;
   }
 
   get isIdle(): boolean {
@@ -177,8 +183,10 @@ export class Materializer<State = unknown> implements CallSink {
     const dueMs = deps.nowMs() + REQUEST_TIMEOUT_MS_DEFAULT;
     while (!this.isReady && this.#failure === undefined) {
       const remainingMs = dueMs - deps.nowMs();
-      if (remainingMs <= 0) throw createNotReadyError();
-      await this.#waitForUpdate(remainingMs);
+      // Loading a large catalog can take longer, but it depends only on this member.
+      if (remainingMs <= 0 && !(this.#isLeaderConfirmed && this.#isLoading))
+        throw createNotReadyError();
+      await this.#waitForUpdate(remainingMs > 0 ? remainingMs : REQUEST_TIMEOUT_MS_DEFAULT);
     }
   }
 
@@ -309,48 +317,27 @@ export class Materializer<State = unknown> implements CallSink {
     const snapshot = this.#partialSnapshot.add(chunk);
     if (snapshot === undefined) return;
     this.#partialSnapshot = undefined;
-    this.#decodeSnapshot(snapshot, []);
+    const { deps, onFault } = this.#context;
+    runInSlices(this.#load(snapshot), deps).catch((error) => this.fail(onFault(error)));
   }
 
-  /**
-   * Decodes a snapshot in batches, yielding to the event loop in between, because 10,000 instances
-   * take about 100 ms. Deliveries that arrive meanwhile are deferred.
-   */
-  #decodeSnapshot(
-    snapshot: ServiceSnapshot,
-    previousBatches: readonly Instance[][],
-    from = 0,
-  ): void {
-    const batchEnd = from + CATALOG_CACHE_READ_BATCH_MAX;
-    const decodedBatches = [
-      ...previousBatches,
-      decodeInstances(snapshot.instances.slice(from, batchEnd)),
-    ];
-    if (batchEnd < snapshot.instances.length) {
-      this.#deferredDeliveries ??= [];
-      return this.#context.deps.defer(() =>
-        this.#runGuarded(() => this.#decodeSnapshot(snapshot, decodedBatches, batchEnd)),
-      );
+  /** Builds the view from a snapshot. Deliveries that arrive meanwhile are deferred. */
+  *#load(snapshot: ServiceSnapshot): Steps {
+    const deferredDeliveries: Delivery[] = [];
+    this.#deferredDeliveries = deferredDeliveries;
+    const instances: Instance[] = [];
+    for (const node of snapshot.instances) {
+      if (this.isClosed) return;
+      const instance = decodeInstance(node);
+      if (instance !== undefined) instances.push(instance);
+      yield;
     }
-    const deferredDeliveries = this.#deferredDeliveries ?? [];
+    if (this.#view.replaceInSteps) yield* this.#view.replaceInSteps({ ...snapshot, instances });
+    else this.#view.replace({ ...snapshot, instances });
     this.#deferredDeliveries = undefined;
-    this.#view.replace({ ...snapshot, instances: decodedBatches.flat() });
     this.#hasSnapshot = true;
     this.notifyListeners();
     this.deliver(deferredDeliveries);
-  }
-
-  /**
-   * Runs a deferred step and fails the view if it throws. The step runs in a later event-loop
-   * iteration, where the caller's error handling no longer applies.
-   */
-  #runGuarded(step: () => void): void {
-    if (this.isClosed) return;
-    try {
-      step();
-    } catch (error) {
-      this.fail(this.#context.onFault(error));
-    }
   }
 
   #apply({ revision, events }: EventBatch): void {

@@ -11,8 +11,6 @@ type Predicate = (value: unknown) => boolean;
 export interface Filter {
   /** The same for filters that differ only in spacing and quoting. Empty if there is no filter. */
   readonly key: string;
-  /** The number of comparisons, each of which may read a whole entry. */
-  readonly comparisons: number;
   matches(entry: object): boolean;
   /** Like `matches`, but skips the top-level `and` terms that select one of the given fields. */
   matchesIgnoring(entry: object, fields: readonly string[]): boolean;
@@ -39,7 +37,6 @@ export function parseFilter(query: URLSearchParams, selectors: FieldType): Filte
   }));
   return {
     key: expressions.length === 0 ? '' : JSON.stringify(expressions),
-    comparisons: terms.reduce((sum, { selected }) => sum + selected.length, 0),
     matches: (entry) => terms.every(({ test }) => test(entry)),
     matchesIgnoring: (entry, fields) =>
       terms.every(

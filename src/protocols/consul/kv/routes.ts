@@ -6,7 +6,7 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../../http-common/compat-api.js';
-import { encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
+import { encodeInSlices, joinLazily } from '../../http-common/response-body.js';
 import { JSON_TYPE, jsonResponse } from '../catalog-endpoints.js';
 import { allowsStaleRead, getLeaderContact, toLeaderHeaders } from '../consistency.js';
 import { CONSUL_KV_BODY_BYTES_MAX } from '../limits.js';

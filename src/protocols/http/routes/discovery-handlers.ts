@@ -16,7 +16,8 @@ import {
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_WAIT_MS_MAX,
 } from '../../../common/model/limits.js';
-import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
+import { encodeInSlices, joinLazily } from '../../http-common/response-body.js';
+import { BodyCache } from '../../http-common/response-body-cache.js';
 import { getAgeHeader, getHttpChannel, send, sendJson } from '../response-writer.js';
 import { serializeInstance } from './instance-json.js';
 import { streamService } from './instance-stream.js';
@@ -112,7 +113,7 @@ async function sendInstanceList(
   const jsonHeaders = { ...headers, 'content-type': 'application/json' };
   return send(
     c,
-    [`{"instances":[${newline}`, encodedInstances, `${newline}${jsonSuffix}`],
+    [`{"instances":[${newline}`, ...encodedInstances.chunks, `${newline}${jsonSuffix}`],
     jsonHeaders,
   );
 }

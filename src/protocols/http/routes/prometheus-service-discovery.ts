@@ -4,14 +4,17 @@
  * one label value is not a string or one field is unknown.
  */
 
-import { effectiveInstances, receivesTraffic } from '../../../common/catalog/routing.js';
+import {
+  effectiveInstances,
+  memoizeByService,
+  receivesTraffic,
+} from '../../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
-import type { Time } from '../../../common/lib/environment.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { hasPort, type Instance } from '../../../common/model/instance.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
 import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
-import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/response-body-cache.js';
+import { cachePart, encodeInSlices, joinLazily } from '../../http-common/response-body.js';
 import { getAgeHeader, send } from '../response-writer.js';
 import { getPrincipal, type Request, type RequestParams } from './request-params.js';
 import type { DiscoveryDeps } from './route-builders.js';
@@ -28,12 +31,6 @@ export const TARGETS_SCHEMA: JsonSchema = {
   }),
 };
 
-const bodies = new BodyCache();
-/**
- * Cache of each instance's serialized scrape target. The effective weight is stored with it,
- * because that weight depends on the other instances and can change on its own.
- */
-const targetCache = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
 /**
  * Wait options that read the catalog immediately without recording a poll. Prometheus sends no
  * application traffic to instances, so a draining instance need not wait for it.
@@ -49,18 +46,17 @@ export async function listTargets(
   { catalogCache, context }: DiscoveryDeps,
   { service }: RequestParams,
 ): Promise<Response> {
-  const lines: (string | Buffer)[] = [];
   const { services, staleMs } = await readServices(c, catalogCache, service as string | undefined);
-  for (const target of services) {
-    if (!target.instances.some(isTarget)) continue;
-    lines.push(lines.length === 0 ? '[\n' : ',\n', await encodeTargets(target, context.deps));
-  }
+  const { chunks } = await encodeInSlices(
+    joinLazily(services, serializeTargets, ',\n'),
+    context.deps,
+  );
   const headers = {
     'content-type': 'application/json',
     'cache-control': 'no-cache',
     ...getAgeHeader(staleMs),
   };
-  return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
+  return send(c, chunks.length === 0 ? '[]\n' : ['[\n', ...chunks, '\n]\n'], headers);
 }
 
 /** Each region scrapes its own instances, also during a failover. */
@@ -97,27 +93,22 @@ async function readServices(
   return { services: [...services].map(toService), staleMs };
 }
 
-function encodeTargets(
-  { instances, versions }: Service,
-  time: Pick<Time, 'defer'>,
-): Promise<Buffer> {
-  return bodies.get(instances, JSON.stringify(versions ?? null), () => {
-    const targets = instances.filter(isTarget);
-    const routedInstances = effectiveInstances(targets, versions, { includeIdle: true });
-    const serialize = ([i, routedInstance]: [number, Instance]) =>
-      serializeTarget(targets[i]!, receivesTraffic(routedInstance) ? routedInstance.weight : 0);
-    return encodeInSlices(joinLazily(routedInstances.entries(), serialize, ',\n'), time);
-  });
+const routeTargets = memoizeByService((instances, versions) => {
+  const targets = instances.filter(isTarget);
+  return { targets, routed: effectiveInstances(targets, versions, { includeIdle: true }) };
+});
+
+function serializeTargets({ instances, versions }: Service) {
+  const { targets, routed } = routeTargets(instances, versions);
+  const serialize = ([i, instance]: [number, Instance]) =>
+    serializeTarget(targets[i]!, receivesTraffic(instance) ? instance.weight : 0);
+  return cachePart(routed, 'targets', () => joinLazily(routed.entries(), serialize, ',\n'));
 }
 
 function serializeTarget(instance: Instance, effectiveWeight: number): string {
-  const cachedTarget = targetCache.get(instance);
-  if (cachedTarget?.weight === effectiveWeight) return cachedTarget.text;
   const { address, port, ports } = instance;
   const targets = [formatHostPort(address, ports.metrics ?? port)];
-  const text = JSON.stringify({ targets, labels: buildLabels(instance, effectiveWeight) });
-  targetCache.set(instance, { weight: effectiveWeight, text });
-  return text;
+  return JSON.stringify({ targets, labels: buildLabels(instance, effectiveWeight) });
 }
 
 /**
@@ -128,18 +119,21 @@ function buildLabels(
   instance: Instance,
   effectiveWeight: number,
 ): Readonly<Record<string, string>> {
-  const { service, id, address, port, url, protocol, zone, state, weight, tags, ports } = instance;
-  const fields = { service, id, address, port, url, protocol, zone, state, weight };
-  const labels = [
-    ...Object.entries(fields),
-    ['effective_weight', effectiveWeight] as const,
-    ['suspect', instance.suspect === true] as const,
-    ...Object.entries(tags).map(([name, value]) => [`tag_${name}`, value] as const),
-    ...Object.entries(ports).map(([name, value]) => [`port_${name}`, value] as const),
-  ];
-  return Object.fromEntries(
-    labels.map(([name, value]) => {
-      return [`__meta_rollcall_${name.replaceAll(/[^a-zA-Z0-9_]/g, '_')}`, String(value)];
-    }),
-  );
+  const labels: Record<string, string> = {
+    __meta_rollcall_service: instance.service,
+    __meta_rollcall_id: instance.id,
+    __meta_rollcall_address: instance.address,
+    __meta_rollcall_port: String(instance.port),
+    __meta_rollcall_url: instance.url,
+    __meta_rollcall_protocol: instance.protocol,
+    __meta_rollcall_zone: instance.zone,
+    __meta_rollcall_state: instance.state,
+    __meta_rollcall_weight: String(instance.weight),
+    __meta_rollcall_effective_weight: String(effectiveWeight),
+    __meta_rollcall_suspect: String(instance.suspect === true),
+  };
+  for (const [kind, values] of Object.entries({ tag: instance.tags, port: instance.ports }))
+    for (const [name, value] of Object.entries(values))
+      labels[`__meta_rollcall_${kind}_${name.replaceAll(/\W/g, '_')}`] = String(value);
+  return labels;
 }

@@ -1,6 +1,7 @@
 /** Tests the node endpoints, and that every list endpoint applies `filter` and `node-meta`. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../../src/common/model/limits.js';
+import { TIME_SLICE_MS } from '../../../../src/protocols/api/time-slicing.js';
+import * as filters from '../../../../src/protocols/consul/filter/filter.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
@@ -95,11 +96,21 @@ test.each([
     const service = { ID: `s${i}`, Name: 'large', Address, Port: 1, Check: { TTL: '1h' } };
     await member.put('agent/service/register', service);
   }
-  const defer = vi.spyOn(time, 'defer');
-  const filter = Array(2 * HTTP_INSTANCES_AT_ONCE_MAX)
-    .fill(`${selector} == x`)
-    .join(' or ');
+  // Each evaluation of the filter takes a whole time slice.
+  let evaluations = 0;
+  const nowMs = time.nowMs.bind(time);
+  vi.spyOn(time, 'nowMs').mockImplementation(() => nowMs() + evaluations * TIME_SLICE_MS);
+  const { parseFilter } = filters;
+  const parser = vi.spyOn(filters, 'parseFilter').mockImplementation((...args) => {
+    const matches = () => ++evaluations < 0;
+    return { ...parseFilter(...args), matches, matchesIgnoring: matches };
+  });
+  onTestFinished(() => parser.mockRestore());
+  const after = vi.spyOn(time, 'after');
+  const filter = `${selector} == x`;
   const response = await member.request(`/v1/${path}?${new URLSearchParams({ filter })}`);
   expect(response.status).toBe(200);
-  expect(defer.mock.calls.length).toBeGreaterThanOrEqual(2 * entries);
+  expect(after.mock.calls.filter(([ms]) => ms === TIME_SLICE_MS).length).toBeGreaterThanOrEqual(
+    entries,
+  );
 });

@@ -100,3 +100,33 @@ test('a delta lists the last instance that the client may read as DELETED', asyn
   expect(await fetchActions(reader)).toEqual(['DELETED WEB/a']);
   expect(await reader.getStatusCode('GET /instances/a')).toBe(403);
 });
+
+test('the delta of a large catalog has only the recent changes, once the member has all of them', async () => {
+  const { eureka, client, harness } = await startEurekaMember();
+  const toData = (port: number) => JSON.stringify({ address: '10.0.0.2', port });
+  await client.transact((t) => {
+    t.create('/services').create('/services/big');
+    for (let i = 1; i <= 1001; i++) t.create(`/services/big/${i}`, toData(i));
+  });
+  expect(await fetchActions(eureka)).toHaveLength(1001);
+  await harness.time.advance(190_000);
+  expect(await fetchActions(eureka)).toEqual([]);
+
+  await client.delete('/services/big/1');
+  await client.set('/services/big/2', toData(8080));
+  await client.admin.drain('big', '3');
+  await client.create('/services/big/new', toData(8081));
+  await harness.time.advance(170_000);
+  expect(await fetchActions(eureka)).toEqual([
+    'ADDED BIG/2',
+    'ADDED BIG/3',
+    'ADDED BIG/new',
+    'DELETED BIG/1',
+  ]);
+  expect((await eureka.list('/apps/delta')).hash).toBe('OUT_OF_SERVICE_1_UP_1000_');
+  await harness.time.advance(20_000);
+  expect(await fetchActions(eureka)).toEqual([]);
+
+  await client.delete('/services/big/new');
+  expect(await fetchActions(eureka)).toHaveLength(1001);
+});

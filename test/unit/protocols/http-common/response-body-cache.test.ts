@@ -1,19 +1,13 @@
 import { expect, test, vi } from 'vitest';
-import {
-  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-  HTTP_INSTANCES_AT_ONCE_MAX,
-} from '../../../../src/common/model/limits.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import {
   HTTP_CACHED_BODIES_MAX,
   HTTP_CACHED_BODIES_SIZE_FACTOR,
   HTTP_RESPONSES_AT_ONCE_MAX,
 } from '../../../../src/protocols/http-common/limits.js';
 import { ResponseScheduler } from '../../../../src/protocols/http-common/request-limits.js';
-import {
-  BodyCache,
-  encodeInSlices,
-  joinLazily,
-} from '../../../../src/protocols/http-common/response-body-cache.js';
+import { ResponseBody } from '../../../../src/protocols/http-common/response-body.js';
+import { BodyCache } from '../../../../src/protocols/http-common/response-body-cache.js';
 
 /** Creates a fake event loop whose iterations the test runs by hand. */
 function createManualLoop() {
@@ -25,21 +19,9 @@ function createManualLoop() {
   return { defer: (run: () => void) => void deferred.push(run), runIteration };
 }
 
-test('a large HTTP response body is encoded in batches, one per event-loop iteration', async () => {
-  const loop = createManualLoop();
-  const items = Array.from({ length: 2.5 * HTTP_INSTANCES_AT_ONCE_MAX }, (_, i) => i);
-  const formatItem = vi.fn(String);
-  const body = encodeInSlices(joinLazily(items, formatItem, ','), loop);
-  expect(formatItem).toHaveBeenCalledTimes(HTTP_INSTANCES_AT_ONCE_MAX);
-  await loop.runIteration();
-  expect(formatItem).toHaveBeenCalledTimes(2 * HTTP_INSTANCES_AT_ONCE_MAX);
-  await loop.runIteration();
-  expect(String(await body)).toBe(items.join());
-});
-
 test('the response body cache encodes a body once per instance list and cache key, even for concurrent requests', async () => {
   const [cache, list] = [new BodyCache(), {}];
-  const encode = vi.fn(async () => Buffer.from('x'));
+  const encode = vi.fn(async () => ResponseBody.from('x'));
   await Promise.all([cache.get(list, 'a', encode), cache.get(list, 'a', encode)]);
   expect(encode).toHaveBeenCalledTimes(1);
   await Promise.all([cache.get(list, 'b', encode), cache.get({}, 'a', encode)]);
@@ -51,7 +33,7 @@ test.each([
   ['large', 2 * HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR],
 ])('BodyCache evicts the oldest of too many %s bodies', async (_, bytes, capacity) => {
   const [cache, list] = [new BodyCache(), {}];
-  const encode = vi.fn(async () => Buffer.alloc(bytes));
+  const encode = vi.fn(async () => ResponseBody.from(Buffer.alloc(bytes)));
   for (let key = 0; key <= capacity; key++) await cache.get(list, `${key}`, encode);
   encode.mockClear();
   await cache.get(list, '1', encode);

@@ -1,0 +1,151 @@
+/**
+ * The instances that recently changed in Eureka's lists, for `/apps/delta`. They are found by
+ * comparing successive states of the catalog, so they include instances that a traffic split hides.
+ * A member also compares while no client polls it, because a client may fail over to it from another
+ * member.
+ */
+import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { instancePath, servicePath } from '../../common/codec/instance.js';
+import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
+import type { Instance } from '../../common/model/instance.js';
+import { runInSlices, type Steps } from '../api/time-slicing.js';
+import type { CompatDeps } from '../http-common/compat-api.js';
+import { type Delta, listInstances } from './response-encoders.js';
+
+/** How long a change is retained. Eureka retains changes for the same time. */
+const RETENTION_MS = 180_000;
+/** Maximum number of removed instances, and of added or modified ones. The oldest is dropped first. */
+const CHANGES_MAX = 10_000;
+const REFRESH_INTERVAL_MS = 5_000;
+
+interface Change {
+  readonly instance: Instance;
+  readonly expiresAtMs: number;
+}
+
+interface ListedService {
+  readonly instances: readonly Instance[];
+  /** A node's ACL is deleted with it, so the removal of an instance that an ACL hides is not listed. */
+  readonly hiddenIds: readonly string[];
+}
+
+class RecentChanges {
+  readonly #deps: CompatDeps;
+  #catalog: CatalogState | undefined;
+  /** The services at the state of `#catalog`. */
+  readonly #listed = new Map<string, ListedService>();
+  /** By service and ID, oldest first. Registrations must not evict removals, so they are apart. */
+  readonly #updated = new Map<string, Change>();
+  readonly #removed = new Map<string, Change>();
+  /** From this time on, no change of the last RETENTION_MS is missing. */
+  #completeFromMs = Number.POSITIVE_INFINITY;
+  #version = 0;
+  /** The changes by service, until the next one. */
+  #grouped: Pick<Delta, 'updated' | 'removed'> | undefined;
+  /** The last comparison. They run one at a time, and in the order of their states. */
+  #comparison: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: CompatDeps) {
+    this.#deps = deps;
+  }
+
+  /** Starts refreshing periodically, and returns a function that stops it. */
+  start(): () => void {
+    // While the catalog is unavailable, nothing is removed from it.
+    return this.#deps.time.every(REFRESH_INTERVAL_MS, () => void this.refresh().catch(() => {}));
+  }
+
+  /** Records the changes since the last call, and drops old ones. Returns the unfiltered catalog. */
+  async refresh(): Promise<CatalogState> {
+    const { catalogCache, namespace, time } = this.#deps;
+    const catalog = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY], namespace });
+    const compare = () => runInSlices(this.#compare(catalog), time);
+    this.#comparison = this.#comparison.then(compare, compare);
+    await this.#comparison;
+    return catalog;
+  }
+
+  /** Returns the changes, without the removals from services that the client may not read. */
+  list(identities: readonly string[]): Delta {
+    const { service, time } = this.#deps;
+    this.#grouped ??= {
+      updated: groupByService(this.#updated),
+      removed: groupByService(this.#removed),
+    };
+    const removed = new Map(this.#grouped.removed);
+    const hidden = [...removed.keys()].filter(
+      (name) => !service.access.allows(identities, 'read', servicePath(name)),
+    );
+    for (const name of hidden) removed.delete(name);
+    const isComplete = time.nowMs() >= this.#completeFromMs;
+    const key = [this.#version, isComplete, ...hidden].join('/');
+    return { updated: this.#grouped.updated, removed, isComplete, key };
+  }
+
+  *#compare(catalog: CatalogState): Steps {
+    const nowMs = this.#deps.time.nowMs();
+    if (catalog.services !== this.#catalog?.services) {
+      for (const name of catalog.services.keys()) {
+        const instances = listInstances(catalog, name);
+        if (instances !== this.#listed.get(name)?.instances)
+          yield* this.#compareService(name, instances);
+      }
+      for (const name of this.#listed.keys())
+        if (!catalog.services.has(name)) yield* this.#compareService(name, []);
+    }
+    if (this.#catalog === undefined) this.#completeFromMs = nowMs + RETENTION_MS;
+    this.#catalog = catalog;
+    for (const changes of [this.#updated, this.#removed])
+      for (const [key, { expiresAtMs }] of changes) {
+        if (changes.size <= CHANGES_MAX && expiresAtMs > nowMs) break;
+        this.#completeFromMs = Math.max(this.#completeFromMs, expiresAtMs);
+        this.#remove(changes, key);
+      }
+  }
+
+  *#compareService(name: string, instances: readonly Instance[]): Steps {
+    const { access } = this.#deps.service;
+    const listed = this.#listed.get(name);
+    const previous = new Map(listed?.instances.map((instance) => [instance.id, instance]));
+    const hiddenIds: string[] = [];
+    for (const instance of instances) {
+      const { id, revision, weight, state } = instance;
+      const before = previous.get(id);
+      previous.delete(id);
+      // Routing changes the weight without a new revision.
+      const isSame =
+        before?.revision === revision && before.weight === weight && before.state === state;
+      if (!isSame && this.#catalog !== undefined) this.#record(this.#updated, instance);
+      if (access.hasAnyAcl && !access.isVisibleByAcl([], instancePath(name, id)))
+        hiddenIds.push(id);
+      yield;
+    }
+    for (const id of listed?.hiddenIds ?? []) previous.delete(id);
+    for (const instance of previous.values()) this.#record(this.#removed, instance);
+    if (instances.length === 0) this.#listed.delete(name);
+    else this.#listed.set(name, { instances, hiddenIds });
+  }
+
+  #record(changes: Map<string, Change>, instance: Instance): void {
+    const key = `${instance.service}/${instance.id}`;
+    this.#remove(changes, key);
+    changes.set(key, { instance, expiresAtMs: this.#deps.time.nowMs() + RETENTION_MS });
+  }
+
+  #remove(changes: Map<string, Change>, key: string): void {
+    changes.delete(key);
+    this.#grouped = undefined;
+    this.#version++;
+  }
+}
+
+function groupByService(changes: ReadonlyMap<string, Change>) {
+  return groupBy(
+    [...changes.values()].map(({ instance }) => instance),
+    ({ service }) => service,
+  );
+}
+
+/** Returns the recent changes of the listener that `deps` belongs to. */
+export const getRecentChanges = memoizeWeak((deps: CompatDeps) => new RecentChanges(deps));

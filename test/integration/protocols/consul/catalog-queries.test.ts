@@ -1,0 +1,53 @@
+/** Tests when a blocking query on the whole catalog returns. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { CatalogCache } from '../../../../src/protocols/api/cache/catalog-cache.js';
+import { waitForNewResponse } from '../../../../src/protocols/consul/catalog-queries.js';
+import { ResponseBody } from '../../../../src/protocols/http-common/response-body.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
+
+test('the list of services ignores a further instance, and returns for a new service', async () => {
+  const time = new FastForwardClock();
+  const member = await ConsulHarness.start({ time });
+  onTestFinished(() => member.stop());
+  const register = (Name: string, ID: string) =>
+    member.put('agent/service/register', { Name, ID, Port: 80 });
+  await register('web', 'a');
+  const index = (await member.request('/v1/catalog/services')).headers.get('x-consul-index');
+  const recordDelay = vi.spyOn(CatalogCache.prototype, 'recordDelay');
+  onTestFinished(() => recordDelay.mockRestore());
+  const response = member.request(`/v1/catalog/services?index=${index}`);
+  await expect.poll(() => recordDelay.mock.calls[0]?.[1]).toBe(1_000);
+  await register('web', 'b');
+  await time.advance(3_000);
+  await register('db', 'c');
+  expect((await response).body).toHaveProperty('db');
+});
+
+test.each([
+  [100, 1_000],
+  [2_000_000, 5_000],
+])(
+  'a response of %i bytes that always changes is returned every %i ms',
+  async (bytes, intervalMs) => {
+    vi.useFakeTimers({ now: 0 });
+    onTestFinished(() => void vi.useRealTimers());
+    const after = (ms: number, run: () => void) =>
+      clearTimeout.bind(undefined, setTimeout(run, ms));
+    let revision = 1;
+    const query = {
+      time: { nowMs: () => Date.now(), after },
+      onDelay: vi.fn(),
+      evaluate: async () => ({
+        state: { lastChangeRevision: ++revision },
+        body: ResponseBody.from(Buffer.alloc(bytes)),
+      }),
+    };
+    const wait = { after: 1, waitMs: 60_000, signal: new AbortController().signal };
+    for (const count of [1, 2, 3]) {
+      await Promise.all([waitForNewResponse(query, wait), vi.runAllTimersAsync()]);
+      expect(Date.now()).toBe(count * intervalMs);
+    }
+    expect(query.onDelay).toHaveBeenLastCalledWith(intervalMs);
+  },
+);
