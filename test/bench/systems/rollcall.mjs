@@ -16,7 +16,7 @@ import { VALUE } from '../settings.mjs';
 import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
 
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
-const PORTS_PER_MEMBER = 5;
+const PORTS_PER_MEMBER = 6;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
@@ -80,8 +80,8 @@ async function planMembers({ dir, listeners }, mapPeerPorts) {
  * the cluster.
  */
 function planMember({ dir, name, listeners, ports, clusterFlags }) {
-  const [client, peer, http, zooKeeperPort, consulPort] = ports;
-  const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort };
+  const [client, peer, http, zooKeeperPort, consulPort, eurekaPort] = ports;
+  const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort, eureka: eurekaPort };
   const flags = {
     '--name': name,
     '--data-dir': join(dir, name),
@@ -109,6 +109,7 @@ function planMember({ dir, name, listeners, ports, clusterFlags }) {
     http: health,
     zooKeeperPort,
     consulAddress,
+    eurekaAddress: `127.0.0.1:${eurekaPort}`,
     /** @type {ReturnType<typeof start> | undefined} */
     child: undefined,
   };

@@ -5,6 +5,7 @@
  * A workload is skipped if its `describeMissing` returns a reason.
  */
 import { deploy } from './deploy.mjs';
+import { estate } from './estate.mjs';
 import { failover } from './failover.mjs';
 import { fanout } from './fanout.mjs';
 import { fleet } from './fleet.mjs';
@@ -30,6 +31,7 @@ export const WORKLOADS = [
   zkIdle,
   fleet,
   deploy,
+  estate,
   million,
   memberCrash,
   storm,
