@@ -66,6 +66,8 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_handshakes_shed_total',
   'rollcall_access_denials_total',
   'rollcall_access_tokens_expiring',
+  // test/e2e/cli/storage-quota.test.ts
+  'rollcall_storage_bytes_limit',
 ]);
 
 const cleanups: (() => unknown)[] = [];

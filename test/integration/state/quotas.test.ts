@@ -87,7 +87,7 @@ describe('a quota', () => {
     const outcome = withQuota({ nodes: 3 }).execute(create('/q/c'));
     expect(outcome).toMatchObject({ code: 'QUOTA_EXCEEDED' });
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
-      `"/q/c: /q contains 3 nodes and 5 bytes, its quota is 3 nodes and unlimited bytes"`,
+      `"/q/c: /q contains 3 nodes and 5 bytes, its quota is 3 nodes and unlimited bytes: delete nodes there, or raise the quota with \`rollcall tree quota set\`"`,
     );
   });
 

@@ -1,7 +1,6 @@
 /** Tests the node endpoints, and that every list endpoint applies `filter` and `node-meta`. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { TIME_SLICE_MS } from '../../../../src/protocols/api/time-slicing.js';
-import * as filters from '../../../../src/protocols/consul/filter/filter.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
@@ -100,14 +99,16 @@ test.each([
   let evaluations = 0;
   const nowMs = time.nowMs.bind(time);
   vi.spyOn(time, 'nowMs').mockImplementation(() => nowMs() + evaluations * TIME_SLICE_MS);
-  const { parseFilter } = filters;
-  const parser = vi.spyOn(filters, 'parseFilter').mockImplementation((...args) => {
-    const matches = () => ++evaluations < 0;
-    return { ...parseFilter(...args), matches, matchesIgnoring: matches };
+  const { includes } = String.prototype;
+  String.prototype.includes = function (text, position) {
+    if (text === 'slow-operand') evaluations++;
+    return includes.call(this, text, position);
+  };
+  onTestFinished(() => {
+    String.prototype.includes = includes;
   });
-  onTestFinished(() => parser.mockRestore());
   const after = vi.spyOn(time, 'after');
-  const filter = `${selector} == x`;
+  const filter = `${selector} contains "slow-operand"`;
   const response = await member.request(`/v1/${path}?${new URLSearchParams({ filter })}`);
   expect(response.status).toBe(200);
   expect(after.mock.calls.filter(([ms]) => ms === TIME_SLICE_MS).length).toBeGreaterThanOrEqual(
