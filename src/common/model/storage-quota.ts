@@ -94,7 +94,7 @@ export function computeStorageCapacity(memory: {
   return roundUpToMib(Math.min(bytes, heapMaxBytes * HEAP_SHARE));
 }
 
-/** Returns the usage that the members can hold, by their own memory or by the operator's word. */
+/** Returns the memory budget: the voters' capacity, or the quota if that is higher. */
 export function getMemoryBudget({ limitBytes, capacityBytes }: StorageQuota): number {
   return Math.max(limitBytes, capacityBytes);
 }

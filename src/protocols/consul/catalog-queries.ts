@@ -20,7 +20,7 @@ interface CatalogQuery {
   readonly time: Pick<Time, 'nowMs' | 'after'>;
   /** Waits for a change of the catalog, and returns the response. */
   evaluate(wait: CatalogWaitOptions): Promise<ListResult>;
-  /** Is told by how much a change may be delayed. */
+  /** Called with the maximum notification delay, so that draining servers wait for it. */
   onDelay(delayMs: number): void;
 }
 

@@ -105,7 +105,7 @@ export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
 // Limits on client sessions and on the instances that outlive a timed-out session.
 /** Maximum size of the results that one session stores for deduplicating retries. */
 export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
-/** Share of the memory budget above which the stored results of all sessions shrink each window. */
+/** Deduplication windows shrink once their total size exceeds this share of the memory budget. */
 export const SESSION_WINDOWS_SHARE = 1 / 4;
 /** The size to which a window shrinks. */
 export const SESSION_WINDOW_BYTES_MIN = 4 * 1024;

@@ -13,9 +13,9 @@ import type { StorageConsumer } from '../../common/model/storage-quota.js';
 /** Measured memory of each kind of item besides its encoded bytes, including indexes and timers. */
 export const OVERHEAD_BYTES = {
   node: 512,
-  /** In addition to its node: the service's index, and the watch of its registration. */
+  /** Added to `node` for an instance. It covers its index entry and its registration's watch. */
   instance: 512,
-  /** In addition to its node. */
+  /** Added to `node` for a service. */
   service: 2_048,
   check: 512,
   aclEntry: 256,

@@ -94,7 +94,7 @@ export class CatalogCache implements CatalogReader<Principal> {
   readonly #getReadableCache = memoizeWeak((_rulesVersion: object) =>
     memoizeWeak((_aclVersion: object) => memoizeWeak((_: Services) => new Map<string, Services>())),
   );
-  /** For each version of the rules and the ACLs, the lists of which no ACL hides anything. */
+  /** Instance lists that need no ACL filtering, cached per version of the rules and the ACLs. */
   readonly #getOpenLists = memoizeWeak((_rulesVersion: object) =>
     memoizeWeak((_aclVersion: object) => new WeakSet<readonly Instance[]>()),
   );
