@@ -84,7 +84,7 @@ export function selectFallback<T extends Candidate>(
   if (passing.length + failing.length > 0)
     return { timedOut, failOpen: withCondition(selectBeside(passing), 'failing') };
   const unresponsive = withCondition(local, 'unresponsive');
-  // An instance that timed out while failing is listed only if short or in a burst (rule 2).
+  // An instance that timed out while failing needs a `minimumHealthy` setting or a burst (rule 2).
   const listed = unresponsive.filter(
     (it) => hasTimeout(it) && (minimumHealthy > 0 || burst.has(it)),
   );
