@@ -4,7 +4,7 @@
  * when an event arrived. Shared resources run outside any request's context, so that they do not
  * keep it alive.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
 /**
  * Runs a function outside any request's async context, in the context in which the SDK was loaded.
@@ -15,8 +15,9 @@ export const runOutsideContext = AsyncLocalStorage.snapshot();
 export function bindAsyncContext<Args extends unknown[], Result>(
   fn: (...args: Args) => Result,
 ): (...args: Args) => Result {
-  const runInContext = AsyncLocalStorage.snapshot();
-  return (...args) => runInContext(fn, ...args);
+  // On Node.js 20, `AsyncLocalStorage.snapshot()` would retain 8 kB for every registration.
+  const resource = new AsyncResource('Rollcall');
+  return (...args) => resource.runInAsyncScope(fn, undefined, ...args);
 }
 
 /** An abort signal whose listeners run in the async context in which it was created. */

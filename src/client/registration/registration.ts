@@ -422,6 +422,8 @@ export class ServiceRegistration implements api.Registration {
         await sleep(time, this.#takeBackoffMs(time.nowMs() - startMs), backoffController.signal);
     }
     this.#isReconciling = false;
+    // Aborting it would build a stack trace for every registration whenever the session resumes.
+    this.#backoffController = undefined;
     if (!this.#isLost && this.#isWritten) this.#onSucceeded(this.#changes.version);
   }
 
