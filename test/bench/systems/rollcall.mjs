@@ -173,6 +173,18 @@ class Rollcall {
     if (needsSecuring) await this.#enforceAccessControl();
   }
 
+  /** Adds members, which become learners. The cluster must not be secured. */
+  async addLearners(count, listeners) {
+    const clusterFlags = ['--join', this.#members.map(({ peerAddress }) => peerAddress).join()];
+    for (let i = 0; i < count; i++) {
+      const [name, ports] = [`r${this.#members.length + 1}`, await freePorts(PORTS_PER_MEMBER)];
+      const member = planMember({ dir: this.#dir, name, listeners, ports, clusterFlags });
+      this.#members.push(member);
+      this.#start(member);
+      await this.#untilReady(member);
+    }
+  }
+
   async #createCertificates() {
     const dir = join(this.#dir, 'certs');
     await this.#run('cert', 'init', '--dir', dir);

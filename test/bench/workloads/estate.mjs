@@ -50,7 +50,8 @@ function createCases(catalog) {
 
 async function measure({ system, settings, metered }, catalog) {
   const { sdk, endpoints, client } = system;
-  const generator = startGenerator(GENERATOR);
+  // Large responses cause frequent garbage collections, which would stall the registrants' heap.
+  const [registrants, readers] = [startGenerator(GENERATOR), startGenerator(GENERATOR)];
   const runPhase = async (fault) => {
     const result = await metered(() =>
       measureChanges(system, Promise.all([sleep(settings.minuteSeconds * 500), fault?.()])),
@@ -58,7 +59,7 @@ async function measure({ system, settings, metered }, catalog) {
     return { ...result, cpu: cpuPercent(result) };
   };
   try {
-    await generator.request({ step: 'register', sdk, endpoints, ...catalog });
+    await registrants.request({ step: 'register', sdk, endpoints, ...catalog });
     const { term, appliedIndex } = await client.status();
     // The registrations must leave Eureka's delta, which covers three minutes.
     await sleep(settings.minuteSeconds * 2_700);
@@ -68,12 +69,12 @@ async function measure({ system, settings, metered }, catalog) {
       consulAddress,
       eurekaAddress,
     }));
-    await generator.request({ step: 'startReaders', members });
+    await readers.request({ step: 'startReaders', members });
     const all = await runPhase();
-    const { failures } = await generator.request({ step: 'stopReaders' });
-    await generator.request({ step: 'startReaders', members });
+    const { failures } = await readers.request({ step: 'stopReaders' });
+    await readers.request({ step: 'startReaders', members });
     const restart = await runPhase(() => restartFollower(system, settings));
-    await generator.request({ step: 'stopReaders' });
+    await readers.request({ step: 'stopReaders' });
     const elections = (await client.status()).term - term;
     const removals = catalog.instances - (await countUnchanged(client, appliedIndex));
     return {
@@ -82,7 +83,7 @@ async function measure({ system, settings, metered }, catalog) {
       restart: { ...restart, elections, removals },
     };
   } finally {
-    await generator.end();
+    await Promise.all([registrants.end(), readers.end()]);
   }
 }
 

@@ -40,6 +40,7 @@ const killLeader = ({ cluster, leader }) => cluster.signal(leader, 'SIGKILL');
 const FAULTS = [
   { name: 'control', inject: () => {} },
   { name: 'leader killed', inject: killLeader },
+  { name: 'killed leader with two learners', inject: killLeader, learners: 2 },
   { name: 'member hung', inject: hangLeader },
   { name: 'rolling restart', inject: restartInTurn },
   { name: 'all restarted', inject: restartAll },
@@ -68,14 +69,16 @@ export const storm = {
   cases: () => FAULTS.flatMap(createCases),
 };
 
-function createCases({ name, inject, isSecured }) {
+function createCases({ name, inject, isSecured, learners }) {
   const metrics = FIGURES.map(({ key, label, ...figure }) => ({
     ...figure,
     ...(isSecured && { isSecured, systems: ['rollcall'] }),
+    ...(learners && { systems: ['rollcall'] }),
     label: `${name}, ${label}`,
     select: ({ figures, ...usage }) => ({ ...usage, ...figures[key] }),
   }));
-  return sharedCases((context) => {
+  return sharedCases(async (context) => {
+    if (learners) await context.system.addLearners(learners, storm.listeners);
     const clients = Math.ceil(context.settings.clients / (isSecured ? SECURED_CPU_FACTOR : 1));
     return measure({ ...context, settings: { ...context.settings, clients } }, inject);
   }, metrics);
