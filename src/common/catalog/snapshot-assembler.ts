@@ -44,7 +44,9 @@ export interface ServiceSnapshot extends SnapshotHeader {
 export class SnapshotAssembler {
   readonly #path: string;
   readonly #depth: 1 | 2;
-  readonly #nodes = new Map<string, TreeNode>();
+  /** Nodes are classified as they arrive, so that the last chunk costs little more than the others. */
+  readonly #instances = new Map<string, TreeNode>();
+  readonly #otherNodes = new Map<string, TreeNode>();
 
   /** `depth` is the number of levels between the node at `path` and its instances. */
   constructor(path: string, depth: 1 | 2 = 1) {
@@ -53,7 +55,7 @@ export class SnapshotAssembler {
   }
 
   get size(): number {
-    return this.#nodes.size;
+    return this.#instances.size + this.#otherNodes.size;
   }
 
   /** Adds a chunk. Returns the complete snapshot if it was the last one. */
@@ -64,16 +66,15 @@ export class SnapshotAssembler {
     resync,
     isEpochChanged,
   }: SnapshotPart): ServiceSnapshot | undefined {
-    for (const node of nodes) this.#nodes.set(node.path, node);
+    for (const node of nodes) this.#getTable(node).set(node.path, node);
     if (!complete) return undefined;
-    const instances: TreeNode[] = [];
+    const instances = [...this.#instances.values()];
     const services: TreeNode[] = [];
     let childrenRevision = 0;
-    for (const node of this.#nodes.values()) {
-      if (this.#isInstance(node.path)) {
-        instances.push(node);
-        childrenRevision = Math.max(childrenRevision, node.stat.modifyRevision);
-      } else if (this.#isAncestorOfInstances(node.path)) {
+    for (const { stat } of instances)
+      childrenRevision = Math.max(childrenRevision, stat.modifyRevision);
+    for (const node of this.#otherNodes.values()) {
+      if (this.#isAncestorOfInstances(node.path)) {
         const isService = node.path !== this.#path;
         if (isService) services.push(node);
         const settingsRevision = isService ? node.stat.modifyRevision : 0;
@@ -81,14 +82,14 @@ export class SnapshotAssembler {
         childrenRevision = Math.max(childrenRevision, nodeChildrenRevision, settingsRevision);
       }
     }
-    const service = this.#nodes.get(this.#path);
+    const service = this.#otherNodes.get(this.#path);
     return { instances, service, services, childrenRevision, revision, resync, isEpochChanged };
   }
 
   merge({ events }: EventBatch): void {
     for (const event of events) {
-      if (event.type === 'deleted') this.#nodes.delete(event.path);
-      else this.#nodes.set(event.path, event);
+      if (event.type === 'deleted') this.#getTable(event).delete(event.path);
+      else this.#getTable(event).set(event.path, event);
     }
   }
 
@@ -96,8 +97,9 @@ export class SnapshotAssembler {
     return path === this.#path || (this.#depth === 2 && parentPath(path) === this.#path);
   }
 
-  #isInstance(path: string): boolean {
+  #getTable({ path }: TreeNode): Map<string, TreeNode> {
     const parent = parentPath(path);
-    return (this.#depth === 1 ? parent : parentPath(parent ?? '')) === this.#path;
+    const isInstance = (this.#depth === 1 ? parent : parentPath(parent ?? '')) === this.#path;
+    return isInstance ? this.#instances : this.#otherNodes;
   }
 }
