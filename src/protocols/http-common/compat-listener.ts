@@ -19,6 +19,7 @@ import {
 import type { TokenValidator } from '../../common/security/auth/token-authenticator.js';
 import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolMetrics, ProtocolServer } from '../api/protocol-adapter.js';
+import { runInSlices } from '../api/time-slicing.js';
 import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
 import { rejectIfDisconnected } from './client-disconnect.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';
@@ -26,7 +27,7 @@ import type { HostCheck } from './host-check.js';
 import { startHttpListener } from './http-listener.js';
 import { HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
 import { LongPollLimiter, ResponseScheduler, readBody } from './request-limits.js';
-import { ResponseBody } from './response-body.js';
+import { ResponseBody, writeChunks } from './response-body.js';
 
 /** The process that serves a compatibility API: a member or an agent. */
 export interface CompatBackend<Deps> extends ListenerDeps {
@@ -246,8 +247,7 @@ class CompatDispatcher<Deps> {
     if (shouldCompress) allHeaders['content-encoding'] = 'gzip';
     if (status !== 204) allHeaders['content-length'] = length;
     outgoing.writeHead(status, allHeaders);
-    for (const chunk of chunks.slice(0, -1)) outgoing.write(chunk);
-    outgoing.end(chunks.at(-1));
+    await runInSlices(writeChunks(outgoing, chunks), this.#context.time);
     return RESPONSE_ALREADY_SENT;
   }
 }

@@ -42,19 +42,22 @@ const RESPONSE_COST_MIN = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / HTTP_RESPONSES_AT_
  * The queue has at most one entry per open request.
  */
 export class ResponseScheduler {
-  readonly #time: Pick<Time, 'defer'>;
+  readonly time: Pick<Time, 'defer' | 'nowMs' | 'after'>;
   /** The budget of unsent bytes, shared by all listeners of this member. */
   readonly #sendBufferBudget: Pick<SharedBudget, 'share'>;
   readonly #queue = new Fifo<{ readonly bytes: number; readonly resume: () => void }>();
 
-  constructor(time: Pick<Time, 'defer'>, sendBufferBudget: Pick<SharedBudget, 'share'>) {
-    this.#time = time;
+  constructor(
+    time: Pick<Time, 'defer' | 'nowMs' | 'after'>,
+    sendBufferBudget: Pick<SharedBudget, 'share'>,
+  ) {
+    this.time = time;
     this.#sendBufferBudget = sendBufferBudget;
   }
 
   /** Resolves in a later event-loop iteration that has capacity for a response of this size. */
   wait(bytes = 0): Promise<void> {
-    if (this.#queue.length === 0) this.#time.defer(() => this.#runIteration());
+    if (this.#queue.length === 0) this.time.defer(() => this.#runIteration());
     return new Promise((resume) => this.#queue.push({ bytes, resume }));
   }
 
@@ -77,7 +80,7 @@ export class ResponseScheduler {
       budget -= Math.max(bytes, RESPONSE_COST_MIN);
       resume();
     }
-    if (this.#queue.length > 0) this.#time.defer(() => this.#runIteration());
+    if (this.#queue.length > 0) this.time.defer(() => this.#runIteration());
   }
 }
 

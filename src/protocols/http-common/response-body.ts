@@ -2,25 +2,17 @@
  * Large response bodies. A body is a list of chunks, and those of an unchanged service are shared
  * with earlier bodies, so that a change is encoded and compressed only for its own service.
  */
-import { constants, crc32, deflateRawSync } from 'node:zlib';
+import type { ServerResponse } from 'node:http';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { runInSlices, type SliceTime, type Steps } from '../api/time-slicing.js';
+import { gzipChunks } from './gzip-blocks.js';
 
 /** Text, or a chunk from `cachePart`. An empty string only lets the event loop run. */
 export type Piece = string | Buffer;
 
 /** Size from which text becomes a chunk. Compressing one takes less than a millisecond. */
 const CHUNK_CHARACTERS = 32 * 1024;
-/** Smaller chunks, such as separators, are not worth compressing. */
-const DEFLATED_BYTES_MIN = 128;
-const GZIP_HEADER = Buffer.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
-const FINAL_BLOCK = Buffer.of(3, 0);
-
-/** Returns byte-aligned deflate blocks that refer to no earlier data, and so can be concatenated. */
-const deflate = memoizeWeak((chunk: Buffer) =>
-  // The result is a view of a much larger buffer.
-  Buffer.from(deflateRawSync(chunk, { finishFlush: constants.Z_SYNC_FLUSH })),
-);
+const CHUNKS_PER_STEP = 256;
 
 export class ResponseBody {
   readonly chunks: readonly Buffer[];
@@ -44,50 +36,27 @@ export class ResponseBody {
     return this.chunks.every((chunk, i) => chunk === chunks[i] || chunk.equals(chunks[i]!));
   }
 
-  /** Returns the body as one gzip member (RFC 1952). Some clients read only the first of several. */
   gzip(time: SliceTime): Promise<ResponseBody> {
-    this.#compressed ??= runInSlices(this.#compress(), time);
+    this.#compressed ??= runInSlices(gzipChunks(this.chunks), time).then(ResponseBody.from);
     return this.#compressed;
   }
 
   toString(): string {
     return Buffer.concat(this.chunks).toString();
   }
-
-  *#compress(): Steps<ResponseBody> {
-    const blocks: Buffer[] = [GZIP_HEADER];
-    let checksum = 0;
-    for (const chunk of this.chunks.flatMap(splitChunk)) {
-      const { length } = chunk;
-      checksum = crc32(chunk, checksum);
-      if (length >= DEFLATED_BYTES_MIN) blocks.push(deflate(chunk));
-      // The header of a stored block (RFC 1951, section 3.2.4).
-      else blocks.push(Buffer.of(0, length, 0, ~length, 0xff), chunk);
-      yield;
-    }
-    const trailer = Buffer.alloc(8);
-    trailer.writeUInt32LE(checksum);
-    trailer.writeUInt32LE(this.length >>> 0, 4);
-    return ResponseBody.from(Buffer.concat([...blocks, FINAL_BLOCK, trailer]));
-  }
-}
-
-/** Splits a chunk that is too large to compress in one step, such as a large value. */
-function splitChunk(chunk: Buffer): Buffer[] {
-  const size = 2 * CHUNK_CHARACTERS;
-  if (chunk.length > 0 && chunk.length <= size) return [chunk];
-  const length = Math.ceil(chunk.length / size);
-  return Array.from({ length }, (_, i) => chunk.subarray(i * size, (i + 1) * size));
 }
 
 function* toChunks(pieces: Iterable<Piece>): Generator<string, Buffer[], undefined> {
   const chunks: Buffer[] = [];
   let text = '';
+  // Between cached parts, the same separator recurs.
+  let last: { readonly text: string; readonly chunk: Buffer } | undefined;
   for (const piece of pieces) {
     const isText = typeof piece === 'string';
     if (isText) text += piece;
     if (text.length >= (isText ? CHUNK_CHARACTERS : 1)) {
-      chunks.push(Buffer.from(text));
+      if (last?.text !== text) last = { text, chunk: Buffer.from(text) };
+      chunks.push(last.chunk);
       text = '';
     }
     if (!isText) chunks.push(piece);
@@ -118,7 +87,7 @@ export function* cachePart(
   const parts = getParts(list);
   const chunks = parts.get(key) ?? (yield* toChunks(serialize()));
   parts.set(key, chunks);
-  yield* chunks;
+  yield* chunks.length > 0 ? chunks : [''];
 }
 
 /** Yields the serialized items, with `separator` between those that are not empty. */
@@ -139,4 +108,17 @@ export function* joinLazily<Item>(
       yield piece;
     }
   }
+}
+
+/** Writes the chunks and ends the response. Only a body of many chunks takes more than one step. */
+export function* writeChunks(
+  response: ServerResponse,
+  chunks: readonly (string | Uint8Array)[],
+): Steps {
+  for (let i = 1; i < chunks.length; i++) {
+    response.write(chunks[i - 1]);
+    if (i % CHUNKS_PER_STEP === 0) yield;
+    if (response.destroyed) return;
+  }
+  response.end(chunks.at(-1));
 }

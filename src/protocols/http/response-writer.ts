@@ -8,6 +8,8 @@ import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
 import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
+import { runInSlices } from '../api/time-slicing.js';
+import { writeChunks } from '../http-common/response-body.js';
 import type { HttpEnv } from './auth.js';
 
 type HttpContext = Context<HttpEnv>;
@@ -31,8 +33,8 @@ export async function send(
   if (bytes > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
     await c.get('responseScheduler').waitOrReject(bytes);
   response.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': bytes });
-  for (const chunk of chunks.slice(0, -1)) response.write(chunk);
-  response.end(chunks.at(-1));
+  if (chunks.length === 1) response.end(chunks[0]);
+  else await runInSlices(writeChunks(response, chunks), c.get('responseScheduler').time);
   return RESPONSE_ALREADY_SENT;
 }
 

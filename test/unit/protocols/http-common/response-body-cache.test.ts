@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import {
   HTTP_CACHED_BODIES_MAX,
@@ -49,7 +50,10 @@ test.each([
   'the response scheduler resumes a bounded number of %s responses per event-loop iteration',
   async (_, bytes, perIteration) => {
     const loop = createManualLoop();
-    const scheduler = new ResponseScheduler(loop, { share: Number.POSITIVE_INFINITY });
+    const scheduler = new ResponseScheduler(
+      { ...systemTime, ...loop },
+      { share: Number.POSITIVE_INFINITY },
+    );
     let resumed = 0;
     for (let i = 0; i < 100; i++) void scheduler.wait(bytes).then(() => resumed++);
     await loop.runIteration();
