@@ -15,6 +15,7 @@ import { type RegionNames, toLocalCatalog } from '../../common/catalog/region-lo
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { Time } from '../../common/lib/environment.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { toHostKey } from '../../common/model/hosts.js';
 import { validateName } from '../../common/model/path.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { Principal } from '../api/member-fanout.js';
@@ -35,16 +36,14 @@ import {
 } from './filter/selectors.js';
 import { NAME_RECHECK_MS } from './limits.js';
 import {
-  checksBody,
   type Endpoint,
   type LocalRegion,
-  nodeBody,
-  nodesBody,
   serviceBody,
   serviceChecksBody,
   servicesBody,
 } from './list-responses.js';
-import { type PoolMember, toServerAddress, withPool } from './pool.js';
+import { checksBody, nodeBody, nodesBody } from './node-responses.js';
+import { type PoolMember, toServerAddress, withServers } from './pool.js';
 import {
   parseInstanceSelection,
   parseSelection,
@@ -70,7 +69,8 @@ export interface ClusterAccess<Deps> {
   getLeader(deps: Deps): Promise<string | undefined>;
   /** Without a leader, this and `listAgents` return the last known list. */
   listServers(deps: Deps): Promise<readonly PoolMember[]>;
-  listAgents(request: CompatRequest, deps: Deps): Promise<readonly PoolMember[]>;
+  /** With a `node`, it may omit the agents of other nodes. */
+  listAgents(request: CompatRequest, deps: Deps, node?: string): Promise<readonly PoolMember[]>;
   /** Returns the client's machine if `node` names the responding member, which acts as its agent. */
   findMachine?(node: string, request: CompatRequest, deps: Deps): string | undefined;
 }
@@ -207,17 +207,23 @@ function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
     deps: Deps,
     { isRemote, wait }: ReadOptions,
   ) =>
-    withPool(
+    withServers(
       await readCatalog(request, deps, wait),
       isRemote ? [] : await cluster.listServers(deps),
     );
-  const readChecks = async (request: CompatRequest, deps: Deps, { isRemote, wait }: ReadOptions) =>
-    withPool(
-      await readCatalog(request, deps, wait),
-      isRemote ? [] : await listPool(cluster, request, deps),
-    );
+  const readChecks = async (
+    request: CompatRequest,
+    deps: Deps,
+    { isRemote, wait }: ReadOptions,
+  ) => ({
+    ...(await readCatalog(request, deps, wait)),
+    pool: isRemote ? [] : await listPool(cluster, request, deps, request.pathParams.node),
+  });
   // A failover moves the traffic of a service, but no node.
-  const readNodes: typeof readChecks = async (...args) => toLocalCatalog(await readChecks(...args));
+  const readNodes: typeof readChecks = async (...args) => {
+    const { pool, ...catalog } = await readChecks(...args);
+    return { ...toLocalCatalog(catalog), pool };
+  };
   const readInstances = async (
     request: CompatRequest,
     deps: Deps,
@@ -225,7 +231,7 @@ function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
   ) => {
     if (!readsCatalog(request, isRemote)) return readService(request, deps);
     // Clients read each service that they can list, so this one needs no permission of its own.
-    const catalog = withPool(
+    const catalog = withServers(
       await readCatalog(request, deps, wait),
       await requireServers(cluster, deps),
     );
@@ -249,8 +255,15 @@ export async function listPool<Deps>(
   cluster: ClusterAccess<Deps>,
   request: CompatRequest,
   deps: Deps,
+  node?: string,
 ): Promise<PoolMember[]> {
-  return (await Promise.all([cluster.listServers(deps), cluster.listAgents(request, deps)])).flat();
+  const lists = await Promise.all([
+    cluster.listServers(deps),
+    cluster.listAgents(request, deps, node),
+  ]);
+  return lists
+    .flat()
+    .filter(({ name }) => node === undefined || toHostKey(name) === toHostKey(node));
 }
 
 function createListHandlers<Deps extends CatalogDeps>(

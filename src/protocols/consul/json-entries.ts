@@ -22,6 +22,8 @@ export interface ListedInstance extends Instance {
   readonly showsEffectiveWeight?: true;
   /** Set if the entry stands for a member or an agent (`pool.ts`). It is UP if that is reachable. */
   readonly isPoolMember?: true;
+  /** Set in the node index if routing omits the instance from all lists. */
+  readonly isIdle?: true;
 }
 
 /** Derives a stable, UUID-formatted Consul node ID from a node name. */

@@ -14,7 +14,7 @@ import { withConsistency } from './consistency.js';
 import { type PoolMember, toPoolAgents } from './pool.js';
 import { toPrincipal } from './query-options.js';
 
-const HOSTS_QUERY = { type: 'hosts', name: '', recordsOnly: true, limit: 1_000 } as const;
+const HOSTS_QUERY = { type: 'hosts', recordsOnly: true, limit: 1_000 } as const;
 
 export function createMemberCluster(settings: AgentSettings): ClusterAccess<CompatDeps> {
   const listServers = async ({ service }: CompatDeps) =>
@@ -32,8 +32,10 @@ export function createMemberCluster(settings: AgentSettings): ClusterAccess<Comp
       const { leader } = deps.service.status();
       return (await listServers(deps)).find(({ name }) => name === leader)?.address;
     },
-    listAgents: async (request, deps) =>
-      toPoolAgents(await deps.withClient(toPrincipal(request), readHosts)),
+    listAgents: async (request, deps, node = '') =>
+      toPoolAgents(
+        await deps.withClient(toPrincipal(request), (client) => readHosts(client, node)),
+      ),
     findMachine: (node, request, deps) =>
       toHostKey(node) === toHostKey(deps.service.status().self.name)
         ? getLocalAgent(request, deps, settings).machine.host
@@ -56,12 +58,12 @@ export function toPoolServer(
   };
 }
 
-async function readHosts(client: LocalClient): Promise<Host[]> {
+async function readHosts(client: LocalClient, name: string): Promise<Host[]> {
   const hosts: Host[] = [];
   let after: readonly [string, string] | undefined;
   do {
     const page = expectQueryResult(
-      await client.read({ ...HOSTS_QUERY, after }, 'session'),
+      await client.read({ ...HOSTS_QUERY, name, after }, 'session'),
       'hosts',
     );
     hosts.push(...page.hosts);

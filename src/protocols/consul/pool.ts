@@ -52,7 +52,12 @@ export function toPoolAgents(hosts: readonly Host[]): PoolMember[] {
   });
 }
 
-function toInstance({ name, address, isServer, isReachable }: PoolMember): ListedInstance {
+export function toPoolInstance({
+  name,
+  address,
+  isServer,
+  isReachable,
+}: PoolMember): ListedInstance {
   const [service, port] = isServer ? [SERVER_SERVICE, SERVER_PORT] : [HOSTS_SERVICE, 0];
   const state = isReachable ? 'UP' : 'DOWN';
   const spec = applySpecDefaults({ service, id: name, host: name, address, port, state });
@@ -64,18 +69,16 @@ const getCache = memoizeWeak(
   (_: Services) => new LruCache<string, Services>(CONSUL_CACHED_POOLS_MAX),
 );
 
-/** Returns the catalog with the pool added. Its services come first. */
-export function withPool(catalog: CatalogState, pool: readonly PoolMember[]): CatalogState {
+/** Returns the catalog with the members added as its first service. */
+export function withServers(catalog: CatalogState, pool: readonly PoolMember[]): CatalogState {
   const [cache, key] = [getCache(catalog.services), JSON.stringify(pool)];
   const cached = cache.peek(key);
   if (cached !== undefined) return { ...catalog, services: cached };
-  const instances = pool.map(toInstance);
-  const added = [SERVER_SERVICE, HOSTS_SERVICE].map((name) => {
-    const own = instances.filter(({ service }) => service === name);
-    return [name, [...own, ...(catalog.services.get(name) ?? [])]] as const;
+  const servers = pool.map(toPoolInstance).concat(catalog.services.get(SERVER_SERVICE) ?? []);
+  const services = new Map<string, readonly ListedInstance[]>([[SERVER_SERVICE, servers]]);
+  catalog.services.forEach((instances, name) => {
+    if (name !== SERVER_SERVICE) services.set(name, instances);
   });
-  // A repeated key keeps its first position and takes its last value.
-  const services = new Map([...added, ...catalog.services, ...added]);
   cache.set(key, services);
   return { ...catalog, services };
 }

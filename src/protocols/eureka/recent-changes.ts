@@ -5,10 +5,12 @@
  * member.
  */
 import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { diffLists } from '../../common/catalog/list-diff.js';
 import { instancePath, servicePath } from '../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import type { Instance } from '../../common/model/instance.js';
+import { compareCatalogs, EMPTY_CATALOG } from '../api/cache/catalog-index.js';
 import { runInSlices, type Steps } from '../api/time-slicing.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type Delta, listInstances } from './response-encoders.js';
@@ -85,15 +87,8 @@ class RecentChanges {
 
   *#compare(catalog: CatalogState): Steps {
     const nowMs = this.#deps.time.nowMs();
-    if (catalog.services !== this.#catalog?.services) {
-      for (const name of catalog.services.keys()) {
-        const instances = listInstances(catalog, name);
-        if (instances !== this.#listed.get(name)?.instances)
-          yield* this.#compareService(name, instances);
-      }
-      for (const name of this.#listed.keys())
-        if (!catalog.services.has(name)) yield* this.#compareService(name, []);
-    }
+    for (const name of compareCatalogs(this.#catalog ?? EMPTY_CATALOG, catalog).names)
+      yield* this.#compareService(name, listInstances(catalog, name));
     if (this.#catalog === undefined) this.#completeFromMs = nowMs + RETENTION_MS;
     this.#catalog = catalog;
     for (const changes of [this.#updated, this.#removed])
@@ -107,24 +102,28 @@ class RecentChanges {
   *#compareService(name: string, instances: readonly Instance[]): Steps {
     const { access } = this.#deps.service;
     const listed = this.#listed.get(name);
-    const previous = new Map(listed?.instances.map((instance) => [instance.id, instance]));
-    const hiddenIds: string[] = [];
-    for (const instance of instances) {
+    const { removed, added } = diffLists(listed?.instances ?? [], instances);
+    const previous = new Map(removed.map((instance) => [instance.id, instance]));
+    for (const instance of this.#catalog === undefined ? [] : added) {
       const { id, revision, weight, state } = instance;
       const before = previous.get(id);
       previous.delete(id);
       // Routing changes the weight without a new revision.
       const isSame =
         before?.revision === revision && before.weight === weight && before.state === state;
-      if (!isSame && this.#catalog !== undefined) this.#record(this.#updated, instance);
-      if (access.hasAnyAcl && !access.isVisibleByAcl([], instancePath(name, id)))
-        hiddenIds.push(id);
+      if (!isSame) this.#record(this.#updated, instance);
+      yield;
+    }
+    const hiddenIds: string[] = [];
+    for (const { id } of access.hasAnyAcl ? instances : []) {
+      if (!access.isVisibleByAcl([], instancePath(name, id))) hiddenIds.push(id);
       yield;
     }
     for (const id of listed?.hiddenIds ?? []) previous.delete(id);
-    for (const instance of previous.values()) this.#record(this.#removed, instance);
+    for (const instance of previous.values()) yield this.#record(this.#removed, instance);
     if (instances.length === 0) this.#listed.delete(name);
     else this.#listed.set(name, { instances, hiddenIds });
+    yield;
   }
 
   #record(changes: Map<string, Change>, instance: Instance): void {

@@ -6,16 +6,20 @@
  */
 
 import type { CatalogState, ServiceState } from '../../common/catalog/catalog-reader.js';
+import { diffLists } from '../../common/catalog/list-diff.js';
 import { effectiveInstances, memoizeByService } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { groupBy, memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
 import type { Time } from '../../common/lib/environment.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
+import { type CatalogChange, createCatalogIndex } from '../api/cache/catalog-index.js';
+import type { Steps } from '../api/time-slicing.js';
 import {
   cachePart,
   encodeInSlices,
   joinLazily,
+  type Piece,
   type ResponseBody,
 } from '../http-common/response-body.js';
 import { BodyCache } from '../http-common/response-body-cache.js';
@@ -107,7 +111,7 @@ const routeService = memoizeByService((instances, versions) =>
 
 /** Returns the instances of one service that appear in Eureka's lists. */
 export function listInstances(
-  { services, versionPolicies }: Catalog,
+  { services, versionPolicies }: Omit<Catalog, 'lastChangeRevision'>,
   name: string,
 ): readonly Instance[] {
   const instances = name === HOSTS_SERVICE ? undefined : services.get(name);
@@ -120,8 +124,8 @@ export function encodeApplications(
   format: Format,
   time: Time,
 ): Promise<ResponseBody> {
-  return bodies.get(catalog.services, format, () =>
-    encodeInSlices(serializeCatalog(catalog, format), time),
+  return bodies.get(catalog.services, format, async () =>
+    encodeInSlices(serializeCatalog(catalog, await getSummary(catalog, time), format), time),
   );
 }
 
@@ -131,8 +135,8 @@ export function encodeDelta(
   format: Format,
   time: Time,
 ): Promise<ResponseBody> {
-  return bodies.get(catalog.services, `${format} ${delta.key}`, () =>
-    encodeInSlices(serializeCatalog(catalog, format, { delta }), time),
+  return bodies.get(catalog.services, `${format} ${delta.key}`, async () =>
+    encodeInSlices(serializeCatalog(catalog, await getSummary(catalog, time), format, delta), time),
   );
 }
 
@@ -143,12 +147,45 @@ export function encodeVip(
   format: Format,
   time: Time,
 ): Promise<ResponseBody> {
-  const filter = (instance: Instance) =>
-    getVipAddress(instance, field).split(',').includes(address);
+  function* serialize() {
+    const lists = new Map<string, readonly Instance[]>();
+    const counts: StatusCounts = {};
+    for (const name of catalog.services.keys()) {
+      const listed = listInstances(catalog, name);
+      if (getVips[field](listed).has(address)) {
+        lists.set(
+          name,
+          listed.filter((instance) => listVips(instance, field).includes(address)),
+        );
+        addCounts(counts, lists.get(name)!, 1);
+      }
+      yield '';
+    }
+    const applications = [...groupByApplication(lists.keys()).values()].map((names) =>
+      serializeApplication(
+        names.map((name) => lists.get(name)!),
+        [],
+        format,
+      ),
+    );
+    yield* serializeApplications(catalog, counts, applications, format);
+  }
   return vipBodies.get(catalog.services, `${format} ${field} ${address}`, () =>
-    encodeInSlices(serializeCatalog(catalog, format, { filter }), time),
+    encodeInSlices(serialize(), time),
   );
 }
+
+function listVips(instance: Instance, field: VipField): string[] {
+  return getVipAddress(instance, field).split(',');
+}
+
+const memoizeVips = (field: VipField) =>
+  memoizeWeak((list: readonly Instance[]) => new Set(list.flatMap((it) => listVips(it, field))));
+
+const getVips = {
+  vipAddress: memoizeVips('vipAddress'),
+  secureVipAddress: memoizeVips('secureVipAddress'),
+};
 
 /** Returns the Eureka response body for one application. It is cached per revision and format. */
 export function encodeApplication(
@@ -188,8 +225,42 @@ export function encodeInstance(
   return format === 'json' ? `{"instance":${text}}` : text;
 }
 
-const countStatuses = memoizeWeak((instances: readonly Instance[]) =>
-  [...groupBy(instances, toEurekaStatus)].map(([status, { length }]) => [status, length] as const),
+type StatusCounts = Record<string, number>;
+
+interface Summary {
+  readonly counts: Readonly<StatusCounts>;
+  /** The names of each application's services. */
+  readonly applications: ReadonlyMap<string, readonly string[]>;
+}
+
+function addCounts(counts: StatusCounts, instances: readonly Instance[], sign: 1 | -1): void {
+  for (const status of instances.map(toEurekaStatus)) counts[status] = (counts[status] ?? 0) + sign;
+}
+
+/** Clients use upper-case names, so services that differ only in case are one application. */
+function groupByApplication(names: Iterable<string>) {
+  return groupBy(names, (name) => name.toUpperCase());
+}
+
+function* updateSummary(summary: Summary, { before, after, names }: CatalogChange): Steps<Summary> {
+  const counts = { ...summary.counts };
+  let hasSameNames = true;
+  for (const name of names) {
+    const { removed, added } = diffLists(listInstances(before, name), listInstances(after, name));
+    addCounts(counts, removed, -1);
+    addCounts(counts, added, 1);
+    hasSameNames &&= before.services.has(name) === after.services.has(name);
+    yield;
+  }
+  const applications = hasSameNames
+    ? summary.applications
+    : groupByApplication(after.services.keys());
+  return { counts, applications };
+}
+
+const getSummary = createCatalogIndex<Summary>(
+  { counts: {}, applications: new Map() },
+  updateSummary,
 );
 
 function isLarge({ services }: Catalog): boolean {
@@ -201,52 +272,46 @@ function isLarge({ services }: Catalog): boolean {
   return false;
 }
 
-function* serializeCatalog(
-  catalog: Catalog,
-  format: Format,
-  {
-    delta,
-    filter,
-  }: { readonly delta?: Delta; readonly filter?: (instance: Instance) => boolean } = {},
-) {
-  const lists = new Map<string, readonly Instance[]>();
-  const counts: Record<string, number> = {};
-  const updated = delta?.isComplete && isLarge(catalog) ? delta.updated : undefined;
-  const changedApps =
-    updated &&
-    new Set([...updated.keys(), ...delta!.removed.keys()].map((name) => name.toUpperCase()));
-  for (const name of catalog.services.keys()) {
-    const listed = listInstances(catalog, name);
-    const instances = filter ? listed.filter(filter) : listed;
-    if (changedApps?.has(name.toUpperCase()) ?? true) lists.set(name, instances);
-    for (const [status, count] of countStatuses(instances))
-      counts[status] = (counts[status] ?? 0) + count;
-    yield '';
+function serializeCatalog(catalog: Catalog, summary: Summary, format: Format, delta?: Delta) {
+  const isPartial = delta?.isComplete && isLarge(catalog);
+  const changed = groupByApplication(
+    new Set([...(isPartial ? delta.updated.keys() : []), ...(delta?.removed.keys() ?? [])]),
+  );
+  const serialize = (application: string) => {
+    const names = summary.applications.get(application) ?? [];
+    const listed = names.map((name) => listInstances(catalog, name));
+    if (!changed.has(application)) return serializeApplication(listed, NO_INSTANCES, format);
+    const select = (byService: ByService) =>
+      changed.get(application)!.flatMap((name) => byService.get(name) ?? []);
+    const removed = select(delta!.removed);
+    const isChanged = hasId([...select(delta!.updated), ...removed], true);
+    const present = listed.flatMap((instances) => instances.filter(isChanged));
+    const deleted = removed.filter(hasId(present, false));
+    return serializeApplication(isPartial ? [present] : listed, deleted, format);
+  };
+  function* serializeEach() {
+    for (const name of isPartial ? [] : summary.applications.keys()) yield serialize(name);
+    for (const name of changed.keys())
+      if (isPartial || !summary.applications.has(name)) yield serialize(name);
   }
+  return serializeApplications(catalog, summary.counts, serializeEach(), format);
+}
+
+function* serializeApplications(
+  { lastChangeRevision }: Catalog,
+  counts: Summary['counts'],
+  applications: Iterable<Iterable<Piece>>,
+  format: Format,
+) {
   // Eureka's `apps__hashcode` is the number of instances in each status, such as "DOWN_1_UP_9_".
   const hash = Object.keys(counts)
     .sort()
-    .map((status) => `${status}_${counts[status]}_`)
+    .map((status) => (counts[status] ? `${status}_${counts[status]}_` : ''))
     .join('');
-  const serialize = (names: readonly string[]) => {
-    const select = (byService: ByService | undefined) =>
-      names.map((name) => byService?.get(name) ?? NO_INSTANCES);
-    const [listed, removed] = [select(lists), select(delta?.removed).flat()];
-    const deleted = removed.length > 0 ? removed.filter(hasId(listed.flat(), false)) : removed;
-    if (updated === undefined) return serializeApplication(listed, deleted, format);
-    const added = listed.flat().filter(hasId([...select(updated).flat(), ...removed], true));
-    return serializeApplication([added], deleted, format);
-  };
-  // Clients use upper-case names, so services that differ only in case are one application.
-  const names = new Set([...lists.keys(), ...(delta?.removed.keys() ?? [])]);
   const { applicationsEnvelope, itemSeparator } = FORMAT_WRITERS[format];
-  const [opening, closing] = applicationsEnvelope(catalog.lastChangeRevision, hash);
+  const [opening, closing] = applicationsEnvelope(lastChangeRevision, hash);
   yield opening;
-  yield* joinLazily(
-    groupBy(names, (name) => name.toUpperCase()).values(),
-    serialize,
-    itemSeparator,
-  );
+  yield* joinLazily(applications, (pieces) => pieces, itemSeparator);
   yield closing;
 }
 
@@ -257,25 +322,24 @@ function hasId(instances: readonly Instance[], isAmong: boolean) {
 }
 
 /** Yields one application with the instances of its services, or nothing if there are none. */
-function* serializeApplication(
+function serializeApplication(
   lists: readonly (readonly Instance[])[],
   deleted: readonly Instance[],
   format: Format,
 ) {
   const { application, itemSeparator, instance, deletedInstance } = FORMAT_WRITERS[format];
-  const first = [...lists, deleted].find(({ length }) => length > 0)?.[0];
-  if (first === undefined) return;
-  const parts = lists.map((list) =>
-    cachePart(list, `eureka ${format}`, () => joinLazily(list, instance, itemSeparator)),
-  );
-  const [opening, closing] = application(first.service.toUpperCase());
-  yield opening;
-  yield* joinLazily(
-    [...parts, joinLazily(deleted, deletedInstance, itemSeparator)],
-    (part) => part,
-    itemSeparator,
-  );
-  yield closing;
+  function* serialize() {
+    const first = [...lists, deleted].find(({ length }) => length > 0)?.[0];
+    if (first === undefined) return;
+    const parts = lists.map((list) => joinLazily(list, instance, itemSeparator));
+    parts.push(joinLazily(deleted, deletedInstance, itemSeparator));
+    const [opening, closing] = application(first.service.toUpperCase());
+    yield opening;
+    yield* joinLazily(parts, (part) => part, itemSeparator);
+    yield closing;
+  }
+  const isOneList = lists.length === 1 && deleted.length === 0;
+  return isOneList ? cachePart(lists[0]!, `eureka ${format}`, serialize) : serialize();
 }
 
 function instanceJson(info: EurekaInstanceInfo): string {

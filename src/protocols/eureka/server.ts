@@ -3,12 +3,15 @@
  * without changes.
  */
 
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
+import type { Instance } from '../../common/model/instance.js';
 import { EUREKA_PROPAGATION_MS } from '../../common/model/limits.js';
 import { resolveNamespaceRoot } from '../../common/model/namespace.js';
 import { toStateEnum } from '../../common/rpc/proto-conversions.js';
 import { fromJson } from '../../common/rpc/proto-json.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
+import { runInSlices } from '../api/time-slicing.js';
 import type { TtlCaller, TtlSpec } from '../api/ttl-registration.js';
 import {
   type CompatApi,
@@ -19,6 +22,7 @@ import {
   createErrorMapper,
 } from '../http-common/compat-api.js';
 import { startCompatServer } from '../http-common/compat-server.js';
+import { RequestBatcher } from '../http-common/request-batcher.js';
 import type { ResponseBody } from '../http-common/response-body.js';
 import type { VipField } from './instance-conversion.js';
 import { extendLease, getLeaseDelegation, startLeaseRenewer } from './long-leases.js';
@@ -86,6 +90,15 @@ async function getDelta(request: CompatRequest, deps: CompatDeps): Promise<Compa
   return createResponse(format, await encodeDelta(catalog, delta, format, deps.time));
 }
 
+function inBatches(handle: typeof getDelta): CompatRoute['handle'] {
+  const getBatchers = memoizeWeak((_: CompatDeps) => ({
+    json: new RequestBatcher(),
+    xml: new RequestBatcher(),
+  }));
+  return (request, deps) =>
+    getBatchers(deps)[negotiateFormat(request)].run(() => handle(request, deps));
+}
+
 function createVipHandler(field: VipField): CompatRoute['handle'] {
   return async (request, deps) => {
     const catalog = await pollCatalog(request, deps);
@@ -126,16 +139,20 @@ async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<Co
 async function findInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const { identities, pathParams } = request;
   const { services } = await deps.catalogCache.readAll({ identities, namespace: deps.namespace });
-  const [oldest] = [...services.values()]
-    .flatMap((instances) => instances.filter(({ id }) => id === pathParams.id))
-    .sort((a, b) => a.createRevision - b.createRevision);
+  function* search() {
+    const found: Instance[] = [];
+    for (const instances of services.values())
+      yield found.push(...instances.filter(({ id }) => id === pathParams.id));
+    return found.sort((a, b) => a.createRevision - b.createRevision)[0];
+  }
+  const oldest = await runInSlices(search(), deps.time);
   if (oldest === undefined) return { status: 404 };
   return getInstance({ ...request, pathParams: { ...pathParams, app: oldest.service } }, deps);
 }
 
 const APP_ROUTES = [
-  { verb: 'GET', path: '/apps', handle: getApplications },
-  { verb: 'GET', path: '/apps/delta', handle: getDelta },
+  { verb: 'GET', path: '/apps', handle: inBatches(getApplications) },
+  { verb: 'GET', path: '/apps/delta', handle: inBatches(getDelta) },
   { verb: 'GET', path: '/apps/:app', handle: getApplication },
   { verb: 'GET', path: '/apps/:app/:id', handle: getInstance },
   { verb: 'POST', path: '/apps/:app', handle: register },

@@ -13,11 +13,8 @@ import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { EMPTY_EXTENSION } from '../../../src/common/model/extension-changes.js';
 import type { Instance } from '../../../src/common/model/instance.js';
 import { HEALTH_ENTRY_SELECTORS } from '../../../src/protocols/consul/filter/selectors.js';
-import {
-  checksBody,
-  serviceBody,
-  servicesBody,
-} from '../../../src/protocols/consul/list-responses.js';
+import { serviceBody, servicesBody } from '../../../src/protocols/consul/list-responses.js';
+import { checksBody } from '../../../src/protocols/consul/node-responses.js';
 import { parseInstanceSelection } from '../../../src/protocols/consul/query-options.js';
 import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instance-selection.js';
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
@@ -106,6 +103,7 @@ function checkWithMalformedInstance(
 const makeCatalog = (instances: readonly Instance[]) => ({
   services: new Map([['web', instances]]),
   versionPolicies: new Map([['web', { split: SPLIT }]]),
+  pool: [],
   lastChangeRevision: 1,
 });
 const parse = async (body: Promise<ResponseBody>) => JSON.parse(String(await body));

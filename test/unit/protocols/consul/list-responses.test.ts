@@ -10,11 +10,8 @@ import {
   CHECK_SELECTORS,
   HEALTH_ENTRY_SELECTORS,
 } from '../../../../src/protocols/consul/filter/selectors.js';
-import {
-  checksBody,
-  serviceBody,
-  serviceChecksBody,
-} from '../../../../src/protocols/consul/list-responses.js';
+import { serviceBody, serviceChecksBody } from '../../../../src/protocols/consul/list-responses.js';
+import { checksBody } from '../../../../src/protocols/consul/node-responses.js';
 import {
   parseInstanceSelection,
   parseSelection,
@@ -122,7 +119,7 @@ test('maintenance adds critical checks, and that of a node is listed once and no
   ]);
   const serviceChecks = ['_service_maintenance:a critical', 'c0 passing', 'c0 passing'];
   expect(summarize(await listChecks(toService(instances)))).toEqual(serviceChecks);
-  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
+  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map(), pool: [] };
   const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'any' }, systemTime);
   expect(summarize(JSON.parse(String(body)))).toEqual([
     'serfHealth passing',
@@ -137,7 +134,7 @@ test('node maintenance is listed by service while another instance on the node i
     consulInstance({ id: 'a' }, { state: 'DOWN', checks: toChecks('passing'), maintenance }),
     consulInstance({ id: 'b' }, {}),
   ];
-  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
+  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map(), pool: [] };
   const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'critical' }, systemTime);
   expect(summarize(JSON.parse(String(body)))).toEqual(['_service_maintenance:a critical']);
 });
@@ -150,7 +147,7 @@ test.each([
     { ...instance({ id: 'other', host: 'n1', state: 'DOWN' }), ...fields },
     consulInstance({ node: { name: 'n1', address: '10.1.1.1' } }, { host: 'n1' }),
   ];
-  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map() };
+  const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map(), pool: [] };
   const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'critical' }, systemTime);
   expect(summarize(JSON.parse(String(body)))).not.toContain('serfHealth critical');
 });
