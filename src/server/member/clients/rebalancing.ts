@@ -1,5 +1,5 @@
 /**
- * Decides when a member moves clients to another. A restarted member starts with none, and without
+ * Decides when a member moves clients to another. A new or restarted one starts with none, and without
  * rebalancing, too many would reconnect at once when the next member fails.
  */
 import type { MemberId } from '../../../common/model/id-types.js';
@@ -8,7 +8,7 @@ import type { MemberView } from '../member-api.js';
 import { isServing } from '../peers.js';
 
 export interface RebalancePlan {
-  /** The client address of the healthy voter with the fewest session streams. */
+  /** The client address of the healthy member with the fewest session streams. */
   readonly address: string;
   /** Number of streams to move there in this interval. Fractions add up. */
   readonly streams: number;
@@ -32,6 +32,6 @@ export function planRebalance(
   return { address: target.clientAddress, streams: ownStreams * share };
 }
 
-function canTakeClients({ reachable, isVoter, status }: MemberView): boolean {
-  return reachable && isVoter && isServing(status) && !status.isSaturated;
+function canTakeClients({ reachable, status }: MemberView): boolean {
+  return reachable && isServing(status) && !status.isSaturated;
 }
