@@ -7,10 +7,10 @@
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
+import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
-import type { SliceTime } from '../api/time-slicing.js';
 import {
   cachePart,
   encodeInSlices,

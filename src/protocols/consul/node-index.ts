@@ -2,6 +2,7 @@
 import { diffLists } from '../../common/catalog/list-diff.js';
 import { effectiveInstances, memoizeByService, route } from '../../common/catalog/routing.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -11,7 +12,6 @@ import {
   type CatalogChange,
   createCatalogIndex,
 } from '../api/cache/catalog-index.js';
-import type { Steps } from '../api/time-slicing.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
 import { type ListedInstance, toNodeName } from './json-entries.js';
 

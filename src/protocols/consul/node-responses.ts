@@ -1,10 +1,10 @@
 /** Builds the response bodies that list nodes, their services and their checks. */
 import { receivesTraffic } from '../../common/catalog/routing.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
-import type { SliceTime } from '../api/time-slicing.js';
 import { joinLazily, type ResponseBody } from '../http-common/response-body.js';
 import { type ConsulCheck, toConsulChecks, toSerfChecks } from './check-entries.js';
 import { type ListedInstance, toConsulNode, toConsulService } from './json-entries.js';

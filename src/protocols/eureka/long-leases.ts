@@ -9,11 +9,11 @@
  */
 
 import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
-import { runInSlices, type Steps } from '../api/time-slicing.js';
 import type { TtlSpec } from '../api/ttl-registration.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { getEurekaMetadata, type HasProtocolData, withEurekaMetadata } from './metadata.js';

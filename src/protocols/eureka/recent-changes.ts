@@ -8,10 +8,10 @@ import type { CatalogState } from '../../common/catalog/catalog-reader.js';
 import { diffLists } from '../../common/catalog/list-diff.js';
 import { instancePath, servicePath } from '../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import type { Instance } from '../../common/model/instance.js';
 import { compareCatalogs, EMPTY_CATALOG } from '../api/cache/catalog-index.js';
-import { runInSlices, type Steps } from '../api/time-slicing.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type Delta, listInstances } from './response-encoders.js';
 

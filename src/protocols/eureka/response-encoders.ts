@@ -11,10 +11,10 @@ import { effectiveInstances, memoizeByService } from '../../common/catalog/routi
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { groupBy, memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
 import type { Time } from '../../common/lib/environment.js';
+import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import { type CatalogChange, createCatalogIndex } from '../api/cache/catalog-index.js';
-import type { Steps } from '../api/time-slicing.js';
 import {
   cachePart,
   encodeInSlices,

@@ -4,6 +4,7 @@
  */
 
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
 import { EUREKA_PROPAGATION_MS } from '../../common/model/limits.js';
@@ -11,7 +12,6 @@ import { resolveNamespaceRoot } from '../../common/model/namespace.js';
 import { toStateEnum } from '../../common/rpc/proto-conversions.js';
 import { fromJson } from '../../common/rpc/proto-json.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
-import { runInSlices } from '../api/time-slicing.js';
 import type { TtlCaller, TtlSpec } from '../api/ttl-registration.js';
 import {
   type CompatApi,

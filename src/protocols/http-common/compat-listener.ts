@@ -10,6 +10,7 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
 import { SharedBudget } from '../../common/admission/fair-share.js';
 import { unmapIpv4 } from '../../common/lib/net/address.js';
+import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
   HTTP_BODIES_BYTES_MAX,
@@ -19,7 +20,6 @@ import {
 import type { TokenValidator } from '../../common/security/auth/token-authenticator.js';
 import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolMetrics, ProtocolServer } from '../api/protocol-adapter.js';
-import { runInSlices } from '../api/time-slicing.js';
 import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
 import { rejectIfDisconnected } from './client-disconnect.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';

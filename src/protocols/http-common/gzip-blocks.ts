@@ -4,7 +4,7 @@
  */
 import { constants, crc32, deflateRawSync } from 'node:zlib';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import type { Steps } from '../api/time-slicing.js';
+import type { Steps } from '../../common/lib/time/time-slicing.js';
 
 const HEADER = Buffer.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
 const FINAL_BLOCK = Buffer.of(3, 0);

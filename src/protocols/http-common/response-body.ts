@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from 'node:http';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import { runInSlices, type SliceTime, type Steps } from '../api/time-slicing.js';
+import { runInSlices, type SliceTime, type Steps } from '../../common/lib/time/time-slicing.js';
 import { gzipChunks } from './gzip-blocks.js';
 
 /** Text, or a chunk from `cachePart`. An empty string only lets the event loop run. */

@@ -7,8 +7,8 @@ import { Http2ServerRequest, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
+import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
-import { runInSlices } from '../api/time-slicing.js';
 import { writeChunks } from '../http-common/response-body.js';
 import type { HttpEnv } from './auth.js';
 

@@ -56,7 +56,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   lifecycle: { imports: 'model lib/time', packages: 'node:' },
   format: { imports: 'model catalog', types: 'rpc' },
   api: {
-    imports: 'model admission codec catalog gen rpc security',
+    imports: 'model admission codec catalog gen rpc security lib/time',
     types: MEMBER_TYPES,
     packages: 'node:',
   },
@@ -77,7 +77,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'node:',
   },
   'member/diagnostics': {
-    imports: 'model state storage member/* member/disk member/metrics',
+    imports: 'model state storage lib/time member/* member/disk member/metrics',
     packages: 'node:',
   },
   'member/probes': {

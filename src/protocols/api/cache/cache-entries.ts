@@ -21,13 +21,13 @@ import {
 } from '../../../common/codec/instance.js';
 import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { Fifo } from '../../../common/lib/collections/queue.js';
+import type { Steps } from '../../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import type { Instance } from '../../../common/model/instance.js';
 import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
-import type { Steps } from '../time-slicing.js';
 import type { DecodedSnapshot, MaterializedView, WatchedChange } from './materializer.js';
 
 /** The instance changes in the revision range from `after` (exclusive) to `until` (inclusive). */

@@ -3,7 +3,7 @@
  * cost depends on the services that have changed.
  */
 import type { CatalogState } from '../../../common/catalog/catalog-reader.js';
-import { runInSlices, type SliceTime, type Steps } from '../time-slicing.js';
+import { runInSlices, type SliceTime, type Steps } from '../../../common/lib/time/time-slicing.js';
 
 export type Catalog = Pick<CatalogState, 'services' | 'versionPolicies'>;
 

@@ -12,6 +12,7 @@ import {
 } from '../../../common/catalog/snapshot-assembler.js';
 import { decodeInstance } from '../../../common/codec/instance.js';
 import { LruCache } from '../../../common/lib/collections/lru-cache.js';
+import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { EventBatch } from '../../../common/model/event.js';
@@ -27,7 +28,6 @@ import type { Attachment, Delivery, ReadRequest } from '../../../server/member/m
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
 import { POLLERS_PER_SERVICE_MAX } from '../limits.js';
 import { getRejection } from '../operation.js';
-import { runInSlices, type Steps } from '../time-slicing.js';
 
 /** All instances at one revision, decoded from their nodes. */
 export interface DecodedSnapshot {

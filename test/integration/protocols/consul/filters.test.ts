@@ -1,6 +1,6 @@
 /** Tests the node endpoints, and that every list endpoint applies `filter` and `node-meta`. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { TIME_SLICE_MS } from '../../../../src/protocols/api/time-slicing.js';
+import { TIME_SLICE_MS } from '../../../../src/common/lib/time/time-slicing.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 

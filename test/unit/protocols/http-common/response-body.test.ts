@@ -3,7 +3,7 @@ import { gunzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
-import { runInSlices, TIME_SLICE_MS } from '../../../../src/protocols/api/time-slicing.js';
+import { runInSlices, TIME_SLICE_MS } from '../../../../src/common/lib/time/time-slicing.js';
 import {
   cachePart,
   encodeInSlices,

@@ -3,9 +3,9 @@
  * slice at once. After that, all of them together get at most half of the event loop, in round-robin
  * order, so that Raft and notifications keep running however many there are.
  */
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import { Fifo } from '../../common/lib/collections/queue.js';
-import type { Time } from '../../common/lib/environment.js';
+import { memoizeWeak } from '../collections/group-by.js';
+import { Fifo } from '../collections/queue.js';
+import type { Time } from '../environment.js';
 
 /** Length of a slice, and of the pause after it. */
 export const TIME_SLICE_MS = 2;
