@@ -6,6 +6,8 @@ import { randomBytes } from 'node:crypto';
 import type { Time } from '../common/lib/environment.js';
 
 export interface ProtocolEnvironment extends Time {
+  /** See `SliceTime.base`. */
+  readonly base?: Time;
   /** Returns cryptographically secure random bytes. */
   entropy(count: number): Uint8Array;
 }
@@ -13,6 +15,7 @@ export interface ProtocolEnvironment extends Time {
 /** Creates the environment for an adapter that runs on the member's clock. */
 export function createEnvironment(time: Time): ProtocolEnvironment {
   return {
+    base: time,
     nowMs: time.nowMs.bind(time),
     wallMs: time.wallMs.bind(time),
     defer: time.defer.bind(time),

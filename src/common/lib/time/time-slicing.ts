@@ -10,9 +10,12 @@ import type { Time } from '../environment.js';
 /** Length of a slice, and of the pause after it. */
 export const TIME_SLICE_MS = 2;
 
-export type SliceTime = Pick<Time, 'nowMs' | 'after'>;
+export interface SliceTime extends Pick<Time, 'nowMs' | 'after'> {
+  /** The clock that this one wraps. All wrappers of a clock share its queue. */
+  readonly base?: SliceTime;
+}
 
-/** A computation that yields after each short step. It must read only immutable data. */
+/** A computation that yields after each short step. Mutable data may change between steps. */
 export type Steps<Result = void> = Generator<unknown, Result, undefined>;
 
 /** Runs a slice, and returns true once the computation has ended. */
@@ -36,7 +39,7 @@ export function runInSlices<Result>(steps: Steps<Result>, time: SliceTime): Prom
       return true;
     };
     if (task()) return;
-    const queue = getQueue(time);
+    const queue = getQueue(time.base ?? time);
     queue.push(task);
     if (queue.length === 1) scheduleNext(queue, time);
   });
