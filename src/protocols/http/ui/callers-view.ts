@@ -5,8 +5,10 @@
  */
 
 import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import type { SessionInfo } from '../../../common/model/session.js';
 import { parseAgentLabel } from '../../../common/model/session.js';
 import {
   CALLER_SERVICES_MAX,
@@ -16,7 +18,7 @@ import {
 import type { CallerRow, DependencyRow, ServicePageView } from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import { listOwnedInstances, listSessions } from './instance-owners.js';
+import { listOwnedInstances, listSessions, type OwnedInstance } from './instance-owners.js';
 import { toServiceRoute } from './query-params.js';
 
 const ADDRESS_PREFIX = 'ip:';
@@ -71,20 +73,31 @@ type ServiceLookup = (caller: Pick<Caller, 'session' | 'label'>) => readonly str
 
 async function createServiceLookup(source: ViewDataSource): Promise<ServiceLookup> {
   const owned = await listOwnedInstances(source);
-  const labels = new Map((await listSessions(source))?.map(({ id, label }) => [id, label]));
-  // The SDK registers and watches on different sessions, which have only their label in common.
-  const ownedByClient = groupBy(
-    owned.filter(({ session }) => session !== NO_SESSION),
-    ({ session }) => labels.get(session) || session,
-  );
-  // Thousands of instances and callers may share one label, so each list is computed only once.
-  const servicesByClient = new Map(
-    [...ownedByClient].map(([client, rows]) => [
-      client,
-      [...new Set(rows.map(({ instance }) => instance.service))],
-    ]),
-  );
-  const allServices = new Set(owned.map(({ instance }) => instance.service));
+  return runInSlices(indexOwners(owned, (await listSessions(source)) ?? []), source.clock);
+}
+
+/** `owned` must be sorted by service. */
+function* indexOwners(
+  owned: readonly OwnedInstance[],
+  sessions: readonly SessionInfo[],
+): Steps<ServiceLookup> {
+  const labels = new Map<number, string>();
+  for (const { id, label } of sessions) {
+    labels.set(id, label);
+    yield;
+  }
+  const servicesByClient = new Map<string | number, string[]>();
+  const allServices = new Set<string>();
+  for (const { instance, session } of owned) {
+    yield;
+    allServices.add(instance.service);
+    if (session === NO_SESSION) continue;
+    // The SDK registers and watches on different sessions, which have only their label in common.
+    const client = labels.get(session) || session;
+    const services = servicesByClient.get(client) ?? [];
+    if (services.at(-1) !== instance.service) services.push(instance.service);
+    servicesByClient.set(client, services);
+  }
   return ({ session, label }) => {
     // An agent watches for every program on its host, so the calling service is unknown.
     if (parseAgentLabel(label) !== undefined) return [];

@@ -6,15 +6,15 @@
 import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
 import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import type { Clock } from '../../../common/lib/environment.js';
+import type { SliceTime } from '../../../common/lib/time/time-slicing.js';
 import { ignoreErrorCodes, RollcallError } from '../../../common/model/errors.js';
-import { NO_INDEX } from '../../../common/model/id-types.js';
 import { LOCAL_REGION } from '../../../common/model/regions.js';
 import type { Method, Outgoing } from '../../../common/rpc/message-types.js';
 import { toPlainMessage } from '../../../common/rpc/protobuf-schema.js';
 import { services } from '../../../common/rpc/service-definitions.js';
 import type { MemberApi } from '../../../server/member/member-api.js';
 import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
-import { LocalClient } from '../../api/local-client.js';
+import { withLocalClient } from '../../api/local-client.js';
 import {
   type FanOutResult,
   fanOutToMembers,
@@ -50,10 +50,10 @@ export class ViewDataSource {
   readonly viewer: Viewer;
   /** When the view is built, in Unix milliseconds. */
   readonly time: number;
+  readonly clock: SliceTime;
   readonly nameOfMember: (id: string) => string;
   readonly #deps: ViewDeps;
   readonly #cache: ViewDataCache;
-  readonly #localClient: LocalClient;
 
   constructor(deps: ViewDeps, viewer: Viewer, cache: ViewDataCache) {
     this.service = deps.context.service;
@@ -62,17 +62,17 @@ export class ViewDataSource {
     this.nameOfMember = createMemberNameLookup(this.service);
     this.#deps = deps;
     this.#cache = cache;
-    this.#localClient = new LocalClient(deps.context, viewer.principal, 0);
-  }
-
-  close(): void {
-    this.#localClient.close();
+    this.clock = deps.context.deps;
   }
 
   /** Reads the member's local state. Rejects with DENIED if the user may not see it. */
   async read<Type extends QueryResult['type']>(query: Query, type: Type): Promise<Known<Type>> {
-    const request = { type: 'read', query, consistency: 'session', minRevision: NO_INDEX } as const;
-    return expectQueryResult(await this.#localClient.send(request), type);
+    // Each read has its own deadline, because a view may first wait for a large catalog to load.
+    const options = { principal: this.viewer.principal, timeoutMs: 0 };
+    const delivery = await withLocalClient(this.#deps.context, options, (client) =>
+      client.read(query, 'session'),
+    );
+    return expectQueryResult(delivery, type);
   }
 
   /** Like `read`, but returns undefined if the user may not see the result. */

@@ -1,11 +1,12 @@
 /**
- * Builds the web UI's host list and its view of one host. The instances come from the catalog cache,
- * so that they are not decoded again for each refresh.
+ * Builds the web UI's host list and its view of one host. The list's instances come from the
+ * catalog cache, so that they are not decoded again for each refresh.
  */
 
 import { shorten, summarizeHealth, toOneLine } from '../../../common/format/instance-health.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { RollcallError } from '../../../common/model/errors.js';
+import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import {
   getHostName,
   getHostState,
@@ -38,17 +39,17 @@ export async function buildHostsView(
   query: Query,
 ): Promise<Omit<HostsView, 'frame'>> {
   const pageOffset = parseCount(query.from);
-  const hosts = [...(await listHosts(source)).values()];
-  const searchText = (query.find ?? '').toLowerCase();
-  const matching = hosts
-    .filter((host) => matchesSearch(host, searchText))
-    .map((host) => ({ host, rank: WORST_FIRST.indexOf(getHostState(host)) }))
-    .sort((a, b) => a.rank - b.rank || (a.host.name < b.host.name ? -1 : 1));
-  const page = matching.slice(pageOffset, pageOffset + UI_ROWS_MAX);
+  const hosts = await readHosts(source, '');
+  const { services } = await source.getCatalog();
+  await runInSlices(addInstances(hosts, services.values()), source.clock);
+  const matching = await runInSlices(
+    findHosts(hosts, (query.find ?? '').toLowerCase()),
+    source.clock,
+  );
   return {
-    rows: page.map(({ host }) => toHostRow(host)),
+    rows: matching.slice(pageOffset, pageOffset + UI_ROWS_MAX).map(toHostRow),
     matching: matching.length,
-    all: hosts.length,
+    all: hosts.size,
   };
 }
 
@@ -56,7 +57,7 @@ export async function buildHostView(
   source: ViewDataSource,
   { name = '' }: Query,
 ): Promise<Omit<HostView, 'frame'>> {
-  const host = (await listHosts(source)).get(toHostKey(name));
+  const host = (await readHosts(source, name)).get(toHostKey(name));
   if (host === undefined) {
     const message = `host ${name} has no agent, drain or instance: see Events for departures`;
     throw new RollcallError('NO_NODE', message);
@@ -65,19 +66,49 @@ export async function buildHostView(
   return { host: toHostRow(host), instances: instances.map(toInstanceRow) };
 }
 
-/** Returns the hosts by the keys of their names. */
-async function listHosts(source: ViewDataSource): Promise<Map<string, Host>> {
-  const hosts = new Map<string, Host>();
-  const query = { type: 'hosts', name: '', recordsOnly: true, limit: 0 } as const;
+/** Hosts by the keys of their names. */
+type HostMap = Map<string, Host & { readonly instances: Instance[] }>;
+
+/** Reads one host with its own instances or, without a name, the records of all hosts. */
+async function readHosts(source: ViewDataSource, name: string): Promise<HostMap> {
+  const hosts: HostMap = new Map();
+  const query = { type: 'hosts', name, recordsOnly: name === '', limit: 0 } as const;
   let page = await source.read({ ...query, after: undefined }, 'hosts');
   for (; ; page = await source.read({ ...query, after: page.next }, 'hosts')) {
-    for (const host of page.hosts) hosts.set(toHostKey(host.name), host);
-    if (page.next === undefined) break;
+    for (const host of page.hosts) {
+      const key = toHostKey(host.name);
+      const hasRecord = host.agents.length > 0 || host.drain !== undefined;
+      if (hasRecord && !hosts.has(key)) hosts.set(key, { ...host, instances: [] });
+      for (const instance of host.instances)
+        if (instance.service !== HOSTS_SERVICE) addInstance(hosts, instance);
+    }
+    if (page.next === undefined) return hosts;
   }
-  const all = [...(await source.getCatalog()).services.values()].flat();
-  for (const [key, instances] of groupBy(all, (instance) => toHostKey(getHostName(instance))))
-    hosts.set(key, { name: getHostName(instances[0]!), agents: [], ...hosts.get(key), instances });
-  return hosts;
+}
+
+function addInstance(hosts: HostMap, instance: Instance): void {
+  const name = getHostName(instance);
+  const host = hosts.get(toHostKey(name));
+  if (host === undefined) hosts.set(toHostKey(name), { name, agents: [], instances: [instance] });
+  else host.instances.push(instance);
+}
+
+function* addInstances(hosts: HostMap, lists: Iterable<readonly Instance[]>): Steps {
+  for (const instances of lists) {
+    for (const instance of instances) addInstance(hosts, instance);
+    yield;
+  }
+}
+
+/** Returns the hosts that match, worst first and then by name. */
+function* findHosts(hosts: HostMap, searchText: string): Steps<Host[]> {
+  const byState = WORST_FIRST.map((): Host[] => []);
+  for (const host of hosts.values()) {
+    if (matchesSearch(host, searchText))
+      byState[WORST_FIRST.indexOf(getHostState(host))]!.push(host);
+    yield;
+  }
+  return byState.flatMap((group) => group.sort((a, b) => (a.name < b.name ? -1 : 1)));
 }
 
 function matchesSearch({ name, agents, instances }: Host, searchText: string): boolean {

@@ -15,10 +15,9 @@ export interface OwnedInstance {
 
 /** Returns all instances that the viewer may read, sorted by service. */
 export async function listOwnedInstances(source: ViewDataSource): Promise<OwnedInstance[]> {
-  const instances = [...(await source.getCatalog()).services.values()].flat();
+  const { services } = await source.getCatalog();
   const owned: OwnedInstance[] = [];
-  for (let start = 0; start < instances.length; start += PAGE_NODES_MAX) {
-    const page = instances.slice(start, start + PAGE_NODES_MAX);
+  for (const page of toPages(services.values())) {
     const queries = page.map(({ service, id }) => {
       return { type: 'stat', path: instancePath(service, id) } as const;
     });
@@ -29,6 +28,14 @@ export async function listOwnedInstances(source: ViewDataSource): Promise<OwnedI
         owned.push({ instance: page[i]!, session: result.stat.owner });
   }
   return owned;
+}
+
+function* toPages(lists: Iterable<readonly Instance[]>): Iterable<Instance[]> {
+  const page: Instance[] = [];
+  for (const instances of lists)
+    for (const instance of instances)
+      if (page.push(instance) === PAGE_NODES_MAX) yield page.splice(0);
+  if (page.length > 0) yield page;
 }
 
 /** Returns all sessions, oldest first, or undefined if the viewer may not list them. */

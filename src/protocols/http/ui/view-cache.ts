@@ -294,17 +294,13 @@ class CachedView {
     const cpuBefore = process.cpuUsage();
     this.#inputFingerprint = this.#computeFingerprint();
     const source = new ViewDataSource(deps, request.viewer, dataCache);
-    try {
-      const view = await VIEW_BUILDERS[request.name](source, request.query);
-      const builtView = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);
-      const cpuMs = cpuTimeSinceMs(cpuBefore);
-      const costMs = Math.min(cpuMs, this.#previousCpuMs);
-      this.#previousCpuMs = cpuMs;
-      this.#pauseMs = Math.max(UI_REFRESH_INTERVAL_MS, costMs * getPauseFactor());
-      return builtView;
-    } finally {
-      source.close();
-    }
+    const view = await VIEW_BUILDERS[request.name](source, request.query);
+    const builtView = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);
+    const cpuMs = cpuTimeSinceMs(cpuBefore);
+    const costMs = Math.min(cpuMs, this.#previousCpuMs);
+    this.#previousCpuMs = cpuMs;
+    this.#pauseMs = Math.max(UI_REFRESH_INTERVAL_MS, costMs * getPauseFactor());
+    return builtView;
   }
 }
 
