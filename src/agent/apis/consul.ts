@@ -69,7 +69,7 @@ function createBackend(
   const { logger, time } = context;
   return {
     ...createListenerDeps(context, listen),
-    metrics: { request: () => {}, plaintext: () => {} },
+    metrics: { request: () => {}, slow: () => {}, plaintext: () => {} },
     deps: { time, catalogCache: catalog },
     hostCheck: createHostCheck(context),
     // A request gains nothing by losing its token, so an unknown mode counts as off.

@@ -27,11 +27,12 @@ import type { HostCheck } from './host-check.js';
 import { startHttpListener } from './http-listener.js';
 import { HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
 import { LongPollLimiter, ResponseScheduler, readBody } from './request-limits.js';
+import { RequestTimer } from './request-timer.js';
 import { ResponseBody, writeChunks } from './response-body.js';
 
 /** The process that serves a compatibility API: a member or an agent. */
 export interface CompatBackend<Deps> extends ListenerDeps {
-  readonly metrics: Pick<ProtocolMetrics, 'request' | 'plaintext'>;
+  readonly metrics: Pick<ProtocolMetrics, 'request' | 'slow' | 'plaintext'>;
   /** The dependencies that the routes receive. */
   readonly deps: Deps;
   readonly hostCheck: Pick<HostCheck, 'validate'>;
@@ -127,11 +128,12 @@ class CompatDispatcher<Deps> {
     const name = `${this.#api.name}/${route.verb} ${route.path}`;
     return async (c) => {
       const startedMs = time.nowMs();
-      const recordRequest = (code: string) =>
-        metrics.request(name, code, (time.nowMs() - startedMs) / 1_000);
+      const recordRequest = () => metrics.request(name, code, (time.nowMs() - startedMs) / 1_000);
+      const timer = new RequestTimer(this.#context, c.env.incoming.socket);
+      let code = 'OK';
       let hasWaited = false;
       try {
-        const request = await this.#buildRequest(c, () => {
+        const request = await this.#buildRequest(c, timer, () => {
           hasWaited = true;
         });
         if (route.isPublic !== true) await this.#requireRole(request);
@@ -139,11 +141,14 @@ class CompatDispatcher<Deps> {
         const response = await route.handle(request, this.#context.deps);
         const tokenError = hasWaited ? request.validate?.() : undefined;
         if (tokenError !== undefined) throw tokenError;
-        if (!hasWaited) recordRequest('OK');
+        if (!hasWaited) recordRequest();
         return await this.#send(c, response, hasWaited);
       } catch (error) {
-        recordRequest(isRollcallError(error) ? error.code : 'INTERNAL');
+        code = isRollcallError(error) ? error.code : 'INTERNAL';
+        recordRequest();
         throw error;
+      } finally {
+        timer.finish(name, c.req.path, code);
       }
     };
   }
@@ -156,6 +161,7 @@ class CompatDispatcher<Deps> {
 
   async #buildRequest(
     c: Context<CompatEnv>,
+    timer: RequestTimer,
     onWait: () => void,
   ): Promise<CompatRequest & Pick<Authentication, 'validate'>> {
     const { incoming } = c.env;
@@ -189,7 +195,8 @@ class CompatDispatcher<Deps> {
         const closing = new AbortController();
         const release = this.#waiters.acquire(incoming.socket, identities, () => closing.abort());
         try {
-          const result = await task(AbortSignal.any([c.req.raw.signal, closing.signal]));
+          const signal = AbortSignal.any([c.req.raw.signal, closing.signal]);
+          const result = await timer.exclude(task(signal));
           await this.#responseScheduler.wait();
           return result;
         } finally {

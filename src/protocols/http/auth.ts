@@ -3,6 +3,7 @@
  * rules are enforced, clients on the member's own machine get extra trust, so requests that a
  * foreign web page makes through a local browser must not count as local.
  */
+
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -24,6 +25,7 @@ import type { MemberApi } from '../../server/member/member-api.js';
 import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { isFromThisMachine } from '../client-listener.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
+import type { RequestTimer } from '../http-common/request-timer.js';
 import { type UiSession, UiSessions } from './ui-sessions.js';
 
 export interface HttpClient {
@@ -50,6 +52,8 @@ export interface HttpEnv {
   Bindings: Partial<HttpBindings>;
   Variables: {
     client: HttpClient;
+    /** Absent on an agent, which has no slow request log. */
+    timer: RequestTimer | undefined;
     responseScheduler: ResponseScheduler;
     /** The budget for incomplete request bodies, shared by all connections. */
     bodyBudget: SharedBudget;

@@ -81,7 +81,10 @@ function createRouteHandler<Deps extends DiscoveryDeps>(
       const query = parseQuery(c, route.parameters);
       const socket = route.verb === 'GET' ? undefined : c.env.incoming?.socket;
       if (socket !== undefined) await rejectIfDisconnected(socket, env);
-      const response = await route.handle(c, deps, query);
+      const pending = route.handle(c, deps, query);
+      // A resumed stream may wait for its first event.
+      const timer = wantsEventStream(c, query) ? c.get('timer') : undefined;
+      const response = await (timer?.exclude(pending) ?? pending);
       if (query.wait === undefined && !wantsEventStream(c, query)) recordRequest('OK');
       return response;
     } catch (error) {

@@ -8,6 +8,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { getRequestListener } from '@hono/node-server';
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
+import { matchedRoutes } from 'hono/route';
 import { SharedBudget } from '../../common/admission/fair-share.js';
 import { SERVICES_ROOT } from '../../common/codec/instance.js';
 import type { Time } from '../../common/lib/environment.js';
@@ -21,6 +22,7 @@ import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js
 import { connectionLimitError } from '../client-listener.js';
 import { HostCheck } from '../http-common/host-check.js';
 import { ResponseScheduler, serializePipelined } from '../http-common/request-limits.js';
+import { RequestTimer } from '../http-common/request-timer.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { type AcceptedConnection, TlsMux } from '../tls-mux.js';
 import { getDisplayAddress, HttpAuthenticator, type HttpClient, type HttpEnv } from './auth.js';
@@ -178,6 +180,7 @@ export function createRoutes(
     c.set('bodyBudget', bodyBudget);
     return next();
   });
+  app.use(createSlowLogMiddleware(context));
   app.get('/ui/', redirectToHttps);
   serveUiFiles(app);
   serveLogin(app, authenticator);
@@ -196,6 +199,26 @@ export function createRoutes(
       api.close();
     },
   };
+}
+
+/** Creates the middleware that times each request to a route, for the slow request log. */
+function createSlowLogMiddleware(
+  context: Omit<ProtocolContext, 'listen'>,
+): MiddlewareHandler<HttpEnv> {
+  return async (c, next) => {
+    const timer = new RequestTimer(context, c.env?.incoming?.socket);
+    c.set('timer', timer);
+    await next();
+    const route = matchedRoutes(c).find(({ method }) => method !== 'ALL');
+    if (route !== undefined)
+      timer.finish(`HTTP/${route.method} ${route.path}`, c.req.path, getResultCode(c));
+  };
+}
+
+/** Returns OK, the code of the error that the handler threw, or else the status of a rejection. */
+function getResultCode({ error, res }: Context): string {
+  if (error !== undefined) return isRollcallError(error) ? error.code : 'INTERNAL';
+  return res.status < 400 ? 'OK' : String(res.status);
 }
 
 /**

@@ -57,10 +57,11 @@ async function waitForChange(
   );
   try {
     const signal = AbortSignal.any([c.req.raw.signal, closing.signal]);
-    const serviceState = await catalogCache.waitForChange(c.req.param('service')!, getReader(c), {
+    const change = catalogCache.waitForChange(c.req.param('service')!, getReader(c), {
       ...wait,
       signal,
     });
+    const serviceState = await (c.get('timer')?.exclude(change) ?? change);
     closing.signal.throwIfAborted();
     await c.get('responseScheduler').wait();
     const tokenError = validate?.();
