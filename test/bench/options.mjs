@@ -19,6 +19,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout (10,100,1000,3000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
+  --catalogs N,N      the small and the large number of instances for growth (500,5000)
   --sessions N        number of sessions for zk-idle (9000)
   --clients N         clients with one instance each in fleet and storm (2000)
   --millicores N      CPU limit of each member in storm (200); control should use a third
@@ -48,6 +49,7 @@ const SETTING_FLAGS = {
   seconds: parsePositiveNumber,
   watchers: parseNumberList,
   nodes: parseNumberList,
+  catalogs: parseNumberList,
   sessions: parsePositiveNumber,
   clients: parsePositiveNumber,
   millicores: parsePositiveNumber,

@@ -20,6 +20,7 @@ export async function runRounds(options, { progress, print }) {
   });
   for (let round = 0; round < options.rounds; round++) {
     for (const workload of workloads) {
+      if (round >= workload.roundsMax) continue;
       for (const name of selectSystems(workload, options, round)) {
         progress(`round ${round + 1} of ${options.rounds}: ${workload.name}, ${name}`);
         const allCases = selectCases({ name, workload, options });
@@ -56,13 +57,22 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
   let system;
   try {
     const { dir, apart, baseline } = options;
-    const { listeners } = workload;
+    const { listeners, memberCount, preload } = workload;
     const [{ isSecured }] = cases;
-    system = await startSystem(name, { dir, profile, apart, baseline, listeners, isSecured });
+    system = await startSystem(name, {
+      dir,
+      profile,
+      apart,
+      baseline,
+      listeners,
+      memberCount,
+      preload,
+      isSecured,
+    });
     await workload.prepare?.(system);
-    for (const [i, benchCase] of cases.entries()) {
+    for (const i of cases.keys()) {
       samples.push(
-        await runCase({ name, system, benchCase, caseId: i, workload, round, options, progress }),
+        await runCase({ name, system, cases, caseId: i, workload, round, options, progress }),
       );
     }
   } catch (error) {
@@ -116,11 +126,12 @@ function failedSample(head, error) {
   return { ...head, values: [], details: {}, costs: [], notes: [`failed: ${error.message}`] };
 }
 
-async function runCase({ name, system, benchCase, caseId, workload, round, options, progress }) {
+async function runCase({ name, system, cases, caseId, workload, round, options, progress }) {
+  const benchCase = cases[caseId];
   const { label, unit } = benchCase;
   const head = sampleHead({ benchCase, workload, name, round });
   const measure = (work) => metered(() => system.members, work);
-  const context = { system, settings: options.settings, caseId, progress, metered: measure };
+  const context = { system, settings: options.settings, cases, caseId, progress, metered: measure };
   try {
     const { value, values = [value], ...result } = await benchCase.run(context);
     progress(

@@ -13,6 +13,9 @@ const FULL = {
   /** Longer than the session timeout, so that the sessions depend on their heartbeats. */
   idleSeconds: 12,
   nodes: [200_000],
+  catalogs: [500, 5000],
+  /** Maximum number of times that `growth` repeats a read. */
+  repeats: 3,
   services: 100,
   subscribers: 1000,
   followed: 1000,
@@ -40,6 +43,8 @@ const QUICK = {
   sessions: 100,
   idleSeconds: 1,
   nodes: [2000],
+  catalogs: [20, 200],
+  repeats: 0,
   services: 5,
   subscribers: 20,
   followed: 20,

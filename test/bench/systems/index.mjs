@@ -42,7 +42,8 @@ let delayProxies;
 
 /** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
 export function startSystem(name, options) {
-  const { dir, profile, marks, apart, baseline, listeners, isSecured } = options;
+  const { dir, profile, marks, apart, baseline, listeners, memberCount, preload, isSecured } =
+    options;
   if (apart !== undefined && !SUPPORTS_LATENCY.includes(name))
     throw new Error(`--apart is not supported for ${name}`);
   return STARTERS[name]({
@@ -50,6 +51,8 @@ export function startSystem(name, options) {
     profile,
     marks,
     listeners,
+    memberCount,
+    preload,
     isSecured,
     checkout: name === BASELINE ? baseline : undefined,
     reached: createPortMapper(apart),

@@ -16,7 +16,7 @@ import { VALUE } from '../settings.mjs';
 import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
 
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
-const PORTS_PER_MEMBER = 6;
+const PORTS_PER_MEMBER = 7;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
@@ -27,7 +27,8 @@ const START_MS_MAX = 120_000;
  * Starts the cluster. With `profile` (a directory and a file prefix), members write CPU profiles on
  * exit. With `marks` (a directory), they write the end time of each processing stage there.
  * `listeners` names the optional listeners to open, and `checkout` is the build to run. With
- * `isSecured`, the members require TLS and enforce access control.
+ * `isSecured`, the members require TLS and enforce access control. `preload` is the URL of a module
+ * that each member imports first.
  */
 export async function startRollcall({
   dir,
@@ -35,12 +36,14 @@ export async function startRollcall({
   marks,
   reached: mapPeerPorts,
   listeners = ['zookeeper'],
+  memberCount = 3,
+  preload = undefined,
   checkout = root,
   isSecured = false,
 }) {
   const build = await loadBuild(checkout);
-  const plans = await planMembers({ dir, listeners }, mapPeerPorts);
-  return startOrCleanUp(new Rollcall({ dir, build, plans, profile, marks, isSecured }));
+  const plans = await planMembers({ dir, listeners, memberCount }, mapPeerPorts);
+  return startOrCleanUp(new Rollcall({ dir, build, plans, profile, marks, preload, isSecured }));
 }
 
 /** Returns the programs, the SDK and the recommended member environment of a built checkout. */
@@ -62,10 +65,10 @@ async function loadBuild(checkout) {
   };
 }
 
-async function planMembers({ dir, listeners }, mapPeerPorts) {
-  const ports = await freePorts(3 * PORTS_PER_MEMBER);
-  const advertisedPorts = await mapPeerPorts([0, 1, 2].map((i) => ports[i * PORTS_PER_MEMBER + 1]));
-  const names = ['r1', 'r2', 'r3'];
+async function planMembers({ dir, listeners, memberCount }, mapPeerPorts) {
+  const names = Array.from({ length: memberCount }, (_, i) => `r${i + 1}`);
+  const ports = await freePorts(memberCount * PORTS_PER_MEMBER);
+  const advertisedPorts = await mapPeerPorts(names.map((_, i) => ports[i * PORTS_PER_MEMBER + 1]));
   const initialMembers = names
     .map((name, i) => `${name}=127.0.0.1:${advertisedPorts[i]}`)
     .join(',');
@@ -80,8 +83,13 @@ async function planMembers({ dir, listeners }, mapPeerPorts) {
  * the cluster.
  */
 function planMember({ dir, name, listeners, ports, clusterFlags }) {
-  const [client, peer, http, zooKeeperPort, consulPort, eurekaPort] = ports;
-  const listenerPorts = { zookeeper: zooKeeperPort, consul: consulPort, eureka: eurekaPort };
+  const [client, peer, http, zooKeeperPort, consulPort, eurekaPort, dnsPort] = ports;
+  const listenerPorts = {
+    zookeeper: zooKeeperPort,
+    consul: consulPort,
+    eureka: eurekaPort,
+    dns: dnsPort,
+  };
   const flags = {
     '--name': name,
     '--data-dir': join(dir, name),
@@ -110,6 +118,7 @@ function planMember({ dir, name, listeners, ports, clusterFlags }) {
     zooKeeperPort,
     consulAddress,
     eurekaAddress: `127.0.0.1:${eurekaPort}`,
+    dnsAddress: `127.0.0.1:${dnsPort}`,
     /** @type {ReturnType<typeof start> | undefined} */
     child: undefined,
   };
@@ -126,6 +135,7 @@ class Rollcall {
   #build;
   #profile;
   #marks;
+  #preload;
   #members;
   /** @type {import('../../../dist/client/index.js').Client} */
   #client;
@@ -133,12 +143,13 @@ class Rollcall {
   /** The administrator's client options, if the cluster is secured. */
   #credentials = {};
 
-  constructor({ dir, build, plans, profile, marks, isSecured }) {
+  constructor({ dir, build, plans, profile, marks, preload, isSecured }) {
     this.#isSecured = isSecured;
     this.#build = build;
     this.#dir = dir;
     this.#profile = profile;
     this.#marks = marks;
+    this.#preload = marks === undefined ? preload : MARKS;
     this.#members = plans;
   }
 
@@ -187,9 +198,9 @@ class Rollcall {
 
   async #createCertificates() {
     const dir = join(this.#dir, 'certs');
-    await this.#run('cert', 'init', '--dir', dir);
+    await this.run('cert', 'init', '--dir', dir);
     for (const { name, args } of this.#members) {
-      await this.#run('cert', 'member', name, '--dir', dir);
+      await this.run('cert', 'member', name, '--dir', dir);
       args.push('--tls-dir', dir);
     }
     this.#credentials = { tls: { ca: readFileSync(join(dir, 'ca.crt'), 'utf8') } };
@@ -284,7 +295,7 @@ class Rollcall {
   }
 
   /** Runs a `rollcall` command against this cluster. */
-  async #run(...args) {
+  async run(...args) {
     const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
     const child = start(process.execPath, [this.#build.main, ...args], { env });
     const { code } = await child.ended;
@@ -367,7 +378,7 @@ class Rollcall {
   #start(member) {
     const needsUnbundled = this.#profile !== undefined || this.#marks !== undefined;
     const main = needsUnbundled ? this.#build.unbundledMain : this.#build.main;
-    const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#marksFlags];
+    const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#preloadFlags];
     const args = [...flags, main, 'serve', ...member.args, ...member.clusterFlags];
     const env = { ...this.#build.environment, ...process.env, STAGE_MARKS: this.#marks };
     // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then stops the
@@ -375,8 +386,8 @@ class Rollcall {
     member.child = start(process.execPath, args, { env, detached: true });
   }
 
-  get #marksFlags() {
-    return this.#marks === undefined ? [] : ['--import', MARKS];
+  get #preloadFlags() {
+    return this.#preload === undefined ? [] : ['--import', this.#preload];
   }
 
   #profileFlags({ name }) {

@@ -2,7 +2,8 @@
  * All workloads, in the order they run. Each names the systems that it can measure. Each of its
  * cases reports one metric, its spread, and the resource usage of each process. `listeners`
  * names the optional listeners that Rollcall's members open for it (default: ZooKeeper's).
- * A workload is skipped if its `describeMissing` returns a reason.
+ * A workload is skipped if its `describeMissing` returns a reason. `roundsMax` limits its rounds;
+ * for `memberCount` and `preload`, see `startRollcall`.
  */
 import { deploy } from './deploy.mjs';
 import { estate } from './estate.mjs';
@@ -10,6 +11,7 @@ import { failover } from './failover.mjs';
 import { fanout } from './fanout.mjs';
 import { fleet } from './fleet.mjs';
 import { follow } from './follow.mjs';
+import { growth } from './growth.mjs';
 import { consulList } from './list.mjs';
 import { memberCrash } from './member-crash.mjs';
 import { memory, restart } from './memory.mjs';
@@ -32,6 +34,7 @@ export const WORKLOADS = [
   fleet,
   deploy,
   estate,
+  growth,
   million,
   memberCrash,
   storm,
