@@ -437,7 +437,7 @@ export interface HostsRequest {
   readonly host: string;
   readonly consistency: number;
   readonly minRevision: number;
-  /** Page size in hosts and instances, at most 1000 (0 means 1000). */
+  /** Page size in hosts and instances, at most 200 (0 means 200). */
   readonly limit: number;
   /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: string;
@@ -448,7 +448,10 @@ export interface HostsRequest {
 }
 
 export interface HostsResponse {
-  /** The last host of a page may be the first of the next, with its remaining instances. */
+  /**
+   * The last host of a page may be the first of the next, with its remaining instances. A page
+   * may be empty although others follow.
+   */
   readonly hosts: readonly Host[];
   readonly revision: number;
   /** Cursor for the next page, or empty on the last page. */

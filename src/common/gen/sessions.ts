@@ -126,7 +126,7 @@ export interface SessionInfo {
 export interface ListSessionsRequest {
   readonly consistency: number;
   readonly minRevision: number;
-  /** Page size, at most 1000 (0 means 1000). */
+  /** Page size, at most 200 (0 means 200). */
   readonly limit: number;
   /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: number;

@@ -80,9 +80,9 @@ export interface PeerProbe {
 export interface SlowRequest {
   /** When the response was sent, in Unix milliseconds. */
   readonly time: number;
-  /** The RPC method as named in the metrics, such as "Tree/Get". */
+  /** The RPC method as named in the metrics, such as "Tree/Get", or the HTTP route. */
   readonly method: string;
-  /** The result: "OK" or an error code. */
+  /** The result: "OK", an error code, or the HTTP status of a rejection. */
   readonly code: string;
   readonly ms: number;
   /** The path, or the service and instance, that the request refers to. Empty if it has neither. */

@@ -151,11 +151,16 @@ export const FAIR_QUEUE_QUANTUM_BYTES = 64 * 1024;
 /** Maximum number of open calls per member across all connections (about 2 KB each). */
 export const CALLS_MAX = 250_000;
 /**
- * Maximum number of instances that a metrics scrape counts without yielding (a few milliseconds).
+ * Maximum number of instances that a read counts or indexes without yielding (a few milliseconds).
  */
-export const INSTANCES_COUNTED_AT_ONCE_MAX = 250;
-/** A page of services ends with the one at which this many instances were counted for it. */
-export const INSTANCES_COUNTED_PER_PAGE_MAX = 2_500;
+export const INSTANCES_COUNTED_AT_ONCE_MAX = 100;
+/** A page of services ends before the one at which this many instances were counted for it. */
+export const INSTANCES_COUNTED_PER_PAGE_MAX = 500;
+/**
+ * Maximum number of services, sessions, or hosts and their instances, in a page. Each takes up to
+ * 0.1 ms to build and encode, several times as long as a node.
+ */
+export const PAGE_SUMMARIES_MAX = 200;
 /**
  * Minimum size at which a write is authorized before replication, so that a denied write is
  * appended to the Raft log without its body. For smaller writes, replicating the body costs less

@@ -307,7 +307,7 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
   await joinIfNeeded(startup, assembled, authenticator);
   const { metrics, connections } = shared;
   const selfCheckDeps = { config, member, diskSpace, metrics, connectionsMax: connections.limit };
-  const selfCheck = createSelfCheck(selfCheckDeps);
+  const selfCheck = createSelfCheck({ ...selfCheckDeps, time: shared.time });
   const ownerHash = await writeOwnerToken(config.dataDir, logger);
   const api = createApiContext({ service: member, logger, metrics, ownerHash, time: shared.time });
   cleanups.push(async () => api.close());

@@ -212,7 +212,12 @@ export class TreeView {
     return listHosts(this.state, request);
   }
 
-  countAgentProblems(): Record<string, number> {
+  /** See `HostIndex.advance`. */
+  advanceHostIndex(root: string, limit: number): boolean {
+    return this.state.hostIndex.advance(root, limit);
+  }
+
+  countAgentProblems(): Generator<undefined, Record<string, number>> {
     return countAgentProblems(this.state);
   }
 

@@ -22,6 +22,7 @@ import {
 import { checkTree } from '../../support/state/invariants.js';
 import { reload } from '../../support/state/managed.js';
 import { AUDIT_INFO, ROOT_USER, roleBinding, setRule } from '../../support/state/rbac-driver.js';
+import { runSteps } from '../../support/time/steps.js';
 
 const [X, Y, Z] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const expireHost = (host: string) => ({ kind: 'expireHost', root: '/', host }) as const;
@@ -554,7 +555,9 @@ describe('the problems of an agent', () => {
   const refusals = [{ service: 'mail', code: 'DENIED' }];
   const report = { problems: ['stale', 'newer', 'constructor'], refusals };
   const count = ({ tree }: HostDriver) =>
-    Object.fromEntries(Object.entries(tree.countAgentProblems()).filter(([, hosts]) => hosts > 0));
+    Object.fromEntries(
+      Object.entries(runSteps(tree.countAgentProblems())).filter(([, hosts]) => hosts > 0),
+    );
   function start() {
     const driver = new HostDriver();
     const { session } = driver.startAgent('one', X);

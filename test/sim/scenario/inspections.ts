@@ -2,7 +2,9 @@
  * The invariants that judge reports: F, H, and the parts of E and I that concern listings. They run at
  * each quiet point, when everything has settled. To add one, append it to `INSPECTION_RULES`.
  */
+
 import { readFileSync } from 'node:fs';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { METRIC_TABLE } from '../../../src/server/member/metrics/metric-definitions.js';
 import { createSnapshotReader } from '../../../src/server/member/metrics/scrape-snapshot.js';
 import { hasBeenHealthy, hasNamesake, isFaultHidden } from './exceptions.js';
@@ -96,7 +98,14 @@ async function readReports(system: System): Promise<Reports | undefined> {
     members.request(host, name, ({ consul }) =>
       serveConsul(consul, { route: 'GET /v1/catalog/nodes' }, host.address),
     ),
-    system.run.outsideTime(createSnapshotReader(member, world)),
+    // Virtual time stands still, so the scrape ends within its first slice.
+    system.run.outsideTime(
+      createSnapshotReader(member, {
+        ...systemTime,
+        nowMs: () => world.nowMs(),
+        wallMs: () => world.wallMs(),
+      }),
+    ),
   ]);
   // `status` fails while a member is down, but prints its report.
   const {

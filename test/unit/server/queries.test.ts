@@ -452,7 +452,7 @@ it('a page of services ends early while their instances have not been counted ye
   const context = { ...anonymousContext, counts: new InstanceCounts(driver) };
   const list = () => executeQuery(driver.tree, { type: 'services', after: '', limit: 0 }, context);
   const summaries = ['a', 'b', 'c'].map((name) => ({ name, counts: { up: perService } }));
-  expect(list()).toMatchObject({ services: summaries.slice(0, 2), more: true });
+  expect(list()).toMatchObject({ services: summaries.slice(0, 1), more: true });
   expect(list()).toMatchObject({ services: summaries, more: false });
 });
 

@@ -2,11 +2,13 @@
  * Collects the statistics that ZooKeeper's four-letter words report, from the member's service and
  * the adapter's connections and counters.
  */
+
 import { readdir, readFile } from 'node:fs/promises';
 import { arch, hostname, release, type as system } from 'node:os';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import type { SessionInfo } from '../../../common/model/session.js';
 import type { Request, ServiceStatus } from '../../../server/member/member-api.js';
 import type { CallContext } from '../../api/fault-isolation.js';
 import { type RequestWithoutId, withLocalClient } from '../../api/local-client.js';
@@ -86,17 +88,24 @@ function getServerMode(status: ServiceStatus): FourLetterStats['mode'] {
 }
 
 /**
- * Returns the first page of the cluster's sessions, each with the first page of its ephemeral
+ * Returns the cluster's first `PAGE_NODES_MAX` sessions, each with the first page of its ephemeral
  * nodes.
  */
 async function listEphemeralOwners(context: ZooKeeperContext): Promise<readonly EphemeralOwner[]> {
   const read = { type: 'read', consistency: 'session', minRevision: NO_INDEX } as const;
-  const page = { after: NO_SESSION, limit: PAGE_NODES_MAX };
-  const [response] = await submitAsMember(context, [
-    { ...read, query: { type: 'sessions', ...page } },
-  ]);
-  if (response?.type !== 'queryResult' || response.result.type !== 'sessions') return [];
-  const { sessions } = response.result;
+  const sessions: SessionInfo[] = [];
+  while (sessions.length < PAGE_NODES_MAX) {
+    const page = {
+      after: sessions.at(-1)?.id ?? NO_SESSION,
+      limit: PAGE_NODES_MAX - sessions.length,
+    };
+    const [response] = await submitAsMember(context, [
+      { ...read, query: { type: 'sessions', ...page } },
+    ]);
+    if (response?.type !== 'queryResult' || response.result.type !== 'sessions') return [];
+    sessions.push(...response.result.sessions);
+    if (!response.result.more) break;
+  }
   const requests = sessions.map(({ id }) => {
     return { ...read, query: { type: 'session', session: id, after: '', limit: 0 } } as const;
   });

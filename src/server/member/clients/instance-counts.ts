@@ -13,6 +13,7 @@ import { decodeSettings } from '../../../common/codec/service-settings.js';
 import { SHORTAGE_FIELD } from '../../../common/codec/version-fields.js';
 import type { Departure } from '../../../common/model/audit-records.js';
 import type { TreeEvent } from '../../../common/model/event.js';
+import type { CheckStatus, InstanceHealth } from '../../../common/model/health-check.js';
 import type { Revision } from '../../../common/model/id-types.js';
 import {
   type DisplayState,
@@ -75,6 +76,10 @@ export class InstanceCounts {
     const { up, starting, draining, down, suspect } = counts;
     const since = counts.getConditionStart(reason) ?? counts.since;
     return { up, starting, draining, down, suspect, since };
+  }
+
+  getCheckCounts(service: string): Readonly<Record<CheckStatus, number>> {
+    return this.#getOrCount(service).checks;
   }
 
   getUpCount(service: string): Pick<ServiceHistory, 'up' | 'upCountedSince'> {
@@ -155,6 +160,7 @@ class HealthCounters implements StateCounts {
   down = 0;
   suspect = 0;
   since = 0;
+  readonly checks: Record<CheckStatus, number> = { passing: 0, warning: 0, critical: 0 };
   /** When the UP count or the expected count last changed. */
   upChangeTime = 0;
   /** The timestamp of the last entry before the initial count was complete. */
@@ -233,6 +239,8 @@ class HealthCounters implements StateCounts {
     if (previousEntry !== undefined) this[COUNTER_BY_STATE[previousEntry.state]]--;
     if (previousEntry?.claim) this.#claims[previousEntry.claim]--;
     if (entry?.claim) this.#claims[entry.claim]++;
+    for (const { status } of previousEntry?.checks ?? []) this.checks[status]--;
+    for (const { status } of entry?.checks ?? []) this.checks[status]++;
     if (entry === undefined) this.#entries.delete(id);
     else {
       this[COUNTER_BY_STATE[entry.state]]++;
@@ -252,6 +260,7 @@ type ClaimKind = 'served' | 'suspect' | 'unrouted' | 'conflicting';
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
   readonly state: DisplayState;
+  readonly checks: InstanceHealth['checks'] | undefined;
   /** When the instance entered its state, or 0 if that is unknown. */
   since: number;
   readonly failover: string | undefined;
@@ -281,6 +290,7 @@ function toInstanceEntry(
     state: getDisplayState(instance),
     since: eventTime ?? getStateSince(instance, node.stat.modifyTime),
     createRevision,
+    checks: node.extension?.health.checks,
     claim: getClaimKind(instance),
     failover: instance.annotations?.failover,
   };

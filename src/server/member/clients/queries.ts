@@ -43,7 +43,11 @@ import type { RecordedDeparture } from '../../state/departed-instances.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
-import { INSTANCES_COUNTED_PER_PAGE_MAX } from '../limits.js';
+import {
+  INSTANCES_COUNTED_AT_ONCE_MAX,
+  INSTANCES_COUNTED_PER_PAGE_MAX,
+  PAGE_SUMMARIES_MAX,
+} from '../limits.js';
 import type { PointRead, Query, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
 import { listHosts, previewDrain } from './host-queries.js';
@@ -295,7 +299,11 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   sessions: {
     requiredPermission: requireNamespaceOperate,
     execute: (tree, { after, limit }, { root }) => {
-      const request = { namespace: toNamespaceName(root), after, limit: pageLimit(limit) };
+      const request = {
+        namespace: toNamespaceName(root),
+        after,
+        limit: pageLimit(limit, PAGE_SUMMARIES_MAX),
+      };
       const { sessions, more } = tree.sessionInfos(request);
       return { type: 'sessions', sessions, more };
     },
@@ -328,7 +336,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   hosts: {
     ...CATALOG_QUERY_DEFAULTS,
     execute: (tree, query, context) =>
-      listHosts(tree, { ...query, limit: pageLimit(query.limit) }, context),
+      listHosts(tree, { ...query, limit: pageLimit(query.limit, PAGE_SUMMARIES_MAX) }, context),
   },
   previewDrain: {
     // The preview of a host is authorized like its drain.
@@ -491,10 +499,10 @@ function searchDepartures(
     isCurrent(details) &&
     tree.canRead(servicePath(details.service), identities);
   const text = find.toLowerCase();
-  const visibleRecords = [...tree.departuresSince(NO_INDEX)].filter(isVisible);
-  return visibleRecords
-    .slice(-PAGE_NODES_MAX)
-    .reverse()
+  const newestRecords: RecordedDeparture[] = [];
+  for (const record of [...tree.departuresSince(NO_INDEX)].reverse())
+    if (isVisible(record) && newestRecords.push(record) === PAGE_NODES_MAX) break;
+  return newestRecords
     .map((record) => record.departure())
     .filter(({ id, address, port }) =>
       `${id} ${formatHostPort(address, port)}`.toLowerCase().includes(text),
@@ -509,22 +517,60 @@ function listRules({ rbac }: Tree, root: string): readonly NamedRule[] {
   return [...namespaceRules, ...modeRules].sort((a, b) => compareNames(a.rule.kind, b.rule.kind));
 }
 
-function listServices(
+type Client = Pick<QueryContext, 'identities' | 'root'>;
+
+/**
+ * Runs one step of building the lazy indexes that a query uses, and returns true if more may be
+ * needed. The query would build them itself, but would hold the event loop meanwhile.
+ */
+export function advanceIndexes(
   tree: Tree,
-  { after, limit }: QueryOfType<'services'>,
-  { identities, root, counts, healthOf, versions }: QueryContext,
-): QueryResult {
+  counts: InstanceCounts,
+  query: Query,
+  client: Client,
+): boolean {
+  let budget = INSTANCES_COUNTED_AT_ONCE_MAX;
+  if (
+    (query.type === 'hosts' && !query.recordsOnly) ||
+    (query.type === 'previewDrain' && query.host !== '')
+  )
+    return tree.advanceHostIndex(client.root, budget);
+  if (query.type !== 'service' && query.type !== 'services') return false;
+  const services =
+    query.type === 'service'
+      ? [{ name: query.service }]
+      : readServices(tree, query, client).services;
+  for (const { name } of services) {
+    budget -= counts.advanceCount(qualifyName(client.root, name), budget);
+    if (budget === 0) return true;
+  }
+  return false;
+}
+
+function readServices(tree: Tree, query: QueryOfType<'services'>, { identities, root }: Client) {
   const isVisible = (name: string) =>
     tree.canRead(servicePath(qualifyName(root, name)), identities);
-  const { services, more } = tree.services({ root, after, limit: pageLimit(limit), isVisible });
-  // A member decodes a service's instances when it is first asked for its counts. End the page
-  // early instead of decoding a large catalog in one step.
+  const limit = pageLimit(query.limit, PAGE_SUMMARIES_MAX);
+  return tree.services({ root, after: query.after, limit, isVisible });
+}
+
+function listServices(
+  tree: Tree,
+  query: QueryOfType<'services'>,
+  context: QueryContext,
+): QueryResult {
+  const { root, counts, healthOf, versions } = context;
+  const { services, more } = readServices(tree, query, context);
+  // A read that precedes a pipelined write cannot wait for `advanceIndexes`. End its page early
+  // instead of decoding a large catalog in one step.
   let budget = INSTANCES_COUNTED_PER_PAGE_MAX;
   let length = 0;
   let rolloutBytes = 0;
   while (length < services.length && budget > 0 && rolloutBytes < PAGE_BYTES_MAX) {
-    const { name, rollout } = services[length++]!;
+    const { name, rollout } = services[length]!;
     budget -= counts.advanceCount(qualifyName(root, name), budget);
+    if (budget === 0 && length > 0) break;
+    length++;
     if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
     rolloutBytes += Buffer.byteLength(
       versions.summarize(qualifyName(root, name))?.unapproved ?? '',
@@ -640,8 +686,8 @@ function mergeNewestFirst(pages: readonly ChangesPage[], limit: number): Changes
   return { entries, more: entries.length < mergedEntries.length || cutoffRevision > 0 };
 }
 
-function pageLimit(requestedLimit: number): number {
-  return requestedLimit > 0 && requestedLimit < PAGE_NODES_MAX ? requestedLimit : PAGE_NODES_MAX;
+function pageLimit(requestedLimit: number, max = PAGE_NODES_MAX): number {
+  return requestedLimit > 0 && requestedLimit < max ? requestedLimit : max;
 }
 
 /**

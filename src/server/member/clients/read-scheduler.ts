@@ -19,7 +19,7 @@ import { canWatchAsRegistrant } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
 import type { InstanceCounts } from './instance-counts.js';
-import { executeQuery } from './queries.js';
+import { advanceIndexes, executeQuery } from './queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
@@ -279,9 +279,20 @@ export class ReadScheduler {
     while (connection.hasCapacity) {
       const slot = connection.nextWork(appliedIndex);
       if (slot === undefined) return;
-      this.#execute(slot);
+      if (this.#prepare(slot)) this.#execute(slot);
+      else if (!connection.ordered) connection.unaryReads.push(slot);
       if (!this.#ready.hasTime) return this.#ready.add(connection);
     }
+  }
+
+  /** Continues to build the indexes of a read, and returns true once it can run. */
+  #prepare({ work, connection, identities }: Slot): boolean {
+    if (work?.type !== 'read' || connection.isClosed) return true;
+    const { state, counts } = this.#deps;
+    return !advanceIndexes(state.tree, counts, work.query, {
+      identities,
+      root: connection.binding.root,
+    });
   }
 
   #execute(slot: Slot): void {

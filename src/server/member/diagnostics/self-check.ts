@@ -2,14 +2,15 @@
  * Self-diagnostics for `rollcall doctor`: checks the process, its machine and the connectivity to
  * other members. Only one run is active at a time.
  */
+
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { availableParallelism, loadavg, release, totalmem, type } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { setImmediate as pause } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { parseHostPort } from '../../../common/lib/net/address.js';
+import { runInSlices, type SliceTime } from '../../../common/lib/time/time-slicing.js';
 import type { MemberDiagnostics, PeerProbe } from '../../../common/model/diagnostics.js';
 import type { BufferingLogger } from '../../../common/model/log-buffer.js';
 import type { Tree } from '../../state/state-machine.js';
@@ -30,6 +31,7 @@ interface SelfCheckDeps {
     readonly tls?: { readonly source: { readonly reloadError: string | undefined } } | undefined;
     readonly recentLog?: Pick<BufferingLogger, 'since'>;
   };
+  readonly time: SliceTime;
   readonly connectionsMax: number;
   readonly diskSpace: Pick<DiskSpace, 'usage'>;
   readonly member: {
@@ -71,7 +73,10 @@ export function createSelfCheck({
      */
     largestNodes: (count) => {
       const scan = previousScan.then(() =>
-        findLargestNodes(() => otherDeps.member.core.tree, count, pause),
+        runInSlices(
+          findLargestNodes(() => otherDeps.member.core.tree, count),
+          otherDeps.time,
+        ),
       );
       previousScan = scan.catch(() => {});
       return scan;

@@ -3,21 +3,15 @@
  * time.
  */
 
+import type { Steps } from '../../../common/lib/time/time-slicing.js';
 import type { LargeNode, LargestNodes } from '../../../common/model/diagnostics.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import type { Tree } from '../../state/state-machine.js';
 
 const PAGE_OPTIONS = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData: false };
 
-/**
- * Returns the top `count` nodes by size and by child count, largest first. `yieldToEventLoop` lets
- * the member do other work between pages.
- */
-export async function findLargestNodes(
-  tree: () => Tree,
-  count: number,
-  yieldToEventLoop: () => Promise<unknown>,
-): Promise<LargestNodes> {
+/** Returns the top `count` nodes by size and by child count, largest first. */
+export function* findLargestNodes(tree: () => Tree, count: number): Steps<LargestNodes> {
   const byBytes: LargeNode[] = [];
   const byChildren: LargeNode[] = [];
   for (let pageCursor: string | undefined; ; ) {
@@ -30,7 +24,7 @@ export async function findLargestNodes(
     }
     if (!more) return { byBytes, byChildren };
     pageCursor = nodes.at(-1)!.path;
-    await yieldToEventLoop();
+    yield;
   }
 }
 

@@ -1,11 +1,11 @@
 /** Snapshot of a member's state and cumulative counters, taken once per metrics scrape. */
 
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { decodeSettings } from '../../../common/codec/service-settings.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { CallTimes } from '../../../common/lib/latency-histogram.js';
+import { runInSlices, type SliceTime, type Steps } from '../../../common/lib/time/time-slicing.js';
 import type { ClusterEpoch } from '../../../common/model/cluster-epoch.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
@@ -16,7 +16,7 @@ import {
   toNamespaceName,
 } from '../../../common/model/namespace.js';
 import type { TreeNode } from '../../../common/model/node.js';
-import { lastPathSegment, parentPath, ROOT } from '../../../common/model/path.js';
+import { lastPathSegment, ROOT } from '../../../common/model/path.js';
 import { getUnconfirmedMs, type RegionLink } from '../../../common/model/regions.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { ServiceHealth } from '../../../common/model/service-health.js';
@@ -154,19 +154,19 @@ function readCoreStats({
 /**
  * Returns a function that takes a scrape snapshot directly from the member's components, so there
  * is no cost between scrapes. `peers` supplies traffic statistics if there is a real network.
+ * Concurrent scrapes share one walk of the services.
  */
 export function createSnapshotReader(
   member: Member,
-  clock: Clock,
+  clock: Clock & SliceTime,
   peers: () => readonly PeerTraffic[] = () => [],
 ): () => Promise<ScrapeSnapshot> {
+  let walk: Promise<CatalogMetrics> | undefined;
   return async () => {
-    const counts = await countInstances(
-      () => member.core.tree,
-      member.core.parts.clients.counts,
-      yieldToEventLoop,
-    );
-    const health = await readHealth(() => member.core, yieldToEventLoop);
+    walk ??= runInSlices(readCatalog(member), clock).finally(() => {
+      walk = undefined;
+    });
+    const counts = await walk;
     const { core, connections } = member;
     const { tree, raft } = core;
     const { role, term, commitIndex, appliedIndex } = core.status();
@@ -193,7 +193,6 @@ export function createSnapshotReader(
       sessions: tree.sessionCount,
       nodes: tree.nodeCount,
       ...counts,
-      health,
       rollouts: core.parts.versions.listRollouts(ROOT),
       departures: core.parts.recentEvents.departures.list(
         counts.instances.map(({ service }) => service),
@@ -203,7 +202,6 @@ export function createSnapshotReader(
       callers: member.countCallers(),
       failureTolerance: computeFailureTolerance(member),
       membersMissing: member.members().filter((view) => !isHealthyMember(view)).length,
-      agentProblems: tree.countAgentProblems(),
       storage: tree.stats.storage,
       expiringTokens: tree.expiringTokens(clock.wallMs()).length,
       connections: { current, limit, opened, refused, ...connections.traffic() },
@@ -261,93 +259,66 @@ const PAGE_OPTIONS = {
 
 type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'checks' | 'expectations'>;
 
+type CatalogMetrics = ServiceCounts & Pick<ScrapeSnapshot, 'health' | 'agentProblems'>;
+
+/** Reads the metrics of services and hosts. The result is not an atomic snapshot. */
+function* readCatalog(member: Member): Steps<CatalogMetrics> {
+  const tree = () => member.core.tree;
+  const { clients } = member.core.parts;
+  const counts = yield* countInstances(tree, clients.counts);
+  const health: NamedHealth[] = [];
+  for (const { path } of listServices(tree)) {
+    const service = lastPathSegment(path);
+    yield* countInSteps(service, clients.counts);
+    const { health: status, reason } = clients.healthOf(service);
+    health.push({ service, health: status, reason });
+    yield;
+  }
+  return { ...counts, health, agentProblems: yield* tree().countAgentProblems() };
+}
+
 /**
- * Reads the instance counts of services. The first read of a service decodes all its instances, so
- * it yields to the event loop in between, and the result is not an atomic snapshot. `tree` is a
- * function because the state machine may be replaced meanwhile.
+ * Reads the instance counts of services. Only the first read of a service decodes its instances.
+ * `tree` is a function because the state machine may be replaced between steps.
  */
-export async function countInstances(
+export function* countInstances(
   tree: () => Tree,
-  instanceCounts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>,
-  yieldToEventLoop: () => Promise<unknown>,
-): Promise<ServiceCounts> {
+  instanceCounts: InstanceCounts,
+): Steps<ServiceCounts> {
   const instances: InstanceCount[] = [];
   const checks: CheckCount[] = [];
   const expectations: ServiceExpectation[] = [];
-  const statusesByService = await countChecks(tree(), yieldToEventLoop);
   let servicesSeen = 0;
-  for await (const { path, data } of listServices(tree, yieldToEventLoop)) {
+  for (const { path, data } of listServices(tree)) {
     const service = lastPathSegment(path);
     const expectedCount = getExpectedCount(decodeSettings(data)?.fields ?? {});
-    if (servicesSeen++ >= SERVICES_MAX && expectedCount === 0) continue;
-    await countInSteps(service, instanceCounts, yieldToEventLoop);
-    const counts = instanceCounts.getCounts(service);
-    for (const [state, counter] of Object.entries(COUNTER_BY_STATE))
-      if (counts[counter] > 0) instances.push({ service, state, count: counts[counter] });
-    for (const [status, count] of statusesByService.get(path) ?? [])
-      checks.push({ service, status, count });
-    if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up: counts.up });
+    if (servicesSeen++ < SERVICES_MAX || expectedCount > 0) {
+      yield* countInSteps(service, instanceCounts);
+      const counts = instanceCounts.getCounts(service);
+      for (const [state, counter] of Object.entries(COUNTER_BY_STATE))
+        if (counts[counter] > 0) instances.push({ service, state, count: counts[counter] });
+      for (const [status, count] of Object.entries(instanceCounts.getCheckCounts(service)))
+        if (count > 0) checks.push({ service, status, count });
+      if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up: counts.up });
+    }
+    yield;
   }
   return { instances, checks, expectations };
 }
 
-async function countInSteps(
-  service: string,
-  counts: Pick<InstanceCounts, 'advanceCount'>,
-  yieldToEventLoop: () => Promise<unknown>,
-): Promise<void> {
+function* countInSteps(service: string, counts: InstanceCounts): Steps {
   const limit = INSTANCES_COUNTED_AT_ONCE_MAX;
-  while (counts.advanceCount(service, limit) === limit) await yieldToEventLoop();
+  while (counts.advanceCount(service, limit) === limit) yield;
 }
 
-async function readHealth(
-  core: () => Member['core'],
-  yieldToEventLoop: () => Promise<unknown>,
-): Promise<NamedHealth[]> {
-  const results: NamedHealth[] = [];
-  for await (const { path } of listServices(() => core().tree, yieldToEventLoop)) {
-    const service = lastPathSegment(path);
-    await countInSteps(service, core().parts.clients.counts, yieldToEventLoop);
-    const { health, reason } = core().parts.clients.healthOf(service);
-    results.push({ service, health, reason });
-  }
-  return results;
-}
-
-/**
- * Lists the service nodes, and yields to the event loop after every `INSTANCES_COUNTED_AT_ONCE_MAX`
- * services and instances.
- */
-async function* listServices(
-  tree: () => Tree,
-  yieldToEventLoop: () => Promise<unknown>,
-): AsyncGenerator<TreeNode> {
-  let nodesSinceYield = 0;
+/** Yields the service nodes. It reads them in pages, so the tree may change meanwhile. */
+function* listServices(tree: () => Tree): Iterable<TreeNode> {
   for (let after: string | undefined = ''; after !== undefined; ) {
     const page: NodePage | undefined = tree().children(SERVICES_ROOT, { ...PAGE_OPTIONS, after });
-    for (const service of page?.nodes ?? []) {
+    for (const service of page?.nodes ?? [])
       if (lastPathSegment(service.path) !== HOSTS_SERVICE) yield service;
-      nodesSinceYield += 1 + service.stat.childCount;
-      if (nodesSinceYield < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
-      nodesSinceYield = 0;
-      await yieldToEventLoop();
-    }
     after = page?.more === true ? lastPathSegment(page.nodes.at(-1)!.path) : undefined;
   }
-}
-
-/** Counts the health checks, by service path and status. */
-async function countChecks(tree: Tree, yieldToEventLoop: () => Promise<unknown>) {
-  const statusesByService = new Map<string, Map<string, number>>();
-  let instanceCount = 0;
-  for (const [path, { checks }] of tree.instanceHealth()) {
-    const service = parentPath(path)!;
-    const statuses = statusesByService.get(service) ?? new Map<string, number>();
-    statusesByService.set(service, statuses);
-    for (const { status } of checks) statuses.set(status, (statuses.get(status) ?? 0) + 1);
-    if (++instanceCount % INSTANCES_COUNTED_AT_ONCE_MAX === 0) await yieldToEventLoop();
-  }
-  return statusesByService;
 }
 
 function readLinks({ regions }: Tree, now: number): ScrapeSnapshot['links'] {

@@ -3,8 +3,10 @@
  * nodes and is not replicated. A namespace is indexed when it is first searched, and a changed
  * instance is decoded at the next search, so a write costs no decoding.
  */
+
 import { decodeLocation, isInstancePath, SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { MultiMap } from '../../../common/lib/collections/multi-map.js';
+import { SortedKeys } from '../../../common/lib/collections/sorted-keys.js';
 import type { TreeEvent } from '../../../common/model/event.js';
 import { toHostKey } from '../../../common/model/hosts.js';
 import { extractNamespaceRoot, qualifyPath } from '../../../common/model/namespace.js';
@@ -23,16 +25,36 @@ class NamespaceIndex {
   readonly keysByPath = new Map<string, Keys>();
   /** The paths of the nodes that have changed since they were indexed. */
   readonly pending = new Set<string>();
+  /** The services that are older than the index, and whose instances it has yet to list. */
+  unlisted: NodeRecord[] = [];
+  readonly countByLocation = new Map<string, number>();
+  /** Undefined until hosts are first listed. */
+  sortedLocations: SortedKeys | undefined;
 
   add(path: string, keys: Keys): void {
     this.keysByPath.set(path, keys);
     for (const key of keys) this.pathsByKey.add(key, path);
+    this.#count(keys, 1);
   }
 
   remove(path: string): void {
-    for (const key of this.keysByPath.get(path) ?? []) this.pathsByKey.delete(key, path);
-    this.keysByPath.delete(path);
     this.pending.delete(path);
+    const keys = this.keysByPath.get(path);
+    if (keys === undefined) return;
+    for (const key of keys) this.pathsByKey.delete(key, path);
+    this.keysByPath.delete(path);
+    this.#count(keys, -1);
+  }
+
+  #count([location]: Keys, change: number): void {
+    const count = (this.countByLocation.get(location) ?? 0) + change;
+    if (count > 0) {
+      this.countByLocation.set(location, count);
+      this.sortedLocations?.add(location);
+    } else {
+      this.countByLocation.delete(location);
+      this.sortedLocations?.delete(location);
+    }
   }
 }
 
@@ -73,13 +95,29 @@ export class HostIndex {
     return this.#update(root).pathsByKey.keys();
   }
 
+  /** Returns the first location (see `Keys`) that follows `key`. */
+  findNextKey(root: string, key: string): string | undefined {
+    const index = this.#update(root);
+    index.sortedLocations ??= new SortedKeys(index.countByLocation.keys());
+    return index.sortedLocations.findNext(key);
+  }
+
+  /** Indexes up to `limit` instances ahead of a search. Returns true if others remain. */
+  advance(root: string, limit: number): boolean {
+    return this.#update(root, limit).pending.size > 0;
+  }
+
   removeWithin(root: string): void {
     this.#byRoot.delete(root);
   }
 
-  #update(root: string): NamespaceIndex {
+  #update(root: string, limit = Number.POSITIVE_INFINITY): NamespaceIndex {
     const index = this.#byRoot.get(root) ?? this.#create(root);
+    while (index.unlisted.length > 0 && index.pending.size <= limit)
+      for (const { path } of iterateInstances(index.unlisted.pop())) index.pending.add(path);
+    let count = 0;
     for (const path of index.pending) {
+      if (count++ === limit) break;
       index.remove(path);
       const node = this.#nodes.get(path);
       const location = node && decodeLocation(node.data);
@@ -91,8 +129,7 @@ export class HostIndex {
 
   #create(root: string): NamespaceIndex {
     const index = new NamespaceIndex();
-    for (const service of iterateChildren(this.#nodes.get(qualifyPath(root, SERVICES_ROOT))))
-      for (const { path } of iterateInstances(service)) index.pending.add(path);
+    index.unlisted = [...iterateChildren(this.#nodes.get(qualifyPath(root, SERVICES_ROOT)))];
     if (this.#nodes.get(root) !== undefined) this.#byRoot.set(root, index);
     return index;
   }

@@ -12,7 +12,7 @@ import {
   toHostKey,
 } from '../../../common/model/hosts.js';
 import type { Instance } from '../../../common/model/instance.js';
-import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import { qualifyPath, toClientPath } from '../../../common/model/namespace.js';
 import { comparePaths } from '../../../common/model/path.js';
 import { toTreeNode } from '../instance-nodes.js';
@@ -48,7 +48,7 @@ export interface HostsRequest extends HostsQuery {
 }
 
 export interface HostsPage {
-  /** Sorted by name. The last host may continue on the next page. */
+  /** Sorted by name. The last host may continue on the next page. Any page may be empty. */
   readonly hosts: readonly Host[];
   /** Undefined on the last page. */
   readonly next: HostCursor | undefined;
@@ -57,7 +57,7 @@ export interface HostsPage {
 export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
   const { root, after, limit, recordsOnly, seesAllHosts } = request;
   const hosts: Host[] = [];
-  let [count, bytes] = [0, 0];
+  let [count, bytes, skipped] = [0, 0, 0];
   let next: HostCursor | undefined;
   const isFull = () => count >= limit || bytes >= PAGE_BYTES_MAX;
   for (const key of listKeys(state, request)) {
@@ -68,9 +68,17 @@ export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
     const refused = agents.flatMap(({ refusals }) => refusals.map(({ service }) => service));
     if (request.refusedService && !refused.includes(request.refusedService)) continue;
     const seesRow = row !== undefined && (seesAllHosts || refused.length > 0);
-    const entries = readInstances(state, key, request, isContinued ? after[1] : '');
+    const skippedBefore = skipped;
+    const start = isContinued ? after[1] : '';
+    const entries = readInstances(state, [key, start], request, () => skipped++);
     let entry = recordsOnly && seesAllHosts ? undefined : entries.next().value;
-    if (entry === undefined && (isContinued || !seesRow)) continue;
+    if (entry === undefined && (isContinued || !seesRow)) {
+      // The addresses of agents may be keys too, and follow each other by the thousand. The
+      // cursor reveals its key, so that must be one of a visible instance.
+      const isKeyVisible = row === undefined && skipped > skippedBefore;
+      if (isKeyVisible && skipped >= PAGE_NODES_MAX) return { hosts, next: [key, ''] };
+      continue;
+    }
     if (isFull()) return { hosts, next };
     const instances: Instance[] = [];
     const isOwn = entry !== undefined && toHostKey(getHostName(entry.instance)) === key;
@@ -92,19 +100,27 @@ export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
   return { hosts, next: undefined };
 }
 
-/** Returns the sorted keys that may be those of hosts, from the cursor on. */
-function listKeys(state: TreeState, { root, name, after, recordsOnly }: HostsRequest): string[] {
-  if (name !== '') return [toHostKey(findHostRow(state, { root, name }).name)];
-  const keys = [...state.hosts.keys(root), ...(recordsOnly ? [] : state.hostIndex.keys(root))];
-  return [...new Set(keys.filter((key) => after === undefined || key >= after[0]))].sort();
+/** Yields the sorted keys that may be those of hosts, from the cursor on. */
+function* listKeys(
+  state: TreeState,
+  { root, name, after, recordsOnly, refusedService }: HostsRequest,
+): Iterable<string> {
+  if (name !== '') return yield toHostKey(findHostRow(state, { root, name }).name);
+  const sources = recordsOnly || refusedService ? [state.hosts] : [state.hosts, state.hostIndex];
+  const findNext = (key: string) =>
+    sources.map((source) => source.findNextKey(root, key)).sort()[0];
+  for (let key = after?.[0] ?? findNext(''); key !== undefined; key = findNext(key)) yield key;
 }
 
-/** Yields the visible instances of a host that follow the client's path `after`, in path order. */
+/**
+ * Yields the visible instances of a host that follow the cursor, in path order. It calls `onSkip`
+ * for each that is listed under another host.
+ */
 function* readInstances(
   state: TreeState,
-  key: string,
+  [key, after]: HostCursor,
   { root, name, isVisible }: HostsRequest,
-  after: string,
+  onSkip: () => void,
 ): Generator<{ readonly node: NodeRecord; readonly instance: Instance }, undefined> {
   const cursor = after === '' ? undefined : qualifyPath(root, after);
   const isCandidate = (path: string) =>
@@ -116,6 +132,7 @@ function* readInstances(
   )) {
     const instance = decodeInstance(toTreeNode(node, state))!;
     if (name !== '' || toHostKey(getHostName(instance)) === key) yield { node, instance };
+    else onSkip();
   }
 }
 
@@ -132,13 +149,17 @@ function listAgents(
 
 /**
  * Counts the hosts of all namespaces by their agents' problems. Unknown reasons count as `other`.
- * The agent of a drained host is expected to go down, and is then not counted.
+ * The agent of a drained host is expected to go down, and is then not counted. It yields before
+ * each host.
  */
-export function countAgentProblems(state: TreeState): Record<string, number> {
+export function* countAgentProblems(
+  state: TreeState,
+): Generator<undefined, Record<string, number>> {
   const counts = Object.fromEntries(
     [...Object.keys(AGENT_PROBLEMS), 'other'].map((key) => [key, 0]),
   );
-  for (const { row } of state.hosts.records()) {
+  for (const { row } of [...state.hosts.records()]) {
+    yield;
     if (row.drain !== undefined && !row.agents.some(isAgentUp)) continue;
     const problems = listAgentProblems({ agents: listAgents(row, () => false) });
     for (const reason of new Set(problems.map((name) => (isKnownProblem(name) ? name : 'other'))))

@@ -6,6 +6,7 @@
 import { quotaKey, UsageCounter, withinFairShare } from '../../../common/admission/fair-share.js';
 import type { HostRow, StoredAgent } from '../../../common/codec/host-row.js';
 import { MultiMap } from '../../../common/lib/collections/multi-map.js';
+import { SortedKeys } from '../../../common/lib/collections/sorted-keys.js';
 import type { AgentProblem } from '../../../common/model/agent-problems.js';
 import { toHostKey } from '../../../common/model/hosts.js';
 import { NO_SESSION, type SessionId } from '../../../common/model/id-types.js';
@@ -25,6 +26,8 @@ export class HostTable {
   readonly #tracker: DirtyTracker;
   /** The records by namespace root, and then by the key of their name. */
   readonly #byRoot = new Map<string, Map<string, HostRecord>>();
+  /** By namespace root, from when its hosts are first listed. */
+  readonly #sortedKeys = new Map<string, SortedKeys>();
   readonly #byAddress = new MultiMap<string, HostRow>();
   readonly #bySession = new Map<SessionId, HostRow>();
   readonly #expiring = new Set<HostRow>();
@@ -53,9 +56,12 @@ export class HostTable {
     return this.#byRoot.has(root);
   }
 
-  /** Returns the keys of the names of a namespace's hosts, in unspecified order. */
-  keys(root: string): Iterable<string> {
-    return this.#byRoot.get(root)?.keys() ?? [];
+  /** Returns the key of the first host of a namespace that follows `key`. */
+  findNextKey(root: string, key: string): string | undefined {
+    const records = this.#byRoot.get(root);
+    if (records === undefined) return undefined;
+    if (!this.#sortedKeys.has(root)) this.#sortedKeys.set(root, new SortedKeys(records.keys()));
+    return this.#sortedKeys.get(root)!.findNext(key);
   }
 
   get(root: string, name: string): HostRow | undefined {
@@ -151,6 +157,7 @@ export class HostTable {
     for (const { session } of row.agents.filter(isAgentUp)) this.#bySession.set(session, row);
     if (Number.isFinite(getExpiry(row))) this.#expiring.add(row);
     this.#perOwner.add(toOwnerKey(row), 1);
+    this.#sortedKeys.get(row.root)?.add(toHostKey(row.name));
     this.#size++;
     if (row.drain !== undefined) this.#drainCount++;
     return record;
@@ -160,7 +167,11 @@ export class HostTable {
     const records = this.#byRoot.get(row.root)!;
     this.#tracker.markRemoved(records.get(toHostKey(row.name))!);
     records.delete(toHostKey(row.name));
-    if (records.size === 0) this.#byRoot.delete(row.root);
+    this.#sortedKeys.get(row.root)?.delete(toHostKey(row.name));
+    if (records.size === 0) {
+      this.#byRoot.delete(row.root);
+      this.#sortedKeys.delete(row.root);
+    }
     for (const address of listAddresses(row))
       this.#byAddress.delete(toAddressKey(row.root, address), row);
     for (const { session } of row.agents) this.#bySession.delete(session);
