@@ -20,9 +20,10 @@ import { validateName } from '../../common/model/path.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { Principal } from '../api/member-fanout.js';
 import { SERVER_SERVICE } from '../consul-common/metadata.js';
+import { waitForNewResponse } from '../http-common/blocking-query.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import type { ResponseBody } from '../http-common/response-body.js';
-import { waitForNewResponse } from './catalog-queries.js';
+import { createCatalogThrottle } from './catalog-queries.js';
 import { parseConsistency, toLeaderHeaders } from './consistency.js';
 import { createNoPathError, parseDatacenter, requireLocalDatacenter } from './datacenter.js';
 import { rejectFilter } from './filter/filter.js';
@@ -88,8 +89,9 @@ function toReader(request: CompatRequest): InRegion<Principal> {
 async function readService(
   request: CompatRequest,
   { catalogCache, time }: CatalogDeps,
+  wait: CatalogWaitOptions | undefined,
 ): Promise<ServiceState> {
-  const [principal, wait] = [toReader(request), parseWaitOptions(request.query, Math.random())];
+  const principal = toReader(request);
   const resolveName = () => catalogCache.resolveServiceName(request.pathParams.name!, principal);
   try {
     const name = await resolveName();
@@ -144,7 +146,7 @@ type Handler<Deps> = CompatRoute<Deps>['handle'];
 
 interface ReadOptions {
   readonly isRemote: boolean;
-  /** Set for a blocking query on the whole catalog. */
+  /** Set for a blocking query. */
   readonly wait?: CatalogWaitOptions | undefined;
 }
 
@@ -176,17 +178,24 @@ function createListHandler<
     const query = { ...parse(request, deps), localRegion } as Query;
     const isRemote = (parseDatacenter(request.query) ?? localRegion) !== localRegion;
     const { time, catalogCache } = deps;
-    const evaluate = async (wait?: CatalogWaitOptions) => {
-      const state = await read(request, deps, { isRemote, wait });
-      return { state, body: await encode(state, query, time) };
+    const list = {
+      time,
+      read: (wait?: CatalogWaitOptions) => read(request, deps, { isRemote, wait }),
+      encode: (state: State) => encode(state, query, time),
     };
     const onDelay = (delayMs: number) => catalogCache.recordDelay(toPrincipal(request), delayMs);
-    const wait = readsCatalog(request, isRemote) && parseWaitOptions(request.query, Math.random());
-    const { state, body } = await (wait
-      ? request.longPoll((signal) =>
-          waitForNewResponse({ time, evaluate, onDelay }, { ...wait, signal }),
-        )
-      : evaluate());
+    const block = (wait: CatalogWaitOptions) => {
+      // Each read of a service is a long poll, which paces the queries that one change resumes.
+      if (!readsCatalog(request, isRemote)) return waitForNewResponse(list, wait);
+      return request.longPoll((signal) => {
+        const throttle = createCatalogThrottle(time, onDelay, signal);
+        return waitForNewResponse({ ...list, throttle }, { ...wait, signal });
+      });
+    };
+    const wait = parseWaitOptions(request.query, Math.random());
+    const result = wait && (await block(wait));
+    const state = result?.state ?? (await list.read());
+    const body = await (result?.getBody() ?? list.encode(state));
     const { lastChangeRevision, staleMs } = state;
     if (staleMs !== undefined && parseConsistency(request.query) === 'consistent')
       throw new RollcallError(
@@ -229,7 +238,7 @@ function createReaders<Deps extends CatalogDeps>(cluster: ClusterAccess<Deps>) {
     deps: Deps,
     { isRemote, wait }: ReadOptions,
   ) => {
-    if (!readsCatalog(request, isRemote)) return readService(request, deps);
+    if (!readsCatalog(request, isRemote)) return readService(request, deps, wait);
     // Clients read each service that they can list, so this one needs no permission of its own.
     const catalog = withServers(
       await readCatalog(request, deps, wait),

@@ -44,10 +44,11 @@ test('a blocking query for an empty service resolves its name with exponential b
   const index = (await fetch(url)).headers.get('x-consul-index');
   using spy = vi.spyOn(AgentCatalog.prototype, 'waitForChange');
   const response = fetch(`${url}?index=${index}&wait=10m`);
-  await vi.waitFor(() => expect(spy.mock.calls.length).toBeGreaterThan(2), POLL);
+  const listWaits = () => spy.mock.calls.map(([, , { waitMs }]) => waitMs).filter((ms) => ms > 0);
+  await vi.waitFor(() => expect(listWaits().length).toBeGreaterThan(1), POLL);
   await register('empty');
   await (await response).json();
-  expect(spy.mock.calls.slice(1, 3).map(([, , { waitMs }]) => waitMs)).toEqual([3_000, 6_000]);
+  expect(listWaits().slice(0, 2)).toEqual([3_000, 6_000]);
 });
 
 test('the proxy reaches a service with capitals in its name, also after its spelling changes', async () => {

@@ -16,6 +16,8 @@ import {
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_WAIT_MS_MAX,
 } from '../../../common/model/limits.js';
+import type { SliceTime } from '../../api/time-slicing.js';
+import { type QueryResult, waitForNewResponse } from '../../http-common/blocking-query.js';
 import { encodeInSlices, joinLazily } from '../../http-common/response-body.js';
 import { BodyCache } from '../../http-common/response-body-cache.js';
 import { getAgeHeader, getHttpChannel, send, sendJson } from '../response-writer.js';
@@ -37,10 +39,23 @@ export async function readService(
     if (wait === undefined) return streamService(c, deps, filter);
     throw invalidArgument('watch cannot be combined with after or wait: remove them');
   }
-  const serviceState = await (wait === undefined
-    ? deps.catalogCache.read(c.req.param('service')!, getReader(c))
-    : waitForChange(c, deps, wait));
-  return sendInstanceList(c, deps, { serviceState, filter, hasWaited: wait !== undefined });
+  const time = deps.context.deps;
+  const encode = (state: ServiceState) => encodeInstances(state, filter, time);
+  if (wait !== undefined) {
+    const read = (options: WaitOptions) => waitForChange(c, deps, options);
+    const result = await waitForNewResponse({ time, read, encode }, wait);
+    return sendInstanceList(c, deps, { ...result, hasWaited: true });
+  }
+  const state = await deps.catalogCache.read(c.req.param('service')!, getReader(c));
+  return sendInstanceList(c, deps, { state, getBody: () => encode(state), hasWaited: false });
+}
+
+function encodeInstances(state: ServiceState, filter: InstanceFilter | undefined, time: SliceTime) {
+  return bodies.get(state.instances, toFilterKey(filter), () => {
+    const routedInstances = getEffectiveInstances(state, withoutStates(filter));
+    const listedInstances = routedInstances.filter((instance) => matchesFilter(instance, filter));
+    return encodeInSlices(joinLazily(listedInstances, serializeInstance, ',\n'), time);
+  });
 }
 
 async function waitForChange(
@@ -72,9 +87,7 @@ async function waitForChange(
   }
 }
 
-interface Listing {
-  readonly serviceState: ServiceState;
-  readonly filter: InstanceFilter | undefined;
+interface Listing extends QueryResult<ServiceState> {
   readonly hasWaited: boolean;
 }
 
@@ -84,8 +97,8 @@ interface Listing {
  */
 async function sendInstanceList(
   c: Request,
-  { context, getStaleAgeMs }: DiscoveryDeps,
-  { serviceState, filter, hasWaited }: Listing,
+  { getStaleAgeMs }: DiscoveryDeps,
+  { state: serviceState, getBody, hasWaited }: Listing,
 ): Promise<Response> {
   const { revision, lastChangeRevision, clusterEpoch, staleMs = getStaleAgeMs?.() } = serviceState;
   // A change of an ACL changes the list without a revision, so the ETag covers what is visible.
@@ -99,11 +112,7 @@ async function sendInstanceList(
   const etag = `"${clusterEpoch}:${lastChangeRevision}${suffix}"`;
   const headers = { etag, 'cache-control': 'no-cache', ...getAgeHeader(staleMs) };
   if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
-  const encodedInstances = await bodies.get(serviceState.instances, toFilterKey(filter), () => {
-    const routedInstances = getEffectiveInstances(serviceState, withoutStates(filter));
-    const listedInstances = routedInstances.filter((instance) => matchesFilter(instance, filter));
-    return encodeInSlices(joinLazily(listedInstances, serializeInstance, ',\n'), context.deps);
-  });
+  const encodedInstances = await getBody();
   // Spread the responses to long polls over several event-loop iterations, because all that share a
   // body resume at once when it is encoded. Large bodies are skipped here, because `send` already
   // paces them.

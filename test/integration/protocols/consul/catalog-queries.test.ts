@@ -1,7 +1,8 @@
 /** Tests when a blocking query on the whole catalog returns. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CatalogCache } from '../../../../src/protocols/api/cache/catalog-cache.js';
-import { waitForNewResponse } from '../../../../src/protocols/consul/catalog-queries.js';
+import { createCatalogThrottle } from '../../../../src/protocols/consul/catalog-queries.js';
+import { waitForNewResponse } from '../../../../src/protocols/http-common/blocking-query.js';
 import { ResponseBody } from '../../../../src/protocols/http-common/response-body.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
@@ -35,19 +36,18 @@ test.each([
     const after = (ms: number, run: () => void) =>
       clearTimeout.bind(undefined, setTimeout(run, ms));
     let revision = 1;
-    const query = {
-      time: { nowMs: () => Date.now(), after },
-      onDelay: vi.fn(),
-      evaluate: async () => ({
-        state: { lastChangeRevision: ++revision },
-        body: ResponseBody.from(Buffer.alloc(bytes)),
-      }),
-    };
+    const [time, onDelay] = [{ nowMs: () => Date.now(), after }, vi.fn()];
     const wait = { after: 1, waitMs: 60_000, signal: new AbortController().signal };
+    const query = {
+      time,
+      throttle: createCatalogThrottle(time, onDelay, wait.signal),
+      read: async () => ({ lastChangeRevision: ++revision, clusterEpoch: '' }),
+      encode: async () => ResponseBody.from(Buffer.alloc(bytes)),
+    };
     for (const count of [1, 2, 3]) {
       await Promise.all([waitForNewResponse(query, wait), vi.runAllTimersAsync()]);
       expect(Date.now()).toBe(count * intervalMs);
     }
-    expect(query.onDelay).toHaveBeenLastCalledWith(intervalMs);
+    expect(onDelay).toHaveBeenLastCalledWith(intervalMs);
   },
 );
