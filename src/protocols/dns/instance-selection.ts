@@ -88,24 +88,42 @@ function hasTag(instance: Instance, selector: string): boolean {
   });
 }
 
-/** Scales the effective weights of endpoints to those of SRV records. */
-export function toSrvTargets(instances: readonly Endpoint[]): readonly Target[] {
+/** Scales the effective weights of endpoints to those of at most `countMax` SRV records. */
+export function toSrvTargets(
+  instances: readonly Endpoint[],
+  countMax = instances.length,
+): readonly Target[] {
   const highestWeight = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
   const scale = WEIGHT_STEP * (highestWeight > WEIGHT_MAX ? WEIGHT_MAX / highestWeight : 1);
-  return instances.flatMap(({ address, port, weight }) => {
+  const targets: Target[] = [];
+  for (const { address, port, weight } of instances) {
+    if (targets.length >= countMax) break;
     const host = parseIp(address) ?? HOST_NAME.exec(address)?.[0].replace(/\.$/, '');
-    if (host === undefined) return [];
-    return [{ host, port, weight: Math.max(1, Math.round(weight * scale)) }];
-  });
+    if (host !== undefined)
+      targets.push({ host, port, weight: Math.max(1, Math.round(weight * scale)) });
+  }
+  return targets;
 }
 
-/** Returns the parsed address if `host` is an IP literal, or an empty list if it is a host name. */
-export function parseHostAddresses(host: string): readonly IpAddress[] {
-  const address = parseIp(host);
-  return address === undefined ? [] : [address];
+/**
+ * Returns the first `countMax` IP addresses that pass the test. It omits host names, and duplicates,
+ * since several instances may run on one machine.
+ */
+export function listAddresses(
+  endpoints: readonly Pick<Endpoint, 'address'>[],
+  countMax = endpoints.length,
+  test: (address: IpAddress) => boolean = () => true,
+): readonly IpAddress[] {
+  const addresses = new Map<number | string, IpAddress>();
+  for (const endpoint of endpoints) {
+    if (addresses.size >= countMax) break;
+    const address = parseIp(endpoint.address);
+    if (address !== undefined && test(address)) addresses.set(toAddressKey(address), address);
+  }
+  return [...addresses.values()];
 }
 
-/** Removes duplicate addresses, since several instances may run on one machine. */
-export function uniqueAddresses(addresses: readonly IpAddress[]): readonly IpAddress[] {
-  return [...new Map(addresses.map((address) => [address.join(), address])).values()];
+/** The key of an IPv4 address is an integer, which is much cheaper than text. */
+function toAddressKey(address: IpAddress): number | string {
+  return address.length === 4 ? address.reduce((key, byte) => (key << 8) | byte) : address.join();
 }

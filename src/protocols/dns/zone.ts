@@ -16,11 +16,10 @@ import type { DnsClient } from './client-limiter.js';
 import {
   type Endpoint,
   isSingleWriter,
-  parseHostAddresses,
+  listAddresses,
   selectEndpoints,
   toSrvTargets,
   UNWEIGHTED,
-  uniqueAddresses,
 } from './instance-selection.js';
 import { DNS_CACHED_REPLIES_MAX } from './limits.js';
 import { formatAddressName, type ParsedName } from './name-parser.js';
@@ -34,6 +33,7 @@ import {
 } from './wire/codes.js';
 import type { DnsQuestion } from './wire/query-parser.js';
 import {
+  RECORD_BYTES_MIN,
   type Reply,
   type ReplyContent,
   type ResourceRecord,
@@ -185,16 +185,20 @@ export class Zone {
         isConsulName: context.zone === CONSUL_ZONE,
         ...(type !== TYPE.SRV && UNWEIGHTED),
       };
-      const content = this.#instanceContent(selectEndpoints(instances, selector, format), context);
-      const reply = this.#write({ ...context, bytesMax }, content);
+      const sized = { ...context, bytesMax };
+      const content = this.#instanceContent(selectEndpoints(instances, selector, format), sized);
+      const reply = this.#write(sized, content);
       if (replies.size >= DNS_CACHED_REPLIES_MAX) replies.clear();
       // Do not cache NXDOMAIN replies: there is no limit to the nonexistent tags that clients can
       // query.
       if (content.rcode === RCODE.ok) replies.set(key, reply);
       return reply;
     };
-    const fullReply = getOrEncodeReply(MESSAGE_BYTES_MAX);
-    if (end + fullReply.records.length + OPT_BYTES <= context.bytesMax) return fullReply;
+    // The reply of the next larger size may fit, and costs far less than that of the whole service.
+    const reply = getOrEncodeReply(
+      TRUNCATION_SIZES.findLast((size) => size >= context.bytesMax) ?? MESSAGE_BYTES_MAX,
+    );
+    if (end + reply.records.length + OPT_BYTES <= context.bytesMax) return reply;
     return getOrEncodeReply(
       TRUNCATION_SIZES.find((size) => size <= context.bytesMax) ?? context.bytesMax,
     );
@@ -207,19 +211,20 @@ export class Zone {
 
   #instanceContent(
     instances: readonly Endpoint[],
-    { question: { type }, zone, addressDomain }: QueryContext,
+    { question: { type }, zone, addressDomain, bytesMax }: QueryContext,
   ): ReplyContent {
     if (instances.length === 0) return this.#nxdomain(zone);
-    const addresses = uniqueAddresses(
-      instances.flatMap(({ address }) => parseHostAddresses(address)),
-    );
-    if (type !== TYPE.SRV)
+    // This many records never fit, so a reply that omits the others is marked as truncated.
+    const countMax = Math.ceil(bytesMax / RECORD_BYTES_MIN);
+    if (type !== TYPE.SRV) {
+      const addresses = listAddresses(instances, countMax, (address) => hasType(address, type));
       return this.#successContent(toAddressRecords(addresses, type), zone, true);
-    const answers = toSrvTargets(instances).map(({ host, port, weight }) => {
+    }
+    const answers = toSrvTargets(instances, countMax).map(({ host, port, weight }) => {
       const target = typeof host === 'string' ? host : formatAddressName(host, addressDomain);
       return { data: { type: 'service', weight, port, target } as const };
     });
-    const additionalRecords = addresses.map((address) => {
+    const additionalRecords = listAddresses(instances, countMax).map((address) => {
       return {
         owner: formatAddressName(address, addressDomain),
         data: { type: 'address', address } as const,
@@ -264,7 +269,7 @@ export class Zone {
   }
 
   #nameServers(): readonly IpAddress[] {
-    return uniqueAddresses(this.#options.backend.getNameServers().flatMap(parseHostAddresses));
+    return listAddresses(this.#options.backend.getNameServers().map((address) => ({ address })));
   }
 
   #authority(zone: string) {
@@ -306,7 +311,11 @@ function toAddressRecords(
   addresses: readonly IpAddress[],
   type: number,
 ): readonly ResourceRecord[] {
-  const matchesType = ({ length }: IpAddress): boolean =>
-    type === TYPE.ANY || type === (length === 4 ? TYPE.A : TYPE.AAAA);
-  return addresses.filter(matchesType).map((address) => ({ data: { type: 'address', address } }));
+  return addresses
+    .filter((address) => hasType(address, type))
+    .map((address) => ({ data: { type: 'address', address } }));
+}
+
+function hasType({ length }: IpAddress, type: number): boolean {
+  return type === TYPE.ANY || type === (length === 4 ? TYPE.A : TYPE.AAAA);
 }

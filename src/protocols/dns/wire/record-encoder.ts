@@ -5,7 +5,15 @@
  * responses.
  */
 import type { IpAddress } from '../../../common/lib/net/address.js';
-import { CLASS, HEADER_BYTES, LABEL_BYTES_MAX, OPT_BYTES, type Rcode, TYPE } from './codes.js';
+import {
+  CLASS,
+  HEADER_BYTES,
+  LABEL_BYTES_MAX,
+  MESSAGE_BYTES_MAX,
+  OPT_BYTES,
+  type Rcode,
+  TYPE,
+} from './codes.js';
 
 /** The part of a response that follows the question section. */
 export interface Reply {
@@ -51,7 +59,15 @@ export interface ReplyContent {
   readonly isRotated?: boolean;
 }
 
-const COMPRESSION_POINTER = 0xc000;
+/** The size of an A record for the queried name, the smallest that an instance can have. */
+export const RECORD_BYTES_MIN = 16;
+/** The size of a record's type, class, TTL and data length. */
+const RECORD_HEADER_BYTES = 10;
+/** A compression pointer to the queried name. */
+const QUESTION_POINTER = [0xc0, HEADER_BYTES];
+/** Replies are written here and then copied, which saves several buffers for each record. */
+const scratch = Buffer.allocUnsafeSlow(MESSAGE_BYTES_MAX);
+const scratchView = new DataView(scratch.buffer);
 const PRIORITY = 1;
 const TEXT_PART_BYTES_MAX = 255;
 
@@ -83,7 +99,6 @@ export function writeReply(
 class RecordWriter {
   readonly #bytesMax: number;
   readonly #ttl: number;
-  readonly #parts: Buffer[] = [];
   length = 0;
 
   constructor(bytesMax: number, ttl: number) {
@@ -93,35 +108,36 @@ class RecordWriter {
 
   /** Appends records until one does not fit, and returns the number written. */
   addAll(records: readonly ResourceRecord[]): number {
-    for (const [i, record] of records.entries()) {
-      const bytes = this.#encodeRecord(record);
-      if (this.length + bytes.length > this.#bytesMax) return i;
-      this.#parts.push(bytes);
-      this.length += bytes.length;
-    }
-    return records.length;
+    let count = 0;
+    while (count < records.length && this.#add(records[count]!)) count++;
+    return count;
   }
 
   toBuffer(): Buffer {
-    return Buffer.concat(this.#parts, this.length);
+    return Buffer.from(scratch.subarray(0, this.length));
   }
 
-  #encodeRecord({ owner, data }: ResourceRecord): Buffer {
-    const name = owner === undefined ? encodePointer(HEADER_BYTES) : encodeName(owner);
+  #add({ owner, data }: ResourceRecord): boolean {
+    const name = owner === undefined ? QUESTION_POINTER : encodeName(owner);
     const [type, content] = encodeRecordData(data);
-    const recordHeader = Buffer.allocUnsafe(10);
-    recordHeader.writeUInt16BE(type, 0);
-    recordHeader.writeUInt16BE(CLASS.IN, 2);
-    recordHeader.writeUInt32BE(this.#ttl, 4);
-    recordHeader.writeUInt16BE(content.length, 8);
-    return Buffer.concat([name, recordHeader, content]);
+    const offset = this.length + name.length;
+    const end = offset + RECORD_HEADER_BYTES + content.length;
+    if (end > this.#bytesMax) return false;
+    scratch.set(name, this.length);
+    scratchView.setUint16(offset, type);
+    scratchView.setUint16(offset + 2, CLASS.IN);
+    scratchView.setUint32(offset + 4, this.#ttl);
+    scratchView.setUint16(offset + 8, content.length);
+    scratch.set(content, offset + RECORD_HEADER_BYTES);
+    this.length = end;
+    return true;
   }
 }
 
-function encodeRecordData(data: RecordData): [number, Buffer] {
+function encodeRecordData(data: RecordData): [number, ArrayLike<number>] {
   switch (data.type) {
     case 'address':
-      return [data.address.length === 4 ? TYPE.A : TYPE.AAAA, Buffer.from(data.address)];
+      return [data.address.length === 4 ? TYPE.A : TYPE.AAAA, data.address];
     case 'service': {
       const srvFields = Buffer.allocUnsafe(6);
       srvFields.writeUInt16BE(PRIORITY, 0);
@@ -138,21 +154,17 @@ function encodeRecordData(data: RecordData): [number, Buffer] {
   }
 }
 
-function encodePointer(offset: number): Buffer {
-  const bytes = Buffer.allocUnsafe(2);
-  bytes.writeUInt16BE(COMPRESSION_POINTER | offset);
-  return bytes;
-}
-
 /** Encodes a name in DNS wire format. Throws unless every label has 1 to 63 bytes. */
 export function encodeName(name: string): Buffer {
-  const labels = name.split('.').map((label) => {
-    const bytes = Buffer.from(label, 'latin1');
-    if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX)
-      throw new Error(`invalid DNS name: ${name}`);
-    return Buffer.concat([Buffer.of(bytes.length), bytes]);
-  });
-  return Buffer.concat([...labels, Buffer.of(0)]);
+  // The dot before each label is overwritten with its length.
+  const bytes = Buffer.from(`.${name}\0`, 'latin1');
+  let offset = 0;
+  for (const { length } of name.split('.')) {
+    if (length === 0 || length > LABEL_BYTES_MAX) throw new Error(`invalid DNS name: ${name}`);
+    bytes[offset] = length;
+    offset += 1 + length;
+  }
+  return bytes;
 }
 
 function encodeText(text: string): Buffer {
