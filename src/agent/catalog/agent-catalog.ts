@@ -13,6 +13,7 @@ import type {
 } from '../../common/catalog/catalog-reader.js';
 import { toLocalCatalog, toLocalService } from '../../common/catalog/region-lookup.js';
 import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
+import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { validateName } from '../../common/model/path.js';
@@ -59,6 +60,10 @@ interface ServiceNames {
   /** False if the cluster did not respond. The names are then those that the agent knows of. */
   readonly isCurrent: boolean;
 }
+
+const groupByLowerCase = memoizeWeak((names: ReadonlySet<string>) =>
+  groupBy(names, (name) => name.toLowerCase()),
+);
 
 export class AgentCatalog implements CatalogReader<Principal> {
   readonly regions: AgentRegions;
@@ -154,10 +159,9 @@ export class AgentCatalog implements CatalogReader<Principal> {
     requireServiceName(name);
     if (this.hasInstances(name, principal?.region)) return name;
     const { names } = await this.readServiceNames();
-    const lowerCaseName = name.toLowerCase();
-    const spellings = [...names]
-      .filter((candidate) => candidate.toLowerCase() === lowerCaseName)
-      .sort((a, b) => Number(b === name) - Number(a === name));
+    const spellings = (groupByLowerCase(names).get(name.toLowerCase()) ?? []).toSorted(
+      (a, b) => Number(b === name) - Number(a === name),
+    );
     if (spellings.length < 2) return spellings[0] ?? name;
     // A name stays listed, and in the disk cache, after its last instance has left.
     const reader = { identities: [], region: principal?.region };
