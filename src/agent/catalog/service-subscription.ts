@@ -12,6 +12,7 @@ import { SharedView } from './shared-view.js';
 
 export class ServiceSubscription extends SharedView<ServiceState> {
   readonly service: string;
+  protected state: ServiceState | undefined;
   readonly #client: AgentContext['client'];
   #lease: DiscoveryLease | undefined;
   /** If true, the return of the cluster counts as a change, so that blocking queries notice it. */

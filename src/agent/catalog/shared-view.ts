@@ -15,7 +15,7 @@ export abstract class SharedView<State extends object> implements PooledResource
   readonly region: string | undefined;
   protected readonly time: Time;
   /** The last known state. It is undefined until the cluster or the disk cache supplies one. */
-  protected state: State | undefined;
+  protected abstract readonly state: State | undefined;
   /** The reason why the view receives no updates, other than an unreachable cluster. */
   protected error: RollcallError | undefined;
   /** True if the subscription has ended. `restartIfEnded` starts another. */

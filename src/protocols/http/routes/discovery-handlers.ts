@@ -5,6 +5,7 @@ import type { ServiceState } from '../../../common/catalog/catalog-reader.js';
 import { matchesFilter, toFilterKey } from '../../../common/catalog/instance-filter.js';
 import { endpointsForKey, getEffectiveInstances } from '../../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import type { SliceTime } from '../../../common/lib/time/time-slicing.js';
 import { invalidArgument, RollcallError } from '../../../common/model/errors.js';
 import {
   INSTANCE_STATES,
@@ -16,7 +17,6 @@ import {
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_WAIT_MS_MAX,
 } from '../../../common/model/limits.js';
-import type { SliceTime } from '../../api/time-slicing.js';
 import { type QueryResult, waitForNewResponse } from '../../http-common/blocking-query.js';
 import { encodeInSlices, joinLazily } from '../../http-common/response-body.js';
 import { BodyCache } from '../../http-common/response-body-cache.js';

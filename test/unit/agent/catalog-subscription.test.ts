@@ -1,0 +1,92 @@
+/** Tests that the agent's view of all services loads in slices, and does little for each change. */
+import { expect, test, vi } from 'vitest';
+import { CatalogSubscription } from '../../../src/agent/catalog/catalog-subscription.js';
+import { toTreeNode } from '../../../src/client/core/responses.js';
+import type { WatchEvent } from '../../../src/client/index.js';
+import { CatalogCacheEntry } from '../../../src/protocols/api/cache/cache-entries.js';
+import { cachedInstanceList, instance } from '../../support/client/disk-cache-setup.js';
+import { node } from '../../support/client/service-cache-setup.js';
+import { TestTime } from '../../support/client/test-time.js';
+import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
+
+const IDS = Array.from({ length: 100 }, (_, i) => `i${i}`);
+const SNAPSHOT: WatchEvent = {
+  type: 'snapshot',
+  revision: 10,
+  resync: false,
+  nodes: IDS.map((id) => toTreeNode(node(id))),
+};
+const LIVE: WatchEvent = { type: 'live', revision: 10 };
+
+function toJoin(revision: number): WatchEvent {
+  const created = toTreeNode(node(`j${revision}`));
+  const change = { type: 'created', path: created.path, node: created, cause: 'client' };
+  return { type: 'change', revision, changes: [change] } as never;
+}
+
+/** Each reading of the view's clock takes 1 ms, so a slice has two steps. */
+function setUp() {
+  const clock = new TestTime();
+  let nowMs = 0;
+  const time = {
+    nowMs: () => nowMs++,
+    wallMs: () => clock.wallMs(),
+    after: clock.after.bind(clock),
+  };
+  const load = async () => cachedInstanceList({ instances: IDS.slice(50).map(instance) });
+  const markDirty = vi.fn();
+  const subscribe = vi.fn((_: (event: WatchEvent) => void) => ({ [Symbol.dispose]: () => {} }));
+  const client = {
+    diskCache: { open: () => ({ load, markDirty, end: () => {} }) },
+    getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
+    watch: () => ({ subscribe }),
+  };
+  const view = new CatalogSubscription({ client, time, logger: NOOP_LOGGER } as never).start();
+  const send = (...events: WatchEvent[]) => events.forEach(subscribe.mock.calls[0]![0]);
+  const count = () => view.getState().services.get('s')?.length;
+  return { clock, view, send, count, markDirty };
+}
+
+test('reads wait for a snapshot beyond the timeout, and see the changes that followed it', async () => {
+  const { clock, view, send, count } = setUp();
+  await clock.advance(2_990);
+  send(SNAPSHOT, LIVE, toJoin(11));
+  await clock.advance(20);
+  expect(view.isReady).toBe(false);
+  await clock.advance(1_000);
+  expect([view.isReady, view.isCurrent, count()]).toEqual([true, true, 101]);
+});
+
+test('the saved catalog loads in slices, and is preferred to that of a member without a leader', async () => {
+  const { clock, view, send, count } = setUp();
+  send({ type: 'stale', ageMs: 60_000 });
+  await clock.advance(10);
+  expect(view.isReady).toBe(false);
+  send(SNAPSHOT);
+  await clock.advance(1_000);
+  expect([view.isReady, view.isCurrent, count()]).toEqual([true, false, 50]);
+});
+
+test('closing the view during a load fails the waiting reads, and saves nothing', async () => {
+  const { clock, view, send, count, markDirty } = setUp();
+  send(SNAPSHOT, LIVE);
+  view.close();
+  expect(view.isReady).toBe(true);
+  await clock.advance(1_000);
+  expect(count).toThrow('stopping');
+  expect(view.lastState).toBeUndefined();
+  expect(markDirty).not.toHaveBeenCalled();
+});
+
+test('changes build no state, and are saved together or when an outage begins', async () => {
+  const { clock, send, count, markDirty } = setUp();
+  send(SNAPSHOT, LIVE);
+  await clock.advance(5_000);
+  markDirty.mockClear();
+  using getState = vi.spyOn(CatalogCacheEntry.prototype, 'getState');
+  send(toJoin(11), toJoin(12));
+  await clock.advance(1_000);
+  expect([getState.mock.calls.length, markDirty.mock.calls.length]).toEqual([0, 1]);
+  send(toJoin(13), { type: 'stale', ageMs: 0 }, toJoin(14));
+  expect([markDirty.mock.calls.length, count()]).toEqual([2, 103]);
+});
