@@ -4,8 +4,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Client } from '../../../src/client/index.js';
+import type { Client, Registration } from '../../../src/client/index.js';
+import { startGenerator } from '../../bench/generators/generator.mjs';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
@@ -18,6 +21,10 @@ import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const MIB = 1024 * 1024;
 const TIMEOUT_MS = 120_000;
+const READERS = fileURLToPath(new URL('../../bench/generators/estate.mjs', import.meta.url));
+/** A minute of changes, in which each reader reaches each member several times. */
+const CHANGES = 300;
+const CHANGE_INTERVAL_MS = 200;
 const VALUE = randomBytes(200 * 1024);
 const toAddress = (i: number) => ({
   address: `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`,
@@ -29,6 +36,8 @@ interface Load {
   readonly clients: number;
   readonly concurrency: number;
   readonly leavesReserve?: true;
+  /** If true, the readers of the estate benchmark run from the time at which the cluster is full. */
+  readonly hasReaders?: true;
   add(client: Client, i: number): Promise<unknown>;
 }
 
@@ -58,6 +67,7 @@ const LOADS: readonly Load[] = [
     name: 'instances',
     clients: 20,
     concurrency: 200,
+    hasReaders: true,
     add: (client, i) => client.register(`service-${i % 100}`, toAddress(i), { id: `i-${i}` }),
   },
   {
@@ -68,8 +78,8 @@ const LOADS: readonly Load[] = [
   },
 ];
 
-async function startCluster() {
-  const cluster = await ProcessCluster.create();
+async function startCluster({ hasReaders }: Load) {
+  const cluster = await ProcessCluster.create(hasReaders && { consul: true, eureka: true });
   const limits = new Map(cluster.members.map(({ name }) => [name, createMemoryLimit(512 * MIB)]));
   for (const [name, limit] of limits) {
     onTestFinished(limit.remove);
@@ -127,12 +137,38 @@ async function forceSnapshot(cluster: ProcessCluster, client: Client, name: stri
   await expect.poll(isDone, { timeout: TIMEOUT_MS, interval: 500 }).toBe(true);
 }
 
+/**
+ * Starts the readers, and changes the catalog for a while. The readers then keep running. Returns the
+ * reads that failed until then.
+ */
+async function runReaders(
+  cluster: ProcessCluster,
+  leaving: readonly Registration[],
+): Promise<string[]> {
+  const generator = startGenerator(READERS);
+  onTestFinished(generator.end);
+  const members = cluster.members.map(({ httpAddress, consulPort, eurekaPort }) => ({
+    http: httpAddress,
+    consulAddress: `127.0.0.1:${consulPort}`,
+    eurekaAddress: `127.0.0.1:${eurekaPort}`,
+  }));
+  await generator.request({ step: 'startReaders', members });
+  // The quota rejects joins, so the changes are leaves.
+  for (const registration of leaving) {
+    await registration.close();
+    await sleep(CHANGE_INTERVAL_MS);
+  }
+  const { failures } = await generator.request({ step: 'stopReaders' });
+  await generator.request({ step: 'startReaders', members });
+  return failures;
+}
+
 test.for(LOADS)(
   'a cluster that is full of $name keeps serving',
-  { timeout: 600_000 },
+  { timeout: 900_000 },
   async (load, context) => {
     skipIfMissing(context, describeMissingCgroupSupport('memory'));
-    const { cluster, limits, open } = await startCluster();
+    const { cluster, limits, open } = await startCluster(load);
     const endPhase = monitorMemory(cluster);
     const client = open();
     await expect.poll(async () => (await client.status()).storage?.limitBytes).toBe(96 * MIB);
@@ -141,9 +177,24 @@ test.for(LOADS)(
     await client.register('web', toAddress(0));
     const { instances } = await client.instances('web');
 
+    const leaving = await Promise.all(
+      Array.from({ length: load.hasReaders ? CHANGES : 0 }, (_, i) =>
+        client.register(
+          `service-${i % 100}`,
+          { ...toAddress(i), port: 81 },
+          { id: `leaving-${i}` },
+        ),
+      ),
+    );
+
     const count = await fill(load, Array.from({ length: load.clients }, open));
-    const { nodes } = await client.status();
+    const nodes = (await client.status()).nodes - leaving.length;
     endPhase(`${load.name}, ${count} writes, ${nodes} nodes`);
+    if (load.hasReaders) {
+      const failures = await runReaders(cluster, leaving);
+      endPhase('readers');
+      expect.soft([...new Set(failures)]).toEqual([]);
+    }
     await forceSnapshot(cluster, client, 'r3');
     endPhase('snapshot');
     await cluster.kill('r1');
