@@ -33,10 +33,14 @@ export async function installPrograms(dir: string): Promise<Programs> {
     installNpmClient(dir),
     tryInstall('go', () => installConsulTemplate(dir)),
     tryInstall('micromamba', () => installFromConda(dir, 'traefik', '3.0.0')),
-    // Debian's Prometheus package is built without Consul service discovery.
-    tryInstall('micromamba', () => installFromConda(dir, 'prometheus', '2.34.0')),
+    installPrometheus(dir),
   ]);
   return { go, python, npm, template, traefik, prometheus };
+}
+
+/** Debian's Prometheus package is built without Consul service discovery. */
+export function installPrometheus(dir: string): Promise<CommandOrReason> {
+  return tryInstall('micromamba', () => installFromConda(dir, 'prometheus', '2.34.0'));
 }
 
 export async function tryInstall(
