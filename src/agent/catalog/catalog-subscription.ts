@@ -3,6 +3,7 @@
  * assembled from the files of single services would report the others as gone.
  */
 
+import type { TreeWatch } from '../../client/core/watch.js';
 import {
   type CachedInstanceList,
   type CacheHandle,
@@ -23,7 +24,7 @@ import { parentPath } from '../../common/model/path.js';
 import { CatalogCacheEntry } from '../../protocols/api/cache/cache-entries.js';
 import { createFaultHandler, type FaultHandler } from '../../protocols/api/fault-isolation.js';
 import type { AgentContext } from '../context.js';
-import { createClosedError, SharedView } from './shared-view.js';
+import { createClosedError, LOAD_TIMEOUT_MS, SharedView } from './shared-view.js';
 
 /**
  * A change is saved after this time for each instance of the catalog. The whole file is rewritten, so
@@ -37,7 +38,7 @@ type Freshness =
   | { readonly type: 'stale'; readonly sinceMs: number; readonly confirmed?: CatalogCacheEntry };
 
 interface Resources {
-  readonly watch: Disposable;
+  readonly watch: TreeWatch;
   readonly staleListDelay: StaleListDelay;
   readonly cacheHandle: CacheHandle | undefined;
   /** The unfinished updates, in order. Events wait here while a snapshot is being loaded. */
@@ -96,7 +97,8 @@ export class CatalogSubscription extends SharedView<CatalogState> {
       () => void this.#loadFromDisk(cacheHandle),
     );
     const options = { scope: 'subtree', withProtocolData: true } as const;
-    const watch = this.#client.watch(SERVICES_ROOT, options).subscribe(
+    const watch = this.#client.watch(SERVICES_ROOT, options) as TreeWatch;
+    watch.subscribe(
       (event) => this.#enqueue(this.#applyEvent(event)),
       (error) => this.end(error ?? createClosedError()),
     );
@@ -104,13 +106,18 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   }
 
   protected unsubscribe(): void {
-    this.#resources?.watch[Symbol.dispose]();
+    void this.#resources?.watch.close();
     this.#resources?.staleListDelay.stop();
     this.#resources?.updates.clear();
     this.#resources?.cacheHandle?.end();
     this.#resources = undefined;
     this.#cancelSave?.();
     this.#cancelSave = undefined;
+  }
+
+  protected override isReceiving(): boolean {
+    const hasPartialSnapshot = this.#resources?.watch.assembler.pendingNodes !== undefined;
+    return hasPartialSnapshot && this.#client.getUnconfirmedMs() < LOAD_TIMEOUT_MS;
   }
 
   protected override end(error: RollcallError): void {

@@ -7,7 +7,7 @@ import { POLLERS_PER_SERVICE_MAX } from '../../protocols/api/limits.js';
 import type { PooledResource } from './pool.js';
 
 /** How long a new view without data waits for the cluster before its reads fail. */
-const LOAD_TIMEOUT_MS = 3_000;
+export const LOAD_TIMEOUT_MS = 3_000;
 
 export abstract class SharedView<State extends object> implements PooledResource {
   readonly listeners = new Set<() => void>();
@@ -36,6 +36,8 @@ export abstract class SharedView<State extends object> implements PooledResource
   abstract get staleMs(): number | undefined;
   protected abstract subscribe(): void;
   protected abstract unsubscribe(): void;
+  /** Returns true while a large snapshot is arriving, which extends the wait for it. */
+  protected isReceiving?(): boolean;
 
   get lastState(): State | undefined {
     return this.state;
@@ -87,12 +89,17 @@ export abstract class SharedView<State extends object> implements PooledResource
     this.#hasTimedOut = false;
     this.error = undefined;
     this.hasEnded = false;
+    this.#startLoadTimer();
+    this.subscribe();
+    return this;
+  }
+
+  #startLoadTimer(): void {
     this.#cancelTimer = this.time.after(LOAD_TIMEOUT_MS, () => {
+      if (this.isReceiving?.()) return this.#startLoadTimer();
       this.#hasTimedOut = true;
       this.notify();
     });
-    this.subscribe();
-    return this;
   }
 
   restartIfEnded(): void {

@@ -25,7 +25,7 @@ function toJoin(revision: number): WatchEvent {
 }
 
 /** Each reading of the view's clock takes 1 ms, so a slice has two steps. */
-function setUp() {
+function setUp({ hasFile = true } = {}) {
   const clock = new TestTime();
   let nowMs = 0;
   const time = {
@@ -33,19 +33,31 @@ function setUp() {
     wallMs: () => clock.wallMs(),
     after: clock.after.bind(clock),
   };
-  const load = async () => cachedInstanceList({ instances: IDS.slice(50).map(instance) });
+  const load = async () =>
+    hasFile ? cachedInstanceList({ instances: IDS.slice(50).map(instance) }) : undefined;
   const markDirty = vi.fn();
-  const subscribe = vi.fn((_: (event: WatchEvent) => void) => ({ [Symbol.dispose]: () => {} }));
+  const subscribe = vi.fn((_: (event: WatchEvent) => void) => {});
   const client = {
     diskCache: { open: () => ({ load, markDirty, end: () => {} }) },
     getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
-    watch: () => ({ subscribe }),
+    watch: () => ({ subscribe, close: async () => {}, assembler: { pendingNodes: [] } }),
   };
   const view = new CatalogSubscription({ client, time, logger: NOOP_LOGGER } as never).start();
   const send = (...events: WatchEvent[]) => events.forEach(subscribe.mock.calls[0]![0]);
   const count = () => view.getState().services.get('s')?.length;
-  return { clock, view, send, count, markDirty };
+  return { clock, view, send, count, markDirty, client };
 }
+
+test('reads wait for the rest of a snapshot only while a leader confirms the stream', async () => {
+  const { clock, view, count, client } = setUp({ hasFile: false });
+  client.getUnconfirmedMs = () => 0;
+  await clock.advance(10_000);
+  expect(view.isReady).toBe(false);
+  client.getUnconfirmedMs = () => 5_000;
+  await clock.advance(3_000);
+  expect(view.isReady).toBe(true);
+  expect(count).toThrow('cannot reach');
+});
 
 test('reads wait for a snapshot beyond the timeout, and see the changes that followed it', async () => {
   const { clock, view, send, count } = setUp();
