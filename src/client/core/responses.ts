@@ -19,20 +19,24 @@ export function expectResult<T>({ result }: OperationResponse, payload: T | unde
  * would keep the whole received frame in memory.
  */
 export function toTreeNode(message: wire.Node): TreeNode {
-  const node = fromNodeMessage(message);
-  return { ...node, ...copyData(node) };
+  return copyNode(fromNodeMessage(message));
 }
 
-function copyData({ data }: { readonly data: Uint8Array }): Pick<TreeNode, 'data' | 'isNull'> {
-  const copy = Buffer.from(data);
-  return data === NULL_DATA ? { data: copy, isNull: true } : { data: copy };
+function copyNode({ path, data, stat, override, extension }: TreeNode): TreeNode {
+  const node: { -readonly [Name in keyof TreeNode]: TreeNode[Name] } = {
+    path,
+    data: Buffer.from(data),
+    stat,
+  };
+  if (data === NULL_DATA) node.isNull = true;
+  if (override) node.override = override;
+  if (extension) node.extension = extension;
+  return node;
 }
 
 export function toTreeChanges(events: wire.Events): api.TreeChange[] {
   return fromEventsMessage(events).events.map((event) => {
-    const { type, path, stat, cause, override, extension } = event;
-    const metadata = { ...(override && { override }), ...(extension && { extension }) };
-    return { type, path, node: { path, ...copyData(event), stat, ...metadata }, cause };
+    return { type: event.type, path: event.path, node: copyNode(event), cause: event.cause };
   });
 }
 

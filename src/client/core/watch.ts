@@ -553,7 +553,7 @@ export class WatchAssembler {
     const pendingSnapshot = this.#pendingSnapshot;
     for (const entry of nodes) {
       if (entry.node === undefined) continue;
-      const node = { ...toTreeNode(entry.node), ...fromInstanceMetadata(entry) };
+      const node = Object.assign(toTreeNode(entry.node), fromInstanceMetadata(entry));
       const clientNode = this.#root.toClientNode(node);
       pendingSnapshot.nodes.set(clientNode.path, clientNode);
     }

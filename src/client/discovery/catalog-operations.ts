@@ -237,7 +237,8 @@ export function streamInstanceEvents(
     if (filter?.region) await deps.read(abortSignal);
     const view = new ServiceView(toPreselectedFilter(filter));
     for await (const event of deps.watch(servicePath(service), abortSignal)) {
-      yield* toInstanceEvents(view, event, deps.time.wallMs());
+      // `yield*` would wrap the array in an async iterator, at the cost of several promises.
+      for (const item of toInstanceEvents(view, event, deps.time.wallMs())) yield item;
     }
   }, signal);
 }
@@ -273,7 +274,7 @@ export function toInstanceEvents(
 /** Converts the changes of one revision to events, setting `more` on all but the last. */
 function toChangeEvents(changes: readonly InstanceChange[], time: number): api.InstanceEvent[] {
   return changes.map((change, i) => {
-    const event = { ...change, time, resync: false };
-    return i === changes.length - 1 ? event : { ...event, more: true };
+    const event = Object.assign(change, { time, resync: false });
+    return i === changes.length - 1 ? event : Object.assign(event, { more: true });
   });
 }

@@ -5,6 +5,7 @@
 import { memoizeWeak } from '../lib/collections/group-by.js';
 import { withAnnotation } from '../model/annotations.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
+import { extendInstance } from '../model/instance.js';
 import { ALL_REGIONS, LOCAL_REGION } from '../model/regions.js';
 
 type RegionFields = Pick<Instance, 'region' | 'annotations'>;
@@ -45,7 +46,7 @@ export function withFailover(instance: Instance, region: string | undefined): In
   if (instance.annotations?.failover === region) return instance;
   const { annotations: previous, ...fields } = instance;
   const annotations = withAnnotation(previous, 'failover', region);
-  return annotations === undefined ? fields : { ...fields, annotations };
+  return extendInstance(fields, annotations ? { annotations } : {});
 }
 
 /**

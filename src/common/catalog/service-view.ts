@@ -8,6 +8,7 @@ import { decodeInstance, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/service-settings.js';
 import type { Cause, EventType } from '../model/event.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
+import { extendInstance } from '../model/instance.js';
 import { compareByCreation, type TreeNode } from '../model/node.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
@@ -39,6 +40,8 @@ export class ServiceView {
   #list = new InstanceList();
   #revision = 0;
   #clusterEpoch = '';
+  /** The field that every instance gets once the cluster is known. */
+  #clusterTag: { readonly cluster: string } | undefined;
 
   constructor(filter?: InstanceFilter) {
     this.#filter = filter;
@@ -79,9 +82,11 @@ export class ServiceView {
     const { instances, revision, clusterEpoch = '' } = snapshot;
     const previousList = this.#list;
     this.#clusterEpoch = clusterEpoch;
+    const tag = clusterEpoch === '' ? undefined : { cluster: getClusterId(clusterEpoch) };
+    this.#clusterTag = tag;
     const matchingInstances = applyFilter(instances, this.#filter);
     this.#list = new InstanceList(
-      matchingInstances.map((instance) => this.#tagWithCluster(instance)),
+      tag ? matchingInstances.map((instance) => extendInstance(instance, tag)) : matchingInstances,
     );
     this.#revision = revision;
     return diffInstanceLists(previousList, this.#list, revision);
@@ -107,20 +112,13 @@ export class ServiceView {
       cause,
       revision,
       before: this.#list.get(id),
-      current: this.#tagWithCluster(decodedInstance),
+      current: decodedInstance && Object.assign(decodedInstance, this.#clusterTag),
     };
     const change = classifyChange(transition, this.#filter);
     if (change === undefined) return undefined;
     if (change.type === 'leave') this.#list.delete(id);
     else this.#list.set(change.instance);
     return change;
-  }
-
-  #tagWithCluster<MaybeInstance extends Instance | undefined>(
-    instance: MaybeInstance,
-  ): MaybeInstance {
-    if (instance === undefined || this.#clusterEpoch === '') return instance;
-    return { ...instance, cluster: getClusterId(this.#clusterEpoch) };
   }
 }
 

@@ -215,7 +215,7 @@ function fromEventMessage(message: wire.Event, revision: Revision, ordinal: numb
     aclId: 0,
   };
   if (message.override === undefined && message.health === undefined) return event;
-  return { ...event, ...fromInstanceMetadata(message) };
+  return Object.assign(event, fromInstanceMetadata(message));
 }
 
 export function toSnapshotNodeMessage(node: TreeNode): Outgoing<wire.SnapshotNode> {

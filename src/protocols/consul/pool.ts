@@ -12,6 +12,7 @@ import { EMPTY_EXTENSION } from '../../common/model/extension-changes.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Host } from '../../common/model/hosts.js';
 import { asRevision } from '../../common/model/id-types.js';
+import { extendInstance } from '../../common/model/instance.js';
 import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { ListedInstance } from './json-entries.js';
 import { CONSUL_CACHED_POOLS_MAX } from './limits.js';
@@ -61,7 +62,9 @@ export function toPoolInstance({
   const [service, port] = isServer ? [SERVER_SERVICE, SERVER_PORT] : [HOSTS_SERVICE, 0];
   const state = isReachable ? 'UP' : 'DOWN';
   const spec = applySpecDefaults({ service, id: name, host: name, address, port, state });
-  return { ...buildInstance(spec, { stat: STAT, extension: EXTENSION }), isPoolMember: true };
+  return extendInstance(buildInstance(spec, { stat: STAT, extension: EXTENSION }), {
+    isPoolMember: true,
+  });
 }
 
 /** Response bodies are cached by the identity of the map, so equal pools must share one. */
