@@ -1,13 +1,14 @@
 /** Decides to which instances the connections of a fixed port may stay open. Pure. */
 
 import type { Instance } from '../../client/index.js';
+import { InstanceKeys } from '../../common/catalog/instance-keys.js';
 import { withoutFailover } from '../../common/catalog/region-view.js';
 import { selectByRole } from '../../common/catalog/roles.js';
 import { PRIMARY_ROLE } from '../../common/model/primary.js';
 
 export class Selection {
   readonly role: string | undefined;
-  #allowedKeys: ReadonlySet<string> = new Set();
+  readonly #allowedKeys = new InstanceKeys(getKey);
 
   constructor(role: string | undefined) {
     this.role = role;
@@ -16,7 +17,7 @@ export class Selection {
   update(listed: readonly Instance[]): void {
     // During a failover, the list also has the primary of another region.
     const instances = this.role === PRIMARY_ROLE ? withoutFailover(listed) : listed;
-    this.#allowedKeys = new Set(selectByRole(instances, this.role).map(getKey));
+    this.#allowedKeys.update(selectByRole(instances, this.role));
   }
 
   /** Returns true if connections to the instance may stay open. */

@@ -1,7 +1,7 @@
 /** The services that are called through the proxy, each with its load balancer and socket pools. */
 
 import type { Discovery, Instance } from '../../client/index.js';
-import { getPoolKey, shouldKeepSockets } from '../../client/integrations/http/address.js';
+import { createActivePoolKeys, getPoolKey } from '../../client/integrations/http/address.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { AgentContext } from '../context.js';
@@ -19,6 +19,7 @@ export class Service {
   readonly #lease: DiscoveryLease;
   readonly #time: Time;
   readonly #pools = new Map<string, SocketPool>();
+  readonly #activeKeys = createActivePoolKeys(getKey);
   /** A cache of `#pools`, which saves computing the pool key for each request. */
   readonly #poolByInstance = new WeakMap<Instance, SocketPool>();
   #resolved: { readonly settings: object; readonly config: ServiceConfig } | undefined;
@@ -79,9 +80,9 @@ export class Service {
 
   #retainPools(instances: readonly Instance[]): void {
     if (this.#pools.size === 0) return;
-    const keys = new Set(instances.filter(shouldKeepSockets).map(getKey));
+    this.#activeKeys.update(instances);
     for (const [key, pool] of this.#pools) {
-      if (keys.has(key)) continue;
+      if (this.#activeKeys.has(key)) continue;
       pool.retire();
       this.#pools.delete(key);
     }

@@ -1,7 +1,9 @@
 /** Derives an instance's HTTP address, and rewrites its redirect locations. */
 
+import { InstanceKeys } from '../../../common/catalog/instance-keys.js';
 import { getRole } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { TLS_PROTOCOLS } from '../../../common/model/instance.js';
 import type { Instance } from '../../index.js';
@@ -17,7 +19,7 @@ export interface HttpAddress {
   readonly base: string;
 }
 
-export function getHttpAddress({ protocol, address, port, basePath }: Instance): HttpAddress {
+function toHttpAddress({ protocol, address, port, basePath }: Instance): HttpAddress {
   const base = basePath.replace(/^\/+|\/+$/g, '');
   return {
     isSecure: TLS_PROTOCOLS.has(protocol),
@@ -25,6 +27,8 @@ export function getHttpAddress({ protocol, address, port, basePath }: Instance):
     base: base === '' ? '' : `/${base}`,
   };
 }
+
+export const getHttpAddress = memoizeWeak(toHttpAddress);
 
 export function getOrigin({ isSecure, authority }: HttpAddress): string {
   return `${isSecure ? 'https' : 'http'}://${authority}`;
@@ -34,15 +38,25 @@ export function getOrigin({ isSecure, authority }: HttpAddress): string {
  * Returns the connection pool key of an instance: its address, registration and role. If any of
  * these changes, existing sockets must not be reused.
  */
-export function getPoolKey(instance: Instance): string {
-  const { isSecure, authority } = getHttpAddress(instance);
-  const { createRevision, ordinal, cluster } = instance;
-  return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, getRole(instance)]);
-}
+export const getPoolKey = memoizeWeak((instance: Instance): string => {
+  const { isSecure, authority } = toHttpAddress(instance);
+  const { id, createRevision, ordinal, cluster } = instance;
+  return JSON.stringify([
+    id,
+    isSecure,
+    authority,
+    cluster,
+    createRevision,
+    ordinal,
+    getRole(instance),
+  ]);
+});
 
-/** Returns true if the instance's idle sockets should be kept alive for reuse. */
-export function shouldKeepSockets(instance: Instance): boolean {
-  return isRoutable(instance) || instance.state === 'STARTING';
+/** Creates the set of the pools whose idle sockets should be kept alive for reuse. */
+export function createActivePoolKeys(getKey = getPoolKey): InstanceKeys {
+  return new InstanceKeys((it) =>
+    isRoutable(it) || it.state === 'STARTING' ? getKey(it) : undefined,
+  );
 }
 
 /**

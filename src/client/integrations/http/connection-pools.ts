@@ -7,7 +7,7 @@
 import { errors, Pool } from 'undici';
 import { RETIRED_POOL_MS_MAX, RETIRED_POOLS_MAX } from '../../../common/model/client-limits.js';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';
-import { getHttpAddress, getOrigin, getPoolKey, shouldKeepSockets } from './address.js';
+import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './address.js';
 
 interface PoolEntry {
   readonly registrationKey: string;
@@ -20,6 +20,7 @@ export class Pools {
   readonly #options: Pool.Options;
   readonly #onOpen: PoolWatcher;
   readonly #byId = new Map<string, PoolEntry>();
+  readonly #activeKeys = createActivePoolKeys();
   /** The retired pools that are still draining, oldest first. */
   readonly #retired = new Map<Pool, Promise<void>>();
 
@@ -42,15 +43,9 @@ export class Pools {
   /** Retires every pool that does not belong to one of these instances. */
   retainOnly(instances: readonly Instance[]): void {
     if (this.#byId.size === 0) return;
-    const byId = new Map(instances.map((instance) => [instance.id, instance]));
-    for (const [id, entry] of this.#byId) {
-      const instance = byId.get(id);
-      const isStillValid =
-        instance !== undefined &&
-        shouldKeepSockets(instance) &&
-        getPoolKey(instance) === entry.registrationKey;
-      if (!isStillValid) this.#retire(id, entry);
-    }
+    this.#activeKeys.update(instances);
+    for (const [id, entry] of this.#byId)
+      if (!this.#activeKeys.has(entry.registrationKey)) this.#retire(id, entry);
   }
 
   /** Closes all pools after their in-flight requests have finished. */

@@ -325,7 +325,7 @@ class Exchange {
     const exclude = [...(pick.exclude ?? []), ...this.#triedIds];
     const attempt = this.#triedIds.length + 1;
     try {
-      return this.#deps.service.acquire({ ...pick, exclude, attempt, repeated });
+      return this.#deps.service.acquire(Object.assign({}, pick, { exclude, attempt, repeated }));
     } catch (error) {
       return error as Error;
     }
@@ -335,11 +335,8 @@ class Exchange {
     const { instance } = pickHandle;
     this.#triedIds.push(instance.id);
     const { handler, request } = this.#args;
-    const { origin: _, ...requestOptions } = request;
     const address = getHttpAddress(instance);
-    const path = requestOptions.path.startsWith('/')
-      ? `${address.base}${requestOptions.path}`
-      : requestOptions.path;
+    const path = request.path.startsWith('/') ? `${address.base}${request.path}` : request.path;
     const attempt = new Attempt(pickHandle, {
       control: this.control,
       handler,
@@ -349,11 +346,13 @@ class Exchange {
       onFailed: (failure) => this.#onFailed(failure),
     });
     this.#attempt = attempt;
-    const headersTimeout = this.#deps.attemptTimeoutMs ?? requestOptions.headersTimeout;
+    const headersTimeout = this.#deps.attemptTimeoutMs ?? request.headersTimeout;
     try {
       const pool = this.#deps.service.poolFor(instance);
       const body = attempt.trackUpload(request.body);
-      return pool.dispatch({ ...requestOptions, path, body, headersTimeout } as Request, attempt);
+      // A spread with further fields would create a hidden class for each request on Node.js 20.
+      const overrides: object = { origin: undefined, path, body, headersTimeout };
+      return pool.dispatch(Object.assign({}, request, overrides), attempt);
     } catch (cause) {
       const error = new Error(`requests cannot be sent to ${instance.url}`, { cause });
       attempt.onResponseError(this.control, error);
@@ -476,14 +475,14 @@ class Attempt implements Handler {
     const { location } = headers;
     if (typeof location === 'string') control.rewriteLocation = rewriteLocation;
     const rewrittenHeaders =
-      typeof location === 'string' ? { location: rewriteLocation(location) } : undefined;
+      typeof location === 'string' ? { ...headers, location: rewriteLocation(location) } : headers;
     if (status >= 200) {
       this.#hasResponse = true;
       this.#latencyMs = performance.now() - this.#sentAtMs;
       this.#result = classifyHttpStatus(status, isFailure);
       this.#wait.onHeaders(this.#result, headers);
     }
-    handler.onResponseStart?.(control, status, { ...headers, ...rewrittenHeaders }, message);
+    handler.onResponseStart?.(control, status, rewrittenHeaders, message);
   }
 
   onResponseData(_: Controller, chunk: Buffer): void {

@@ -24,11 +24,11 @@ import {
 } from '../../../../common/model/error-classification.js';
 import type * as api from '../../../index.js';
 import {
+  createActivePoolKeys,
   getHttpAddress,
   getPoolKey,
   rewriteLocation,
   rewriteLocationHeaders,
-  shouldKeepSockets,
 } from '../address.js';
 import { ResponseWait } from '../response-wait.js';
 
@@ -75,7 +75,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
   readonly #poolKeyBySocket = new WeakMap<object, string>();
   readonly #redirectHosts = new RedirectHosts();
   readonly #subscription: Disposable;
-  #activePoolKeys: ReadonlySet<string> = new Set();
+  readonly #activePoolKeys = createActivePoolKeys();
   #isDestroyed = false;
 
   constructor(discovery: api.Discovery, { pick, isFailure, ...options }: AgentOptions) {
@@ -146,8 +146,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
   }
 
   #onInstanceSet({ state, instances }: api.InstanceSet): void {
-    const reusableInstances = state === 'CLOSED' ? [] : instances.filter(shouldKeepSockets);
-    this.#activePoolKeys = new Set(reusableInstances.map(getPoolKey));
+    this.#activePoolKeys.update(state === 'CLOSED' ? [] : instances);
     for (const sockets of Object.values(this.freeSockets)) {
       for (const socket of [...(sockets ?? [])]) {
         if (!this.#activePoolKeys.has(this.#poolKeyBySocket.get(socket) ?? '')) socket.destroy();
