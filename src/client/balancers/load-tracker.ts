@@ -4,12 +4,12 @@
  * that a pick among 20,000 instances touches little memory. Invariant: an instance's array slot is
  * freed only when it has no requests in flight.
  */
+
+import type { ListDiff } from '../../common/catalog/list-diff.js';
 import type { CallTimes } from '../../common/lib/latency-histogram.js';
 import type { Instance } from '../../common/model/instance.js';
 
 const INITIAL_ROWS = 16;
-
-type InstanceIds = readonly Pick<Instance, 'id'>[];
 
 /** In-flight request counters for one service, with one row for each instance. */
 export class InFlightTable {
@@ -87,12 +87,11 @@ export class LoadTracker {
   }
 
   /**
-   * Drops the load entries of removed instances once they have no in-flight requests. `before` and
-   * `after` are the parts in which the old and new lists differ.
+   * Drops the load entries of removed instances once they have no in-flight requests.
    */
-  pruneDeparted({ before, after }: Record<'before' | 'after', InstanceIds>): void {
-    for (const { id } of before) this.#departedIds.add(id);
-    for (const { id } of after) this.#departedIds.delete(id);
+  pruneDeparted({ removed, added }: ListDiff<Pick<Instance, 'id'>>): void {
+    for (const { id } of removed) this.#departedIds.add(id);
+    for (const { id } of added) this.#departedIds.delete(id);
     for (const id of this.#departedIds) {
       const load = this.#byId.get(id);
       if (load !== undefined && load.active > 0) continue;

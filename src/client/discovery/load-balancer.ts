@@ -8,7 +8,7 @@
 import { matchesFilter } from '../../common/catalog/instance-filter.js';
 import { withoutFailover } from '../../common/catalog/region-view.js';
 import { selectByRole, withoutExcludedClaimants } from '../../common/catalog/roles.js';
-import { isRoutable, route } from '../../common/catalog/routing.js';
+import { route } from '../../common/catalog/routing.js';
 import {
   getNamedSide,
   getStageKey,
@@ -28,6 +28,7 @@ import { RollcallError } from '../../common/model/errors.js';
 import type { Instance, InstanceFilter } from '../../common/model/instance.js';
 import { PRIMARY_ROLE } from '../../common/model/primary.js';
 import type { Split } from '../../common/model/split.js';
+import { CandidateList } from '../balancers/candidate-list.js';
 import {
   type Candidate,
   type Selection,
@@ -35,7 +36,6 @@ import {
   selectForNewVersion,
 } from '../balancers/candidate-selection.js';
 import type { BalancingConfig } from '../balancers/config.js';
-import { LoadTracker } from '../balancers/load-tracker.js';
 import { createPolicy } from '../balancers/policies.js';
 import type { Picker, Policy, WeightedEndpoint } from '../balancers/policy-interfaces.js';
 import { selectSubset } from '../balancers/subset.js';
@@ -43,7 +43,6 @@ import { wrapListener } from '../core/observable.js';
 import { DeadlineTimer } from '../core/timers.js';
 import { AbortThreshold } from '../health/abort-threshold.js';
 import { type HealthChange, HealthTracker } from '../health/health-tracker.js';
-import { diffInstanceLists } from '../health/instance-diff.js';
 import { RetryBudget } from '../health/retry-budget.js';
 import type * as api from '../types.js';
 import type { CallStatsEntry } from './call-stats-reporter.js';
@@ -168,9 +167,8 @@ export class LoadBalancer {
 
   /** Replaces the service's instance list, which must be in registration order. */
   setInstances(instances: readonly Instance[]): void {
-    const routableInstances = instances.filter(isRoutable);
-    this.#candidates.replace(routableInstances);
-    this.#health.setInstances(routableInstances, this.nowMs());
+    this.#candidates.replace(instances);
+    this.#health.setInstances(this.#candidates.instances, this.nowMs());
     this.#invalidatePickers();
     this.#armTimer();
   }
@@ -653,62 +651,5 @@ class CallListeners {
 
   #emit(call: api.CallEvent): void {
     for (const listener of this.#listeners) listener(call);
-  }
-}
-
-/**
- * The instances that the load balancer can pick from, each with its load and health. Invariant:
- * unchanged entries keep their object identity and position, so that one change among 20,000
- * instances is cheap. A list that has been returned is never mutated.
- */
-class CandidateList {
-  readonly loads = new LoadTracker();
-  #instances: readonly Instance[] = [];
-  #all: readonly Candidate[] = [];
-
-  get instances(): readonly Instance[] {
-    return this.#instances;
-  }
-
-  /** Replaces the instance list, which must be in registration order. */
-  replace(instances: readonly Instance[]): void {
-    const difference = diffInstanceLists(this.#instances, instances);
-    const { start, before, after } = difference;
-    const changedCandidates = after.map((instance): Candidate => {
-      const { id, weight } = instance;
-      return {
-        instance,
-        load: this.loads.getOrCreate(id),
-        weight,
-        isUsable: true,
-        isHalfOpen: false,
-      };
-    });
-    const trailingCandidates = this.#all.slice(start + before.length);
-    this.#all = this.#all.slice(0, start).concat(changedCandidates, trailingCandidates);
-    this.#instances = instances;
-    this.loads.pruneDeparted(difference);
-  }
-
-  /** Returns the candidates with their current health and slow-start weights applied. */
-  withHealth(
-    health: HealthTracker,
-    nowMs: number,
-    avoidedIds: ReadonlyMap<string, unknown>,
-  ): readonly Candidate[] {
-    let updatedCandidates: Candidate[] | undefined;
-    for (let index = 0; index < this.#all.length; index++) {
-      const candidate = this.#all[index]!;
-      const { id, weight: baseWeight } = candidate.instance;
-      const weight = baseWeight * health.slowStartFactor(id, nowMs);
-      const isUsable = health.isUsable(id) && (avoidedIds.size === 0 || !avoidedIds.has(id));
-      const isHalfOpen = health.isHalfOpen(id);
-      const hasSameHealth = isUsable === candidate.isUsable && isHalfOpen === candidate.isHalfOpen;
-      if (hasSameHealth && Object.is(weight, candidate.weight)) continue;
-      updatedCandidates ??= [...this.#all];
-      updatedCandidates[index] = { ...candidate, weight, isUsable, isHalfOpen };
-    }
-    this.#all = updatedCandidates ?? this.#all;
-    return this.#all;
   }
 }

@@ -7,6 +7,8 @@
  * Invariant: `#unusable` holds exactly the current instances that are ejected or have an open
  * breaker, and `#halfOpen` those with a half-open breaker.
  */
+
+import { diffLists, type ListDiff } from '../../common/catalog/list-diff.js';
 import { assert } from '../../common/lib/assert.js';
 import type { Random } from '../../common/lib/environment.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -18,12 +20,6 @@ import {
   CircuitBreakerSet,
   ROUNDING_MS,
 } from './circuit-breaker.js';
-import {
-  diffInstanceLists,
-  type InstanceListDiff,
-  indexById,
-  isSameServer,
-} from './instance-diff.js';
 import { createOutlierState, OutlierDetector, type OutlierState } from './outlier-detection.js';
 
 export type HealthConfig = Pick<
@@ -48,7 +44,7 @@ export type HealthState = Pick<InstanceHealth, 'breaker' | 'ejectedForMs' | 'slo
 const TICK_GAP_MS_MIN = 20;
 const NEVER_MS = Number.POSITIVE_INFINITY;
 
-const NO_DIFFERENCE: InstanceListDiff = { start: 0, before: [], after: [] };
+const NO_DIFFERENCE: ListDiff<Instance> = { removed: [], added: [] };
 const EVENT_TYPE_BY_STATE = { OPEN: 'opened', HALF_OPEN: 'half-opened', CLOSED: 'closed' } as const;
 
 export class HealthTracker {
@@ -83,6 +79,12 @@ export class HealthTracker {
 
   get serviceBreaker(): BreakerState {
     return this.#breakers.serviceState;
+  }
+
+  /** Returns the IDs of the instances that may be unusable, half-open or in slow start. */
+  listAffectedIds(): string[] {
+    const ids = [...this.#unusable, ...this.#halfOpen].map(({ id }) => id);
+    return [...ids, ...this.#slowStart.rampingIds];
   }
 
   /** Returns true if the instance is neither ejected nor blocked by an open circuit breaker. */
@@ -180,7 +182,7 @@ export class HealthTracker {
    */
   setInstances(instances: readonly Instance[], nowMs: number): void {
     const isFirst = this.#instances === undefined;
-    const difference = diffInstanceLists(this.#instances ?? [], instances);
+    const difference = diffLists(this.#instances ?? [], instances);
     this.#instances = instances;
     const { replaced, removed } = this.#records.setInstances(instances, difference);
     for (const record of replaced) this.#onTakeover(record, nowMs);
@@ -316,6 +318,10 @@ class SlowStart {
     this.#slowStartMs = slowStartMs;
   }
 
+  get rampingIds(): Iterable<string> {
+    return this.#rampStartById.keys();
+  }
+
   /**
    * Sets the slow-start window. Instances that already exist when it is enabled keep their full
    * weight.
@@ -328,11 +334,11 @@ class SlowStart {
   }
 
   /** Applies a list change. `upCount` is the new total number of instances. */
-  setInstances({ before, after }: InstanceListDiff, upCount: number, nowMs: number): void {
+  setInstances(diff: ListDiff<Instance>, upCount: number, nowMs: number): void {
     this.#upCount = upCount;
     if (this.#slowStartMs === 0) return;
-    const departedById = indexById(before);
-    for (const instance of after) {
+    const departedById = indexById(diff.removed);
+    for (const instance of diff.added) {
       const previousInstance = departedById.get(instance.id);
       departedById.delete(instance.id);
       if (!isSameServer(instance, previousInstance)) this.#rampStartById.set(instance.id, nowMs);
@@ -405,13 +411,12 @@ export class InstanceRecords {
   getOrCreate(id: string, nowMs: number): InstanceRecord {
     const existingRecord = this.#byId.get(id);
     if (existingRecord !== undefined) return existingRecord;
-    const record: InstanceRecord = {
-      ...createOutlierState(nowMs),
+    const record: InstanceRecord = Object.assign(createOutlierState(nowMs), {
       id,
       sinceMs: Number.NEGATIVE_INFINITY,
       inFlight: 0,
       breaker: undefined,
-    };
+    });
     this.#byId.set(id, record);
     return record;
   }
@@ -429,10 +434,10 @@ export class InstanceRecords {
    * Applies a list change. Returns the records whose ID another server took over (`replaced`) and
    * those that left the list (`removed`).
    */
-  setInstances(instances: readonly Instance[], { before, after }: InstanceListDiff) {
-    const departedById = indexById(before);
+  setInstances(instances: readonly Instance[], diff: ListDiff<Instance>) {
+    const departedById = indexById(diff.removed);
     const replaced: InstanceRecord[] = [];
-    for (const instance of after) {
+    for (const instance of diff.added) {
       const previousInstance = departedById.get(instance.id);
       departedById.delete(instance.id);
       const record = this.#byId.get(instance.id);
@@ -474,4 +479,17 @@ export class InstanceRecords {
 function resetHealth(record: InstanceRecord, nowMs: number): void {
   const { isUp } = record;
   Object.assign(record, createOutlierState(nowMs), { isUp, sinceMs: nowMs, breaker: undefined });
+}
+
+function indexById(instances: readonly Instance[]): Map<string, Instance> {
+  return new Map(instances.map((instance) => [instance.id, instance]));
+}
+
+/**
+ * Returns true if both are the same registration: it has neither left and rejoined nor been taken
+ * over by another process.
+ */
+function isSameServer(a: Instance, b: Instance | undefined): boolean {
+  if (a.createRevision !== b?.createRevision || a.incarnation !== b.incarnation) return false;
+  return a.cluster === b.cluster;
 }

@@ -12,7 +12,7 @@ describe('in-flight request counters', () => {
     const loads = new LoadTracker();
     const load = loads.getOrCreate('a');
     load.active = 2;
-    loads.pruneDeparted({ before: withIds('a'), after: withIds('a', 'b') });
+    loads.pruneDeparted({ removed: withIds('a'), added: withIds('a', 'b') });
     expect(loads.getOrCreate('a')).toBe(load);
     expect(loads.get('a')?.active).toBe(2);
     expect(loads.get('never seen')).toBeUndefined();
@@ -21,11 +21,11 @@ describe('in-flight request counters', () => {
   test('a load counter survives when its instance leaves with requests in flight and then returns', () => {
     const loads = new LoadTracker();
     loads.getOrCreate('a').active = 1;
-    loads.pruneDeparted({ before: withIds('a'), after: [] });
+    loads.pruneDeparted({ removed: withIds('a'), added: [] });
     expect(loads.get('a')?.active).toBe(1);
-    loads.pruneDeparted({ before: [], after: withIds('a') });
+    loads.pruneDeparted({ removed: [], added: withIds('a') });
     loads.getOrCreate('a').active = 0;
-    loads.pruneDeparted({ before: [], after: withIds('b') });
+    loads.pruneDeparted({ removed: [], added: withIds('b') });
     expect(loads.get('a')?.active).toBe(0);
   });
 
@@ -33,10 +33,10 @@ describe('in-flight request counters', () => {
     const loads = new LoadTracker();
     for (const id of ['idle', 'busy', 'stays'])
       loads.getOrCreate(id).active = id === 'busy' ? 1 : 0;
-    loads.pruneDeparted({ before: withIds('idle', 'busy'), after: [] });
+    loads.pruneDeparted({ removed: withIds('idle', 'busy'), added: [] });
     expect([loads.get('idle'), loads.get('busy')?.active]).toEqual([undefined, 1]);
     loads.get('busy')!.active = 0;
-    loads.pruneDeparted({ before: [], after: [] });
+    loads.pruneDeparted({ removed: [], added: [] });
     expect([loads.get('busy'), loads.get('stays')?.active]).toEqual([undefined, 0]);
   });
 
@@ -45,7 +45,7 @@ describe('in-flight request counters', () => {
     const ids = Array.from({ length: 100 }, (_, i) => `i${i}`);
     for (const [i, id] of ids.entries()) loads.getOrCreate(id).active = i;
     expect(ids.map((id) => loads.getOrCreate(id).active)).toEqual([...ids.keys()]);
-    loads.pruneDeparted({ before: withIds('i0'), after: [] });
+    loads.pruneDeparted({ removed: withIds('i0'), added: [] });
     expect(loads.getOrCreate('new').active).toBe(0);
     loads.getOrCreate('new').active = 7;
     expect(ids.slice(1).map((id) => loads.getOrCreate(id).active)).toEqual(

@@ -8,7 +8,7 @@ import {
   type InstanceRecord,
   InstanceRecords,
 } from '../../../../src/client/health/health-tracker.js';
-import { diffInstanceLists } from '../../../../src/client/health/instance-diff.js';
+import { diffLists } from '../../../../src/common/catalog/list-diff.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';
 import { makeInstances } from './fixtures.js';
@@ -24,40 +24,38 @@ describe('instance list diff', () => {
   test('applying the diff of two instance lists to the first yields the second', () => {
     fc.assert(
       fc.property(listArbitrary, listArbitrary, (before, after) => {
-        const diff = diffInstanceLists(before, after);
-        const unchanged = before.filter((entry) => !diff.before.includes(entry));
-        expect(after.filter((entry) => !diff.after.includes(entry))).toEqual(unchanged);
-        const patched = before.toSpliced(diff.start, diff.before.length, ...diff.after);
-        expect(patched).toEqual(after);
-        const unchangedCount = before.length - diff.before.length;
-        expect(after.length - diff.after.length).toBe(unchangedCount);
+        const diff = diffLists(before, after);
+        const unchanged = before.filter((entry) => !diff.removed.includes(entry));
+        expect(after.filter((entry) => !diff.added.includes(entry))).toEqual(unchanged);
+        const unchangedCount = before.length - diff.removed.length;
+        expect(after.length - diff.added.length).toBe(unchangedCount);
       }),
     );
   });
 
   test('the diff of two large lists that differ in one instance contains only that instance', () => {
-    const largeList = makeInstances(20_000);
+    const largeList = makeInstances(20_000).map((entry, ordinal) => ({ ...entry, ordinal }));
     const withOneRemoved = [...largeList.slice(0, 7_000), ...largeList.slice(7_001)];
-    expect(diffInstanceLists(largeList, withOneRemoved)).toMatchObject({
-      before: [largeList[7_000]],
-      after: [],
+    expect(diffLists(largeList, withOneRemoved)).toMatchObject({
+      removed: [largeList[7_000]],
+      added: [],
     });
-    expect(diffInstanceLists(withOneRemoved, largeList)).toMatchObject({
-      before: [],
-      after: [largeList[7_000]],
+    expect(diffLists(withOneRemoved, largeList)).toMatchObject({
+      removed: [],
+      added: [largeList[7_000]],
     });
-    expect(diffInstanceLists(largeList, largeList)).toMatchObject({ before: [], after: [] });
+    expect(diffLists(largeList, largeList)).toMatchObject({ removed: [], added: [] });
     const last = instance({ id: 'last' });
-    expect(diffInstanceLists(largeList, [...largeList, last])).toMatchObject({
-      before: [],
-      after: [last],
+    expect(diffLists(largeList, [...largeList, last])).toMatchObject({
+      removed: [],
+      added: [last],
     });
-    expect(diffInstanceLists([], largeList).after.length).toBe(20_000);
+    expect(diffLists([], largeList).added.length).toBe(20_000);
   });
 
   test('removing one of two duplicate entries yields a diff of one entry', () => {
     const [a, b] = makeInstances(2) as [Instance, Instance];
-    expect(diffInstanceLists([a, a, b], [a, b])).toMatchObject({ before: [a], after: [] });
+    expect(diffLists([a, a, b], [a, b])).toMatchObject({ removed: [a], added: [] });
   });
 });
 
@@ -79,7 +77,7 @@ test('health records are kept only for instances that are listed or have calls i
           else records.release(record);
           continue;
         }
-        records.setInstances(entry.list, diffInstanceLists(list, entry.list));
+        records.setInstances(entry.list, diffLists(list, entry.list));
         list = entry.list;
         const listedIds = new Set(list.map(({ id }) => id));
         const maxRecords = listedIds.size + inFlightRecords.length;
@@ -87,7 +85,7 @@ test('health records are kept only for instances that are listed or have calls i
         for (const record of inFlightRecords) expect(records.get(record.id)).toBe(record);
       }
       for (const record of inFlightRecords) records.release(record);
-      records.setInstances(list, diffInstanceLists(list, list));
+      records.setInstances(list, diffLists(list, list));
       expect([...records.values()].length).toBeLessThanOrEqual(list.length);
     }),
   );
