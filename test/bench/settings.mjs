@@ -9,6 +9,8 @@ const FULL = {
   changes: 100,
   minuteSeconds: 60,
   watchers: [10, 100, 1000, 3000],
+  callers: [10, 300],
+  serviceSizes: [50, 5000],
   sessions: 9000,
   /** Longer than the session timeout, so that the sessions depend on their heartbeats. */
   idleSeconds: 12,
@@ -40,6 +42,8 @@ const QUICK = {
   changes: 5,
   minuteSeconds: 1,
   watchers: [20],
+  callers: [3],
+  serviceSizes: [10],
   sessions: 100,
   idleSeconds: 1,
   nodes: [2000],

@@ -5,6 +5,7 @@
  * A workload is skipped if its `describeMissing` returns a reason. `roundsMax` limits its rounds;
  * for `memberCount` and `preload`, see `startRollcall`.
  */
+import { caller } from './caller.mjs';
 import { deploy } from './deploy.mjs';
 import { estate } from './estate.mjs';
 import { failover } from './failover.mjs';
@@ -16,6 +17,7 @@ import { consulList } from './list.mjs';
 import { memberCrash } from './member-crash.mjs';
 import { memory, restart } from './memory.mjs';
 import { million } from './million.mjs';
+import { notify } from './notify.mjs';
 import { removal } from './removal.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkSet } from './sdk-set.mjs';
@@ -28,6 +30,8 @@ export const WORKLOADS = [
   unarySet,
   sdkSet,
   sdkClients,
+  notify,
+  caller,
   fanout,
   zkSet,
   zkIdle,
