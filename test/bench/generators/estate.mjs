@@ -11,6 +11,8 @@ const CONCURRENCY = 100;
 const HEADERS = { accept: 'application/json', 'accept-encoding': 'gzip' };
 
 let failures = [];
+/** The start and end of each poll. One that is unfinished counts until the readers stop. */
+let polls = [];
 let readers = new AbortController();
 
 /** With `hasChecks`, each instance has a check, and the service `s0` runs on every host. */
@@ -53,7 +55,9 @@ function read(url, signal) {
 
 async function poll(urls, intervalMs, signal) {
   for (let i = 0; !signal.aborted; i++) {
-    void read(urls[i % urls.length], signal);
+    const timesMs = [performance.now()];
+    polls.push(timesMs);
+    void read(urls[i % urls.length], signal).then(() => timesMs.push(performance.now()));
     await sleep(intervalMs);
   }
 }
@@ -65,6 +69,7 @@ async function block(url, signal) {
 
 function startReaders({ members }) {
   failures = [];
+  polls = [];
   readers = new AbortController();
   const { signal } = readers;
   setMaxListeners(0, signal);
@@ -81,7 +86,8 @@ function startReaders({ members }) {
 
 function stopReaders() {
   readers.abort();
-  return { failures };
+  const durationsMs = polls.map(([startMs, endMs = performance.now()]) => endMs - startMs);
+  return { failures, slowestMs: Math.max(...durationsMs) };
 }
 
 serveSteps({ register, startReaders, stopReaders });

@@ -19,6 +19,8 @@ const FIGURES = [
   { phase: 'all', key: 'p99', label: 'all readers, p99', unit: 'ms' },
   { phase: 'all', key: 'cpu', label: 'all readers, CPU', unit: '% of a core' },
   { phase: 'all', key: 'failures', label: 'failed reads', unit: 'reads', goal: '0' },
+  { phase: 'all', key: 'slowestMs', label: 'slowest poll', unit: 'ms' },
+  { phase: 'restart', key: 'coldMs', label: 'a follower restarts, slowest poll', unit: 'ms' },
   { phase: 'restart', key: 'p99', label: 'a follower restarts, p99', unit: 'ms' },
   { phase: 'restart', key: 'elections', label: 'elections in all', unit: 'terms', goal: '0' },
   {
@@ -71,16 +73,16 @@ async function measure({ system, settings, metered }, catalog) {
     }));
     await readers.request({ step: 'startReaders', members });
     const all = await runPhase();
-    const { failures } = await readers.request({ step: 'stopReaders' });
+    const { failures, slowestMs } = await readers.request({ step: 'stopReaders' });
     await readers.request({ step: 'startReaders', members });
     const restart = await runPhase(() => restartFollower(system, settings));
-    await readers.request({ step: 'stopReaders' });
+    const { slowestMs: coldMs } = await readers.request({ step: 'stopReaders' });
     const elections = (await client.status()).term - term;
     const removals = catalog.instances - (await countUnchanged(client, appliedIndex));
     return {
       none,
-      all: { ...all, failures: failures.length, notes: [...new Set(failures)] },
-      restart: { ...restart, elections, removals },
+      all: { ...all, slowestMs, failures: failures.length, notes: [...new Set(failures)] },
+      restart: { ...restart, coldMs, elections, removals },
     };
   } finally {
     await Promise.all([registrants.end(), readers.end()]);
