@@ -287,7 +287,11 @@ export class CacheFileStore {
       let bytes = 0;
       for (const chunk of encodeCacheFile(cacheKey, cachedList)) {
         bytes += chunk.length;
-        if (bytes > DISK_CACHE_FILE_BYTES_MAX) throw new RangeError(TOO_LARGE_MESSAGE);
+        if (bytes > DISK_CACHE_FILE_BYTES_MAX) {
+          // The earlier file would never be updated again, and would be served in every outage.
+          await this.#remove(getCacheFileName(cacheKey));
+          throw new RangeError(TOO_LARGE_MESSAGE);
+        }
         await file.writeFile(chunk);
       }
     });

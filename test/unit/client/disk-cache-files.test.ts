@@ -177,7 +177,7 @@ describe('disk cache files', () => {
     expect(readdirSync(dir)).toEqual([getCacheFileName(CACHE_KEY)]);
   });
 
-  test('an oversized list is not written, and the previous cache file stays intact', async () => {
+  test('an oversized list is not written, and the outdated cache file is removed', async () => {
     const dir = createCacheDir();
     const files = new CacheFileStore(dir);
     await files.write(CACHE_KEY, cachedInstanceList());
@@ -190,8 +190,7 @@ describe('disk cache files', () => {
     await expect(
       files.write(CACHE_KEY, cachedInstanceList({ instances: manyInstances })),
     ).rejects.toThrow(RangeError);
-    expect((await files.read(CACHE_KEY))?.cachedList).toEqual(cachedInstanceList());
-    expect(readdirSync(dir).length).toBe(1);
+    expect(readdirSync(dir)).toEqual([]);
   });
 
   test('cleanup removes old unfinished cache files and nothing else', async () => {
