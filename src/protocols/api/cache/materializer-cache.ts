@@ -72,6 +72,9 @@ export class MaterializerCache {
         this.#evict(entry);
       else this.#measure(entry);
     }
+    // The largest view may have shrunk or been evicted.
+    for (const entry of this.#entries.values())
+      if (entry.size > (this.#largest?.size ?? 0)) this.#largest = entry;
     this.#enforceBounds();
   }
 
