@@ -62,7 +62,8 @@ class RecentChanges {
   async refresh(): Promise<CatalogState> {
     const { catalogCache, namespace, time } = this.#deps;
     const catalog = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY], namespace });
-    const compare = () => runInSlices(this.#compare(catalog), time);
+    const { hasAnyAcl } = this.#deps.service.access;
+    const compare = () => runInSlices(this.#compare(catalog, hasAnyAcl), time);
     this.#comparison = this.#comparison.then(compare, compare);
     await this.#comparison;
     return catalog;
@@ -85,10 +86,10 @@ class RecentChanges {
     return { updated: this.#grouped.updated, removed, isComplete, key };
   }
 
-  *#compare(catalog: CatalogState): Steps {
+  *#compare(catalog: CatalogState, hasAnyAcl: boolean): Steps {
     const nowMs = this.#deps.time.nowMs();
     for (const name of compareCatalogs(this.#catalog ?? EMPTY_CATALOG, catalog).names)
-      yield* this.#compareService(name, listInstances(catalog, name));
+      yield* this.#compareService(name, listInstances(catalog, name), hasAnyAcl);
     if (this.#catalog === undefined) this.#completeFromMs = nowMs + RETENTION_MS;
     this.#catalog = catalog;
     for (const changes of [this.#updated, this.#removed])
@@ -99,7 +100,7 @@ class RecentChanges {
       }
   }
 
-  *#compareService(name: string, instances: readonly Instance[]): Steps {
+  *#compareService(name: string, instances: readonly Instance[], hasAnyAcl: boolean): Steps {
     const { access } = this.#deps.service;
     const listed = this.#listed.get(name);
     const { removed, added } = diffLists(listed?.instances ?? [], instances);
@@ -115,8 +116,14 @@ class RecentChanges {
       yield;
     }
     const hiddenIds: string[] = [];
-    for (const { id } of access.hasAnyAcl ? instances : []) {
-      if (!access.isVisibleByAcl([], instancePath(name, id))) hiddenIds.push(id);
+    for (const { id } of hasAnyAcl ? instances : []) {
+      const path = instancePath(name, id);
+      // If the node was deleted after the catalog was read, only the last comparison knows its ACL.
+      const isVisible =
+        access.getAclId(path) === undefined
+          ? listed?.instances.some((it) => it.id === id) && !listed.hiddenIds.includes(id)
+          : access.isVisibleByAcl([], path);
+      if (!isVisible) hiddenIds.push(id);
       yield;
     }
     for (const id of listed?.hiddenIds ?? []) previous.delete(id);

@@ -1,0 +1,43 @@
+/** Tests which removals Eureka's delta reveals to a client. */
+import { expect, test } from 'vitest';
+import { instancePath } from '../../../src/common/codec/instance.js';
+import { systemTime } from '../../../src/common/lib/time/system-clock.js';
+import { getRecentChanges } from '../../../src/protocols/eureka/recent-changes.js';
+import type { CompatDeps } from '../../../src/protocols/http-common/compat-api.js';
+import { instance } from '../../support/builders/instance.js';
+
+test.each([
+  ['a known', ['open', 'hidden']],
+  ['a new', ['open']],
+])('%s hidden instance stays hidden if it is deleted during a comparison', async (_, first) => {
+  let ids = first;
+  let onSlice = () => {};
+  const exists = (path: string) => ids.some((id) => path === instancePath('web', id));
+  const access = {
+    get hasAnyAcl() {
+      return ids.includes('hidden');
+    },
+    allows: () => true,
+    getAclId: (path: string) => (exists(path) ? Number(path.endsWith('hidden')) : undefined),
+    isVisibleByAcl: (_: unknown, path: string) => !access.getAclId(path),
+  };
+  const readAll = async () => ({
+    services: new Map([['web', ids.map((id) => instance({ service: 'web', id }))]]),
+    versionPolicies: new Map(),
+  });
+  const nowMs = () => {
+    onSlice();
+    return 0;
+  };
+  const deps = { service: { access }, catalogCache: { readAll }, time: { ...systemTime, nowMs } };
+  const changes = getRecentChanges(deps as unknown as CompatDeps);
+  await changes.refresh();
+  ids = ['open', 'hidden'];
+  onSlice = () => {
+    ids = [];
+  };
+  await changes.refresh();
+  await changes.refresh();
+  const removed = changes.list([]).removed.get('web');
+  expect(removed?.map(({ id }) => id)).toEqual(['open']);
+});
