@@ -11,6 +11,7 @@ import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import type { Instance } from '../../common/model/instance.js';
+import { resolveNamespaceRoot, toNamespaceRoot } from '../../common/model/namespace.js';
 import { compareCatalogs, EMPTY_CATALOG } from '../api/cache/catalog-index.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type Delta, listInstances } from './response-encoders.js';
@@ -71,7 +72,10 @@ class RecentChanges {
 
   /** Returns the changes, without the removals from services that the client may not read. */
   list(identities: readonly string[]): Delta {
-    const { service, time } = this.#deps;
+    const { service, namespace, time } = this.#deps;
+    // A token can select a namespace whose changes are not recorded. It gets the full list.
+    if (resolveNamespaceRoot({ identities, namespace }) !== toNamespaceRoot(namespace))
+      return { updated: new Map(), removed: new Map(), isComplete: false, key: '' };
     this.#grouped ??= {
       updated: groupByService(this.#updated),
       removed: groupByService(this.#removed),

@@ -41,3 +41,23 @@ test.each([
   const removed = changes.list([]).removed.get('web');
   expect(removed?.map(({ id }) => id)).toEqual(['open']);
 });
+
+test("a token of another namespace does not get the changes of the listener's", async () => {
+  let [nowMs, instances] = [0, [instance({ service: 'web' })]];
+  const readAll = async () => ({
+    services: new Map([['web', instances]]),
+    versionPolicies: new Map(),
+  });
+  const time = { ...systemTime, nowMs: () => nowMs };
+  const deps = { service: { access: { allows: () => true } }, catalogCache: { readAll }, time };
+  const changes = getRecentChanges(deps as unknown as CompatDeps);
+  await changes.refresh();
+  [nowMs, instances] = [600_000, []];
+  await changes.refresh();
+  const summarize = (token: string) => {
+    const { isComplete, removed } = changes.list([`token:${token}`]);
+    return { isComplete, removed: [...removed.keys()] };
+  };
+  expect(summarize('app')).toEqual({ isComplete: true, removed: ['web'] });
+  expect(summarize('team/app')).toEqual({ isComplete: false, removed: [] });
+});
