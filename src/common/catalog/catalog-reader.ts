@@ -61,6 +61,8 @@ export interface CatalogState {
   /** The revision of the last change to any instance or service settings, at least 1. */
   readonly lastChangeRevision: number;
   readonly clusterEpoch: string;
+  /** Identifies the client if it may read only a part of the catalog. */
+  readonly readerKey?: string;
   /** See `ServiceState.staleMs`. */
   readonly staleMs?: number;
 }

@@ -78,7 +78,7 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
       if (!isRollcallError(error) || MEMBER_ERRORS.includes(error.code)) throw error;
       return CONSUL_PROTOCOL.toErrorResponse(error);
     });
-    return { status, headers, body: Buffer.concat(ResponseBody.from(body).chunks) };
+    return { status, headers, body: ResponseBody.from(body).toBuffer() };
   };
 }
 

@@ -11,6 +11,7 @@ import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
+import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
   cachePart,
   encodeInSlices,
@@ -104,7 +105,7 @@ export function getBody(
   );
 }
 
-function isUnfiltered({ filter, nodeMeta }: Selection): boolean {
+export function isUnfiltered({ filter, nodeMeta }: Selection): boolean {
   return filter.key === '' && nodeMeta.length === 0;
 }
 
@@ -181,15 +182,24 @@ export function isSelectedCheck(check: ConsulCheck, { state, filter }: CheckQuer
   return (state === 'any' || check.Status === state) && filter.matches(check);
 }
 
+/** Returns whether the query's parts are cached. Those of a client's own filter are not. */
+export function hasCachedChecks(query: CheckQuery): boolean {
+  return isUnfiltered(query) && query.node === undefined && CHECK_STATES.includes(query.state);
+}
+
+const splitInstances = createBlockSplitter((instance: Instance) => instance);
+
 export function serializeServiceChecks(instances: readonly ListedInstance[], query: CheckQuery) {
   const serializeInstance = (instance: ListedInstance) =>
     (hasNodeMeta(instance, query) ? toConsulChecks(instance) : [])
       .filter((check) => check.ServiceID !== '' && isSelectedCheck(check, query))
       .map((check) => JSON.stringify(check))
       .join();
-  const serialize = () => joinLazily(instances, serializeInstance, ',');
-  const isCached = isUnfiltered(query) && CHECK_STATES.includes(query.state);
-  return isCached ? cachePart(instances, `checks ${query.state}`, serialize) : serialize();
+  const serialize = (list: readonly Instance[]) => joinLazily(list, serializeInstance, ',');
+  if (!hasCachedChecks(query)) return serialize(instances);
+  const serializeBlock = (block: readonly Instance[]) =>
+    cachePart(block, `checks ${query.state}`, () => serialize(block));
+  return joinLazily(splitInstances(instances), serializeBlock, ',');
 }
 
 /** Each service's entry in the unfiltered list of services. */

@@ -86,9 +86,10 @@ function* updateNodes(index: NodeIndex, { before, after, names }: CatalogChange)
     for (const instance of added) yield markChanged(instance).push(instance);
   }
   const nodes = new Map(index);
-  for (const [key, added] of additions) {
+  // Keys that are inserted in order are cheap for readers to sort.
+  for (const key of [...additions.keys()].sort()) {
     const kept = index.get(key)?.filter(({ service, id }) => !removedIds.get(service)?.has(id));
-    const instances = (kept ?? []).concat(added).sort(compareOnNode);
+    const instances = (kept ?? []).concat(additions.get(key)!).sort(compareOnNode);
     if (instances.length > 0) nodes.set(key, instances);
     else nodes.delete(key);
     yield;

@@ -5,14 +5,22 @@ import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
-import { joinLazily, type ResponseBody } from '../http-common/response-body.js';
+import { createBlockSplitter } from '../http-common/list-blocks.js';
+import {
+  cachePart,
+  joinLazily,
+  type Piece,
+  type ResponseBody,
+} from '../http-common/response-body.js';
 import { type ConsulCheck, toConsulChecks, toSerfChecks } from './check-entries.js';
 import { type ListedInstance, toConsulNode, toConsulService } from './json-entries.js';
 import {
   type CheckQuery,
   getBody,
+  hasCachedChecks,
   hasNodeMeta,
   isSelectedCheck,
+  isUnfiltered,
   jsonArray,
   type LocalRegion,
   type NodeSelection,
@@ -44,11 +52,26 @@ function addPool(own: InstanceList = [], pool: readonly PoolMember[] = []): Inst
   return listsWithPool.get(own)!.instances;
 }
 
-/** Yields the instances of each node, sorted by its name. */
-function* listNodes(index: NodeIndex, pool: readonly PoolMember[]): Generator<InstanceList> {
+const NODES_PER_STEP = 100;
+const splitNodes = createBlockSplitter((node: InstanceList) => node.at(-1)!);
+
+/** Serializes all nodes, sorted by name. With a `cacheKey`, only changed blocks are encoded. */
+function* serializeNodes(
+  index: NodeIndex,
+  pool: readonly PoolMember[],
+  serializeNode: (node: InstanceList) => string | Iterable<Piece>,
+  cacheKey: string | false,
+) {
   const poolByNode = groupBy(pool, ({ name }) => toHostKey(name));
   const keys = [...index.keys()].concat([...poolByNode.keys()].filter((key) => !index.has(key)));
-  for (const key of keys.sort()) yield addPool(index.get(key), poolByNode.get(key));
+  const nodes: InstanceList[] = [];
+  for (const key of keys.sort()) {
+    nodes.push(addPool(index.get(key), poolByNode.get(key)));
+    if (nodes.length % NODES_PER_STEP === 0) yield '';
+  }
+  const serialize = (block: readonly InstanceList[]) => joinLazily(block, serializeNode, ',');
+  if (!cacheKey) return yield* serialize(nodes);
+  yield* joinLazily(splitNodes(nodes), (it) => cachePart(it, cacheKey, () => serialize(it)), ',');
 }
 
 /** Returns the instances that a query of one node lists. */
@@ -89,8 +112,8 @@ function narrowMaintenance(instance: ListedInstance, node: InstanceList): Listed
   };
 }
 
-/** Returns the checks of a node once each, although several of its instances may have them. */
-function* listNodeChecks(node: InstanceList, query: Selection) {
+/** Yields the checks of a node once each, although several of its instances may have them. */
+function* serializeNodeChecks(node: InstanceList, query: CheckQuery) {
   const checks = new Map<string, ConsulCheck>();
   // Clients skip a node whose `serfHealth` is critical, so that of a served instance is preferred.
   for (const listed of [...node.filter(isServed), ...node.filter((it) => !isServed(it))]) {
@@ -105,17 +128,8 @@ function* listNodeChecks(node: InstanceList, query: Selection) {
   // The instances of a catalog node have no `serfHealth` that could replace a critical one.
   if (checks.get('serfHealth')?.Status === 'critical' && hasServedInstance(node))
     checks.delete('serfHealth');
-  return [...checks.values()].map((check) => ({ check, text: JSON.stringify(check) }));
-}
-
-const checksByNode = new WeakMap<InstanceList, readonly { check: ConsulCheck; text: string }[]>();
-
-function* serializeNodeChecks(node: InstanceList, query: CheckQuery) {
-  const cache = query.nodeMeta.length === 0 ? checksByNode : undefined;
-  const checks = cache?.get(node) ?? (yield* listNodeChecks(node, query));
-  cache?.set(node, checks);
-  const selected = checks.filter(({ check }) => isSelectedCheck(check, query));
-  yield selected.map(({ text }) => text).join();
+  const selected = [...checks.values()].filter((check) => isSelectedCheck(check, query));
+  yield selected.map((check) => JSON.stringify(check)).join();
 }
 
 /** Returns the body for /v1/health/state/STATE or, with a `node`, for /v1/health/node/NAME. */
@@ -136,10 +150,17 @@ export async function checksBody(
       hasMaintenance(list)
         ? list.map((it) => narrowMaintenance(it, byNode.get(toNodeKey(it))!))
         : list;
-    const nodes = selected ? byNode.values() : listNodes(index, pool);
+    const serializeNode = (node: InstanceList) => serializeNodeChecks(node, query);
     const lists = selected ? [selected] : routeServices();
     const parts = [
-      joinLazily(nodes, (node) => serializeNodeChecks(node, query), ','),
+      selected
+        ? joinLazily(byNode.values(), serializeNode, ',')
+        : serializeNodes(
+            index,
+            pool,
+            serializeNode,
+            hasCachedChecks(query) && `checks ${query.state}`,
+          ),
       joinLazily(lists, (list) => serializeServiceChecks(narrow(list), query), ','),
     ];
     yield* jsonArray(parts, (part) => part);
@@ -162,8 +183,6 @@ function selectNodeSource(instances: readonly ListedInstance[]): ListedInstance 
   return instances.find(({ isPoolMember }) => isPoolMember) ?? first;
 }
 
-const getNodeEntries = memoizeWeak((_: InstanceList) => new Map<string, object>());
-
 /** Returns the body for /v1/catalog/nodes, sorted by name. */
 export async function nodesBody(
   catalog: CatalogWithPool,
@@ -174,15 +193,23 @@ export async function nodesBody(
   const serializeNode = (node: InstanceList) => {
     const instances = nodeMeta.length === 0 ? node : node.filter((it) => hasNodeMeta(it, query));
     if (instances.length === 0) return '';
-    const entries = getNodeEntries(instances);
-    const entry =
-      entries.get(localRegion) ?? toConsulNode(selectNodeSource(instances), localRegion);
-    entries.set(localRegion, entry);
+    const entry = toConsulNode(selectNodeSource(instances), localRegion);
     return filter.matches(entry) ? JSON.stringify(entry) : '';
   };
-  const nodes = listNodes(await getNodeIndex(catalog, time), catalog.pool);
+  const index = await getNodeIndex(catalog, time);
+  const nodes = serializeNodes(
+    index,
+    catalog.pool,
+    serializeNode,
+    isUnfiltered(query) && `nodes ${localRegion}`,
+  );
   const key = { ...query, variant: ['nodes', catalog.pool] };
-  return getBody(catalog.services, key, time, jsonArray(nodes, serializeNode));
+  return getBody(
+    catalog.services,
+    key,
+    time,
+    jsonArray([nodes], (pieces) => pieces),
+  );
 }
 
 /**

@@ -15,6 +15,7 @@ import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import { type CatalogChange, createCatalogIndex } from '../api/cache/catalog-index.js';
+import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
   cachePart,
   encodeInSlices,
@@ -54,7 +55,7 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     },
     applicationEnvelope: ['{"application":', '}'],
     application: (name) => [`{"name":${JSON.stringify(name)},"instance":[`, ']}'],
-    instance: memoizeWeakOnReuse((instance) => instanceJson(toInstanceInfo(instance, 'ADDED'))),
+    instance: (instance) => instanceJson(toInstanceInfo(instance, 'ADDED')),
     deletedInstance: memoizeWeakOnReuse((instance) =>
       instanceJson(toInstanceInfo(instance, 'DELETED')),
     ),
@@ -67,7 +68,7 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     },
     applicationEnvelope: ['', ''],
     application: (name) => [`<application>${xmlElement('name', name)}`, '</application>'],
-    instance: memoizeWeakOnReuse((instance) => instanceXml(toInstanceInfo(instance, 'ADDED'))),
+    instance: (instance) => instanceXml(toInstanceInfo(instance, 'ADDED')),
     deletedInstance: memoizeWeakOnReuse((instance) =>
       instanceXml(toInstanceInfo(instance, 'DELETED')),
     ),
@@ -287,7 +288,7 @@ function serializeCatalog(catalog: Catalog, summary: Summary, format: Format, de
     const isChanged = hasId([...select(delta!.updated), ...removed], true);
     const present = listed.flatMap((instances) => instances.filter(isChanged));
     const deleted = removed.filter(hasId(present, false));
-    return serializeApplication(isPartial ? [present] : listed, deleted, format);
+    return serializeApplication(isPartial ? [present] : listed, deleted, format, !isPartial);
   };
   function* serializeEach() {
     for (const name of isPartial ? [] : summary.applications.keys()) yield serialize(name);
@@ -321,25 +322,34 @@ function hasId(instances: readonly Instance[], isAmong: boolean) {
   return ({ id }: Instance) => ids.has(id) === isAmong;
 }
 
+const splitInstances = createBlockSplitter((instance: Instance) => instance);
+
 /** Yields one application with the instances of its services, or nothing if there are none. */
 function serializeApplication(
   lists: readonly (readonly Instance[])[],
   deleted: readonly Instance[],
   format: Format,
+  isCached = true,
 ) {
   const { application, itemSeparator, instance, deletedInstance } = FORMAT_WRITERS[format];
+  const blocks = isCached ? lists.flatMap(splitInstances) : lists;
+  // Most applications are a single part, which then includes their delimiters.
+  const isOnePart = isCached && blocks.length === 1 && deleted.length === 0;
+  const serializeBlock = (block: readonly Instance[]) => {
+    const pieces = joinLazily(block, instance, itemSeparator);
+    return isCached && !isOnePart ? cachePart(block, `instances ${format}`, () => pieces) : pieces;
+  };
   function* serialize() {
     const first = [...lists, deleted].find(({ length }) => length > 0)?.[0];
     if (first === undefined) return;
-    const parts = lists.map((list) => joinLazily(list, instance, itemSeparator));
+    const parts = blocks.map(serializeBlock);
     parts.push(joinLazily(deleted, deletedInstance, itemSeparator));
     const [opening, closing] = application(first.service.toUpperCase());
     yield opening;
     yield* joinLazily(parts, (part) => part, itemSeparator);
     yield closing;
   }
-  const isOneList = lists.length === 1 && deleted.length === 0;
-  return isOneList ? cachePart(lists[0]!, `eureka ${format}`, serialize) : serialize();
+  return isOnePart ? cachePart(blocks[0]!, `application ${format}`, serialize) : serialize();
 }
 
 function instanceJson(info: EurekaInstanceInfo): string {

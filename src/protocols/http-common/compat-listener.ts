@@ -10,7 +10,6 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
 import { SharedBudget } from '../../common/admission/fair-share.js';
 import { unmapIpv4 } from '../../common/lib/net/address.js';
-import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
   HTTP_BODIES_BYTES_MAX,
@@ -254,7 +253,7 @@ class CompatDispatcher<Deps> {
     if (shouldCompress) allHeaders['content-encoding'] = 'gzip';
     if (status !== 204) allHeaders['content-length'] = length;
     outgoing.writeHead(status, allHeaders);
-    await runInSlices(writeChunks(outgoing, chunks), this.#context.time);
+    await writeChunks(outgoing, chunks, this.#context.time);
     return RESPONSE_ALREADY_SENT;
   }
 }

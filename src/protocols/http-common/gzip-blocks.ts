@@ -2,7 +2,7 @@
  * Builds one gzip member (RFC 1952) from chunks that are each compressed only once, as pigz does.
  * Some clients read only the first of several members.
  */
-import { constants, crc32, deflateRawSync } from 'node:zlib';
+import { constants, crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
 
@@ -42,27 +42,53 @@ function computeShift(length: number): number {
   return shift;
 }
 
-const compress = memoizeWeak((chunk: Buffer) => {
-  const { length } = chunk;
-  // The output of zlib is a view of a much larger buffer, so it is copied too.
-  const blocks = Buffer.concat(
-    length >= DEFLATED_BYTES_MIN
-      ? [deflateRawSync(chunk, OPTIONS)]
-      : // The header of a stored block (RFC 1951, section 3.2.4).
-        [Buffer.of(0, length, 0, ~length, 0xff), chunk],
-  );
-  return { blocks, checksum: crc32(chunk) | 0, shift: computeShift(length) };
-});
+export interface CompressedChunk {
+  /** Deflate blocks that refer to no earlier data. */
+  readonly blocks: Buffer;
+  /** The size in bytes before compression. */
+  readonly length: number;
+  readonly checksum: number;
+  readonly shift: number;
+}
 
-export function* gzipChunks(chunks: readonly Buffer[]): Steps<Buffer> {
+export type Chunk = Buffer | CompressedChunk;
+
+export function toPlainBytes(chunk: Chunk): Buffer {
+  if (Buffer.isBuffer(chunk)) return chunk;
+  return inflateRawSync(chunk.blocks, {
+    ...OPTIONS,
+    chunkSize: chunk.length + constants.Z_MIN_CHUNK,
+  });
+}
+
+export function compress(chunk: Buffer): CompressedChunk {
+  const { length } = chunk;
+  const output =
+    length >= DEFLATED_BYTES_MIN
+      ? deflateRawSync(chunk, OPTIONS)
+      : // The header of a stored block (RFC 1951, section 3.2.4).
+        Buffer.concat([Buffer.of(0, length, 0, ~length, 0xff), chunk]);
+  // A view of zlib's output or of the buffer pool would retain many times its size.
+  const blocks = Buffer.allocUnsafeSlow(output.length);
+  blocks.set(output);
+  return { blocks, length, checksum: crc32(chunk) | 0, shift: computeShift(length) };
+}
+
+/** Memoized, because a separator recurs. */
+const compressSmall = memoizeWeak(compress);
+
+function* compressInSteps(chunk: Buffer): Generator<CompressedChunk> {
+  if (chunk.length < DEFLATED_BYTES_MIN) return yield compressSmall(chunk);
+  for (let start = 0; start < chunk.length; start += STEP_BYTES_MAX)
+    yield compress(chunk.subarray(start, start + STEP_BYTES_MAX));
+}
+
+export function* gzipChunks(chunks: readonly Chunk[]): Steps<Buffer> {
   const output: Buffer[] = [HEADER];
   let [checksum, length] = [0, 0];
   for (const chunk of chunks) {
     length += chunk.length;
-    for (let start = 0; start < chunk.length; start += STEP_BYTES_MAX) {
-      const part = compress(
-        chunk.length > STEP_BYTES_MAX ? chunk.subarray(start, start + STEP_BYTES_MAX) : chunk,
-      );
+    for (const part of Buffer.isBuffer(chunk) ? compressInSteps(chunk) : [chunk]) {
       // This is zlib's `crc32_combine`, which Node.js does not expose.
       checksum = multiply(checksum, part.shift) ^ part.checksum;
       output.push(part.blocks);

@@ -1,26 +1,27 @@
 /**
  * Large response bodies. A body is a list of chunks, and those of an unchanged service are shared
- * with earlier bodies, so that a change is encoded and compressed only for its own service.
+ * with earlier bodies, so that a change is encoded and compressed only for its own service. Shared
+ * chunks are stored compressed, because their text would take more memory than the catalog itself.
  */
 import type { ServerResponse } from 'node:http';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { runInSlices, type SliceTime, type Steps } from '../../common/lib/time/time-slicing.js';
-import { gzipChunks } from './gzip-blocks.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
+import { type Chunk, compress, gzipChunks, toPlainBytes } from './gzip-blocks.js';
 
 /** Text, or a chunk from `cachePart`. An empty string only lets the event loop run. */
-export type Piece = string | Buffer;
+export type Piece = string | Chunk;
 
 /** Size from which text becomes a chunk. Compressing one takes less than a millisecond. */
 const CHUNK_CHARACTERS = 32 * 1024;
-const CHUNKS_PER_STEP = 256;
 
 export class ResponseBody {
-  readonly chunks: readonly Buffer[];
+  readonly chunks: readonly Chunk[];
   /** The size in bytes. */
   readonly length: number;
   #compressed: Promise<ResponseBody> | undefined;
 
-  constructor(chunks: readonly Buffer[]) {
+  constructor(chunks: readonly Chunk[]) {
     this.chunks = chunks;
     this.length = chunks.reduce((sum, { length }) => sum + length, 0);
   }
@@ -33,7 +34,7 @@ export class ResponseBody {
   /** Returns true if both have the same bytes in the same chunks. Shared chunks are not read. */
   equals({ chunks, length }: ResponseBody): boolean {
     if (length !== this.length || chunks.length !== this.chunks.length) return false;
-    return this.chunks.every((chunk, i) => chunk === chunks[i] || chunk.equals(chunks[i]!));
+    return this.chunks.every((chunk, i) => chunk === chunks[i] || isSameChunk(chunk, chunks[i]!));
   }
 
   gzip(time: SliceTime): Promise<ResponseBody> {
@@ -41,28 +42,40 @@ export class ResponseBody {
     return this.#compressed;
   }
 
+  toBuffer(): Buffer {
+    return Buffer.concat(this.chunks.map(toPlainBytes));
+  }
+
   toString(): string {
-    return Buffer.concat(this.chunks).toString();
+    return this.toBuffer().toString();
   }
 }
 
-function* toChunks(pieces: Iterable<Piece>): Generator<string, Buffer[], undefined> {
-  const chunks: Buffer[] = [];
+function isSameChunk(a: Chunk, b: Chunk): boolean {
+  if (Buffer.isBuffer(a) || Buffer.isBuffer(b)) return toPlainBytes(a).equals(toPlainBytes(b));
+  return a.blocks.equals(b.blocks);
+}
+
+function* toChunks(
+  pieces: Iterable<Piece>,
+  toChunk: (text: string) => Chunk = Buffer.from,
+): Generator<string, Chunk[], undefined> {
+  const chunks: Chunk[] = [];
   let text = '';
   // Between cached parts, the same separator recurs.
-  let last: { readonly text: string; readonly chunk: Buffer } | undefined;
+  let last: { readonly text: string; readonly chunk: Chunk } | undefined;
   for (const piece of pieces) {
     const isText = typeof piece === 'string';
     if (isText) text += piece;
     if (text.length >= (isText ? CHUNK_CHARACTERS : 1)) {
-      if (last?.text !== text) last = { text, chunk: Buffer.from(text) };
+      if (last?.text !== text) last = { text, chunk: toChunk(text) };
       chunks.push(last.chunk);
       text = '';
     }
     if (!isText) chunks.push(piece);
     yield '';
   }
-  return text === '' ? chunks : [...chunks, Buffer.from(text)];
+  return text === '' ? chunks : [...chunks, toChunk(text)];
 }
 
 /** Encodes lazily produced pieces without blocking the event loop. */
@@ -73,7 +86,7 @@ export async function encodeInSlices(
   return new ResponseBody(await runInSlices(toChunks(pieces), time));
 }
 
-const getParts = memoizeWeak((_list: object) => new Map<string, readonly Buffer[]>());
+const getParts = memoizeWeak((_list: object) => new Map<string, readonly Chunk[]>());
 
 /**
  * Yields the part of a body that depends only on an immutable list, and encodes it only once. `key`
@@ -85,7 +98,8 @@ export function* cachePart(
   serialize: () => Iterable<Piece>,
 ): Generator<Piece, void, undefined> {
   const parts = getParts(list);
-  const chunks = parts.get(key) ?? (yield* toChunks(serialize()));
+  const chunks =
+    parts.get(key) ?? (yield* toChunks(serialize(), (text) => compress(Buffer.from(text))));
   parts.set(key, chunks);
   yield* chunks.length > 0 ? chunks : [''];
 }
@@ -110,15 +124,44 @@ export function* joinLazily<Item>(
   }
 }
 
-/** Writes the chunks and ends the response. Only a body of many chunks takes more than one step. */
-export function* writeChunks(
+/**
+ * Writes the chunks and ends the response. Decompression is time-sliced and subject to backpressure,
+ * so that a slow client holds no copy of the body.
+ */
+export async function writeChunks(
   response: ServerResponse,
-  chunks: readonly (string | Uint8Array)[],
-): Steps {
-  for (let i = 1; i < chunks.length; i++) {
-    response.write(chunks[i - 1]);
-    if (i % CHUNKS_PER_STEP === 0) yield;
-    if (response.destroyed) return;
+  chunks: readonly (string | Uint8Array | Chunk)[],
+  time: SliceTime,
+): Promise<void> {
+  let [next, isClosed, wake] = [0, false, () => {}];
+  function* writeUntilFull(): Steps {
+    while (next < chunks.length && !isClosed) {
+      const chunk = chunks[next++]!;
+      const isPlain = typeof chunk === 'string' || chunk instanceof Uint8Array;
+      const data = isPlain ? chunk : toPlainBytes(chunk);
+      if (next === chunks.length) return void response.end(data);
+      response.write(data);
+      if (isPlain) continue;
+      if (isFull()) return;
+      yield;
+    }
   }
-  response.end(chunks.at(-1));
+  const isFull = () => response.writableLength > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX;
+  if (chunks.length === 0) response.end();
+  response
+    .on('drain', () => wake())
+    .once('close', () => {
+      isClosed = true;
+      wake();
+    });
+  while (next < chunks.length && !isClosed && !response.destroyed) {
+    await runInSlices(writeUntilFull(), time);
+    if (next === chunks.length || isClosed) return;
+    if (isFull())
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+    // A write that the kernel takes at once reports its drain without leaving this iteration.
+    await new Promise<void>((resolve) => time.after(0, resolve));
+  }
 }

@@ -7,15 +7,15 @@ import { Http2ServerRequest, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
-import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
+import type { Chunk } from '../http-common/gzip-blocks.js';
 import { writeChunks } from '../http-common/response-body.js';
 import type { HttpEnv } from './auth.js';
 
 type HttpContext = Context<HttpEnv>;
 
 /** A response body. An array of chunks is sent concatenated. */
-type Body = string | Uint8Array | readonly (string | Uint8Array)[];
+type Body = string | Uint8Array | readonly (string | Uint8Array | Chunk)[];
 
 /**
  * Sends a response. Rejects with OVERLOADED if the body is large and the member's send buffer is
@@ -29,12 +29,15 @@ export async function send(
 ): Promise<Response> {
   const response = c.env.outgoing as ServerResponse;
   const chunks = Array.isArray(body) ? body : [body];
-  const bytes = chunks.reduce((sum, chunk) => sum + Buffer.byteLength(chunk), 0);
+  const bytes = chunks.reduce(
+    (sum, chunk) => sum + (typeof chunk === 'string' ? Buffer.byteLength(chunk) : chunk.length),
+    0,
+  );
   if (bytes > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
     await c.get('responseScheduler').waitOrReject(bytes);
   response.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': bytes });
-  if (chunks.length === 1) response.end(chunks[0]);
-  else await runInSlices(writeChunks(response, chunks), c.get('responseScheduler').time);
+  if (!Array.isArray(body)) response.end(body);
+  else await writeChunks(response, chunks, c.get('responseScheduler').time);
   return RESPONSE_ALREADY_SENT;
 }
 

@@ -14,6 +14,7 @@ import { CHECK_SELECTORS } from '../../../src/protocols/consul/filter/selectors.
 import { checksBody, nodeBody, nodesBody } from '../../../src/protocols/consul/node-responses.js';
 import { parseSelection } from '../../../src/protocols/consul/query-options.js';
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
+import { createBlockSplitter } from '../../../src/protocols/http-common/list-blocks.js';
 import { instance } from '../../support/builders/instance.js';
 
 const QUERY = { ...parseSelection(new URLSearchParams(), CHECK_SELECTORS), localRegion: 'dc1' };
@@ -104,4 +105,28 @@ test('an update gets only the changed services, and all of them after a failure'
       ].map(read),
     ),
   ).toEqual(['a,b', 'b', 'c,b', 'Error: failed', 'a,b']);
+});
+
+test('the index of a partial catalog does not replace that of the full one', async () => {
+  const getIndex = createCatalogIndex<number>(0, function* (_, { names }) {
+    yield;
+    return names.size;
+  });
+  const all = [...'abc'].map((name) => [name, [instance()]] as const);
+  const read = (count: number, fields = {}) =>
+    getIndex({ ...EMPTY_CATALOG, services: new Map(all.slice(0, count)), ...fields }, systemTime);
+  expect([await read(3), await read(1, { readerKey: 'a' }), await read(3)]).toEqual([3, 1, 0]);
+});
+
+test('a change anywhere in a long list replaces at most two of its blocks', () => {
+  const split = createBlockSplitter((it: Instance) => it);
+  let list = Array.from({ length: 600 }, (_, i) => instance({ createRevision: asRevision(i) }));
+  expect(split(list).length).toBeGreaterThan(5);
+  for (let i = 0; i < list.length; i++) {
+    const before = split(list);
+    list = i % 2 === 0 ? list.toSpliced(i, 1) : list.with(i, { ...list[i]! });
+    const items = split(list).flat();
+    expect(items.length === list.length && items.every((it, j) => it === list[j])).toBe(true);
+    expect(split(list).filter((block) => !before.includes(block)).length).toBeLessThan(3);
+  }
 });

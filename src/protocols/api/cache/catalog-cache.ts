@@ -407,7 +407,12 @@ export class CatalogCache implements CatalogReader<Principal> {
       ![...catalog.services.keys()].some(mayRead)
     )
       throw createDeniedError('this client may not read any of the services');
-    return { ...catalog, services };
+    if (services === catalog.services) return catalog;
+    return {
+      ...catalog,
+      services,
+      readerKey: this.#normalizePrincipal(reader).identities.join(' '),
+    };
   }
 
   #filterReadable(allServices: Services, { identities }: Principal, root: string): Services {

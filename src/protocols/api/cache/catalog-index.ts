@@ -3,9 +3,13 @@
  * cost depends on the services that have changed.
  */
 import type { CatalogState } from '../../../common/catalog/catalog-reader.js';
+import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import { runInSlices, type SliceTime, type Steps } from '../../../common/lib/time/time-slicing.js';
 
-export type Catalog = Pick<CatalogState, 'services' | 'versionPolicies'>;
+export type Catalog = Pick<CatalogState, 'services' | 'versionPolicies' | 'readerKey'>;
+
+/** Maximum number of clients with a partial catalog whose last index is retained. */
+const PARTIAL_READERS_MAX = 16;
 
 export interface CatalogChange {
   readonly before: Catalog;
@@ -49,9 +53,12 @@ export function createCatalogIndex<Index>(
 ): (catalog: Catalog, time: SliceTime) => Promise<Index> {
   const initial = { catalog: EMPTY_CATALOG, index: empty };
   /** States that share an instance list form a series, whose updates run one at a time. */
-  const seriesByList = new WeakMap<object, { latest: Promise<typeof initial> }>();
+  type SeriesByList = WeakMap<object, { latest: Promise<typeof initial> }>;
+  const fullSeries: SeriesByList = new WeakMap();
+  /** In one series, a full and a partial catalog would undo each other's updates. */
+  const partialSeries = new LruCache<string, SeriesByList>(PARTIAL_READERS_MAX);
   const indexes = new WeakMap<object, Promise<Index>>();
-  const findSeries = ({ services }: Catalog) => {
+  const findSeries = ({ services }: Catalog, seriesByList: SeriesByList) => {
     for (const list of services.values())
       if (seriesByList.has(list)) return seriesByList.get(list)!;
     const series = { latest: Promise.resolve(initial) };
@@ -59,9 +66,12 @@ export function createCatalogIndex<Index>(
     return series;
   };
   return (catalog, time) => {
-    const { services } = catalog;
+    const { services, readerKey } = catalog;
     if (indexes.has(services)) return indexes.get(services)!;
-    const series = findSeries(catalog);
+    const seriesByList =
+      readerKey === undefined ? fullSeries : (partialSeries.get(readerKey) ?? new WeakMap());
+    if (readerKey !== undefined) partialSeries.set(readerKey, seriesByList);
+    const series = findSeries(catalog, seriesByList);
     const result = series.latest.then((previous) => {
       const change = compareCatalogs(previous.catalog, catalog);
       for (const name of change.names)

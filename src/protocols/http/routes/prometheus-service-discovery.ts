@@ -10,10 +10,12 @@ import {
   receivesTraffic,
 } from '../../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { hasPort, type Instance } from '../../../common/model/instance.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
 import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
+import { createBlockSplitter } from '../../http-common/list-blocks.js';
 import { cachePart, encodeInSlices, joinLazily } from '../../http-common/response-body.js';
 import { getAgeHeader, send } from '../response-writer.js';
 import { getPrincipal, type Request, type RequestParams } from './request-params.js';
@@ -98,11 +100,19 @@ const routeTargets = memoizeByService((instances, versions) => {
   return { targets, routed: effectiveInstances(targets, versions, { includeIdle: true }) };
 });
 
+const indexById = memoizeWeak(
+  (list: readonly Instance[]) => new Map(list.map((it) => [it.id, it])),
+);
+const splitInstances = createBlockSplitter((instance: Instance) => instance);
+
 function serializeTargets({ instances, versions }: Service) {
   const { targets, routed } = routeTargets(instances, versions);
-  const serialize = ([i, instance]: [number, Instance]) =>
-    serializeTarget(targets[i]!, receivesTraffic(instance) ? instance.weight : 0);
-  return cachePart(routed, 'targets', () => joinLazily(routed.entries(), serialize, ',\n'));
+  const registered = routed === targets ? undefined : indexById(targets);
+  const serialize = (it: Instance) =>
+    serializeTarget(registered?.get(it.id) ?? it, receivesTraffic(it) ? it.weight : 0);
+  const serializeBlock = (block: readonly Instance[]) =>
+    cachePart(block, 'targets', () => joinLazily(block, serialize, ',\n'));
+  return joinLazily(splitInstances(routed), serializeBlock, ',\n');
 }
 
 function serializeTarget(instance: Instance, effectiveWeight: number): string {

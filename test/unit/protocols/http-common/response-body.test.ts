@@ -1,4 +1,7 @@
 /** Tests how large responses are assembled, compressed and time-sliced. */
+import type { ServerResponse } from 'node:http';
+import { PassThrough } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
@@ -8,6 +11,7 @@ import {
   cachePart,
   encodeInSlices,
   joinLazily,
+  writeChunks,
 } from '../../../../src/protocols/http-common/response-body.js';
 
 test('any mix of text and cached parts, empty or large, is joined and compressed correctly', async () => {
@@ -22,9 +26,9 @@ test('any mix of text and cached parts, empty or large, is joined and compressed
     for (const _ of ['first', 'cached']) {
       const body = await encodeInSlices(joinLazily(list, serialize, ','), systemTime);
       expect(String(body)).toBe(expected);
-      expect(String(gunzipSync(Buffer.concat((await body.gzip(systemTime)).chunks)))).toBe(
-        expected,
-      );
+      expect(
+        String(gunzipSync(Buffer.concat((await body.gzip(systemTime)).chunks as Buffer[]))),
+      ).toBe(expected);
     }
   });
   await fc.assert(property, { numRuns: 25 });
@@ -63,4 +67,21 @@ test('long computations take turns, pause after each slice, and survive the fail
   while (timers.length === 1) timers.pop()!();
   expect(trace).toBe('aabbc..aa..b..a');
   expect(await results).toMatchObject([{ value: 'a' }, { status: 'rejected' }, { value: 'c' }]);
+});
+
+test('cached parts are decompressed only as fast as the client reads, until it leaves', async () => {
+  const pieces = Array.from({ length: 30 }, (_, i) => `${i % 10}`.repeat(40_000));
+  const { chunks, length } = await encodeInSlices(
+    cachePart({}, 'test', () => pieces),
+    systemTime,
+  );
+  const time = { nowMs: () => 0, after: systemTime.after };
+  const [reader, leaver] = [new PassThrough(), new PassThrough()];
+  const writes = [reader, leaver].map((it) =>
+    writeChunks(it as unknown as ServerResponse, chunks, time),
+  );
+  expect(await readText(reader)).toBe(pieces.join(''));
+  expect(leaver.writableLength).toBeLessThan(length / 3);
+  leaver.destroy();
+  await Promise.all(writes);
 });
