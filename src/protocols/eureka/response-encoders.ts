@@ -355,8 +355,8 @@ function serializeApplication(
 function instanceJson(info: EurekaInstanceInfo): string {
   const { fields, overriddenStatus, ports, dataCenter, leaseInfo, metadata } = info;
   const { port, securePort } = ports;
-  return JSON.stringify({
-    ...fields,
+  // Spreading the fields would create a hidden class for each instance on Node.js 20.
+  const rest = JSON.stringify({
     overriddenStatus,
     port: { $: port.number, '@enabled': `${port.isEnabled}` },
     securePort: { $: securePort.number, '@enabled': `${securePort.isEnabled}` },
@@ -368,6 +368,7 @@ function instanceJson(info: EurekaInstanceInfo): string {
     leaseInfo,
     metadata,
   });
+  return `${JSON.stringify(fields).slice(0, -1)},${rest.slice(1)}`;
 }
 
 function instanceXml(info: EurekaInstanceInfo): string {
