@@ -163,6 +163,10 @@ export function serializePipelined(
       if (startNext === undefined) queuedBySocket.delete(socket);
       else if (!socket.destroyed) startNext();
     });
+    // A client that waits for the member has not stalled. The first write restarts the timer.
+    response.on('timeout', () => {
+      if (!request.complete || response.headersSent) socket.destroy();
+    });
     handler(request, response);
   };
   return (request, response) => {

@@ -111,7 +111,9 @@ function applyTimeouts(request: Http2ServerRequest): void {
   const { stream, method } = request;
   const cancelStream = (): void => stream.close(constants.NGHTTP2_CANCEL);
   stream.setTimeout(HTTP_STALL_TIMEOUT_MS);
-  stream.on('timeout', cancelStream);
+  stream.on('timeout', () => {
+    if (stream.state.remoteClose !== 1 || stream.headersSent) cancelStream();
+  });
   // Discard the body, which no handler reads for these methods.
   if (method === 'GET' || method === 'HEAD') request.resume();
   if (stream.endAfterHeaders) return;
