@@ -8,7 +8,7 @@ import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
-import { isHostEntry } from '../../common/model/host-checks.js';
+import { HOSTS_SERVICE, isHostEntry } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
 import { createBlockSplitter } from '../http-common/list-blocks.js';
@@ -202,6 +202,10 @@ export function serializeServiceChecks(instances: readonly ListedInstance[], que
   return joinLazily(splitInstances(instances), serializeBlock, ',');
 }
 
+const listTags = memoizeWeak((list: readonly Instance[]) => [
+  ...new Set(list.flatMap(toConsulTags)),
+]);
+
 /** Each service's entry in the unfiltered list of services. */
 const serviceEntries = new WeakMap<readonly Instance[], string>();
 
@@ -218,14 +222,15 @@ export function servicesBody(
     (filter.key === '' || filter.matches(getEntries(query).catalog.getEntry(instance)));
   const cache = isUnfiltered(query) ? serviceEntries : undefined;
   function* serializeEntry(name: string, instances: readonly Instance[]) {
-    const selected = yield* selectLazily(instances, isSelected);
-    const tags = new Set<string>();
-    for (const instance of selected) {
-      for (const tag of toConsulTags(instance)) tags.add(tag);
+    const tagLists: (readonly string[])[] = [];
+    for (const block of splitInstances(instances)) {
+      const selected =
+        cache && name !== HOSTS_SERVICE ? block : yield* selectLazily(block, isSelected);
+      if (selected.length > 0) tagLists.push(listTags(selected));
       yield '';
     }
-    const text =
-      selected.length === 0 ? '' : `${JSON.stringify(name)}:${JSON.stringify([...tags])}`;
+    const tags = JSON.stringify([...new Set(tagLists.flat())]);
+    const text = tagLists.length === 0 ? '' : `${JSON.stringify(name)}:${tags}`;
     cache?.set(instances, text);
     yield text;
   }
