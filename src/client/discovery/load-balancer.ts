@@ -28,7 +28,6 @@ import { RollcallError } from '../../common/model/errors.js';
 import type { Instance, InstanceFilter } from '../../common/model/instance.js';
 import { PRIMARY_ROLE } from '../../common/model/primary.js';
 import type { Split } from '../../common/model/split.js';
-import { CandidateList } from '../balancers/candidate-list.js';
 import {
   type Candidate,
   type Selection,
@@ -46,6 +45,7 @@ import { type HealthChange, HealthTracker } from '../health/health-tracker.js';
 import { RetryBudget } from '../health/retry-budget.js';
 import type * as api from '../types.js';
 import type { CallStatsEntry } from './call-stats-reporter.js';
+import { CandidateList } from './candidate-list.js';
 
 export interface LoadBalancerDeps {
   readonly service: string;

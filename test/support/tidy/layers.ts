@@ -111,7 +111,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   ui: { imports: 'model codec catalog format', packages: 'preact @preact/signals diff uplot' },
   client: { imports: SDK, packages: GRPC },
   'client/balancers': { imports: 'model catalog', types: 'client/api' },
-  'client/health': { imports: 'model client/balancers', types: 'client/api' },
+  'client/health': { imports: 'model catalog client/balancers', types: 'client/api' },
   regions: { imports: 'model codec catalog api client', packages: 'node:' },
   'integrations/grpc': { imports: 'model catalog rpc', types: 'client', packages: '@grpc/grpc-js' },
   'integrations/http': { imports: 'model catalog', types: 'client', packages: 'undici node:' },
@@ -127,7 +127,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: '@grpc/grpc-js @hono/node-server node:',
   },
   'agent/catalog': {
-    imports: 'model codec catalog lib/fs api client/discovery agent/*',
+    imports: 'model codec catalog lib/fs lib/time api client/discovery agent/*',
     types: 'client',
     packages: 'prom-client valibot node:',
   },

@@ -1,8 +1,8 @@
 /** Compares what a caller updates by change with a rebuild from the whole list. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { CandidateList } from '../../../../src/client/balancers/candidate-list.js';
 import { resolveBalancingConfig } from '../../../../src/client/discovery/balancing-config.js';
+import { CandidateList } from '../../../../src/client/discovery/candidate-list.js';
 import { LoadBalancer } from '../../../../src/client/discovery/load-balancer.js';
 import { HealthTracker } from '../../../../src/client/health/health-tracker.js';
 import { InstanceKeys } from '../../../../src/common/catalog/instance-keys.js';

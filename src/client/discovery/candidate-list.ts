@@ -6,9 +6,9 @@
 import { diffLists } from '../../common/catalog/list-diff.js';
 import { isRoutable } from '../../common/catalog/routing.js';
 import type { Instance } from '../../common/model/instance.js';
+import type { Candidate } from '../balancers/candidate-selection.js';
+import { LoadTracker } from '../balancers/load-tracker.js';
 import type { HealthTracker } from '../health/health-tracker.js';
-import type { Candidate } from './candidate-selection.js';
-import { LoadTracker } from './load-tracker.js';
 
 export class CandidateList {
   readonly loads = new LoadTracker();
