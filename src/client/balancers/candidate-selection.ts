@@ -43,17 +43,18 @@ export function selectCandidates(
   candidates: readonly Candidate[],
   config: SelectionConfig,
 ): Selection {
+  const areRegular = areHealthyAndInRange(candidates);
   const { members, tier, probeTargets } = selectFailoverGroup(
-    clampWeights(candidates),
+    areRegular ? candidates : clampWeights(candidates),
     config.failover,
   );
   const isPanic = members.length > 0 && !members.some(isLocallyHealthy);
-  const usesAll = isPanic || members.every(isLocallyHealthy);
+  const usesAll = areRegular || isPanic || members.every(isLocallyHealthy);
   const selected = usesAll ? members : members.filter(({ isUsable }) => isUsable);
   const { endpoints, fallbacks } = moveStandbysToFallbacks(
     applyZonePreference(selected, members, config),
   );
-  const healthy = selectHealthy(endpoints, fallbacks);
+  const healthy = areRegular ? endpoints : selectHealthy(endpoints, fallbacks);
   return withProbeTargets(probeTargets, {
     endpoints,
     fallbacks,
@@ -62,6 +63,22 @@ export function selectCandidates(
     isPanic,
     tier,
   });
+}
+
+/** Detects the usual case in one pass, which saves three. */
+function areHealthyAndInRange(candidates: readonly Candidate[]): boolean {
+  for (let i = 0; i < candidates.length; i++) {
+    const candidate = candidates[i]!;
+    if (
+      !(
+        isLocallyHealthy(candidate) &&
+        candidate.weight >= WEIGHT_MIN &&
+        candidate.weight <= WEIGHT_MAX
+      )
+    )
+      return false;
+  }
+  return true;
 }
 
 /**

@@ -43,6 +43,12 @@ export function getMaxWeight(endpoints: readonly WeightedEndpoint[]): number {
   return Math.min(maxWeight, Number.MAX_SAFE_INTEGER);
 }
 
+function haveEqualWeights(endpoints: readonly WeightedEndpoint[]): boolean {
+  for (let i = 1; i < endpoints.length; i++)
+    if (endpoints[i]!.weight !== endpoints[0]!.weight) return false;
+  return true;
+}
+
 function areEqual(weights: Float64Array): boolean {
   return weights.every((weight) => weight === weights[0]);
 }
@@ -114,11 +120,15 @@ export class WeightedSampler {
   readonly #sampleIndex: (() => number) | undefined;
 
   constructor(endpoints: readonly WeightedEndpoint[], random: Random) {
-    this.endpoints = filterPositiveWeight(endpoints);
-    this.weights = normalizeWeights(this.endpoints);
+    const isUniform = haveEqualWeights(endpoints);
+    this.endpoints = isUniform ? endpoints : filterPositiveWeight(endpoints);
+    const { length } = this.endpoints;
+    this.weights = isUniform ? new Float64Array(length).fill(1) : normalizeWeights(this.endpoints);
     this.#random = random;
-    this.#sampleIndex =
-      this.endpoints.length > 1 ? createAliasSampler(this.weights, random) : undefined;
+    if (length < 2) return;
+    this.#sampleIndex = isUniform
+      ? () => random.below(length)
+      : createAliasSampler(this.weights, random);
   }
 
   /** Returns the index of a sampled endpoint, or -1 if none is eligible. */

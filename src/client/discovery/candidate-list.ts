@@ -3,7 +3,7 @@
  * only the changed instances, and copies references to the others. A list that has been returned is
  * never mutated.
  */
-import { diffLists } from '../../common/catalog/list-diff.js';
+import { diffLists, type ListDiff } from '../../common/catalog/list-diff.js';
 import { isRoutable } from '../../common/catalog/routing.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Candidate } from '../balancers/candidate-selection.js';
@@ -22,13 +22,14 @@ export class CandidateList {
     return this.#routable;
   }
 
-  /** Replaces the instance list, which must be in registration order. */
-  replace(listed: readonly Instance[]): void {
+  /** Replaces the instance list, which must be in registration order. Returns how `instances` changed. */
+  replace(listed: readonly Instance[]): ListDiff<Instance> {
     const diff = diffLists(this.#listed, listed);
     const [removed, added] = [diff.removed.filter(isRoutable), diff.added.filter(isRoutable)];
     this.#listed = listed;
     this.#merge(removed, added);
     this.loads.pruneDeparted({ removed, added });
+    return { removed, added };
   }
 
   /** Returns the candidates with their current health and slow-start weights applied. */

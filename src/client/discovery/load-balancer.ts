@@ -167,8 +167,8 @@ export class LoadBalancer {
 
   /** Replaces the service's instance list, which must be in registration order. */
   setInstances(instances: readonly Instance[]): void {
-    this.#candidates.replace(instances);
-    this.#health.setInstances(this.#candidates.instances, this.nowMs());
+    const diff = this.#candidates.replace(instances);
+    this.#health.setInstances(this.#candidates.instances, this.nowMs(), diff);
     this.#invalidatePickers();
     this.#armTimer();
   }

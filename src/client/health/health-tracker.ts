@@ -180,9 +180,12 @@ export class HealthTracker {
    * Sets the routable instances, which must have unique IDs. Instances in the first list skip slow
    * start.
    */
-  setInstances(instances: readonly Instance[], nowMs: number): void {
+  setInstances(
+    instances: readonly Instance[],
+    nowMs: number,
+    difference = diffLists(this.#instances ?? [], instances),
+  ): void {
     const isFirst = this.#instances === undefined;
-    const difference = diffLists(this.#instances ?? [], instances);
     this.#instances = instances;
     const { replaced, removed } = this.#records.setInstances(instances, difference);
     for (const record of replaced) this.#onTakeover(record, nowMs);

@@ -73,6 +73,8 @@ export function route<T extends Routable>(
   instances: readonly T[],
   versions?: VersionPolicy,
 ): Route<T> {
+  if (versions === undefined && allReceiveTraffic(instances))
+    return { endpoints: instances, ...ALL_VERSIONS };
   const usableInstances = availableInstances(instances);
   // The version policy of a copy's own region was applied when it was imported.
   if (versions === undefined || usableInstances[0]?.region !== undefined)
@@ -176,6 +178,15 @@ export function alwaysReceivesTraffic(instance: Routable, versions?: VersionPoli
     hasWeight(instance) &&
     hasActiveVersion(instance, versions)
   );
+}
+
+/** This runs once per change, so V8 optimizes a loop much sooner than a callback of `every`. */
+function allReceiveTraffic(instances: readonly Routable[]): boolean {
+  for (let i = 0; i < instances.length; i++) {
+    const instance = instances[i]!;
+    if (!isCapacity(instance) || isStandby(instance) || !hasWeight(instance)) return false;
+  }
+  return true;
 }
 
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
