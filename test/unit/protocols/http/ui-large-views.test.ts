@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { NO_CALLS } from '../../../../src/common/lib/latency-histogram.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import type { ServiceRow } from '../../../../src/common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../../../../src/protocols/http/limits.js';
 import { buildCallers } from '../../../../src/protocols/http/ui/callers-view.js';
@@ -22,6 +23,7 @@ function createCallerSource(count: number, onInstanceRead = () => {}): ViewDataS
   };
   const caller = { name: 'v2', label: 'v2', state: 'current', identities: [], services: ['web'] };
   return {
+    clock: systemTime,
     getCatalog: async () => ({ services: new Map([['shop', Array(count).fill(instance)]]) }),
     read: async ({ queries }: { queries: unknown[] }) => {
       return { results: queries.map(() => ({ type: 'stat', stat: { owner: 1 } })) };
