@@ -46,7 +46,7 @@ import { AttachedCall } from './attached-call.js';
 import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
 import { tooManyCalls } from './unary-calls.js';
-import { encodeWatchResponses, type WatchFormat } from './watch-encoder.js';
+import { encodeWatchResponses, frameWatchResponses, type WatchFormat } from './watch-encoder.js';
 
 type Call = ServerCall<wire.StreamRequest | MalformedRequest, Buffer>;
 
@@ -100,6 +100,12 @@ export class SessionStream extends AttachedCall {
   }
 
   deliver(batch: readonly Delivery[]): void {
+    const first = batch[0]!;
+    if (batch.length === 1 && first.type === 'events') {
+      const responses = encodeWatchResponses(first, this.#watchFormats.get(first.watch));
+      for (const frame of frameWatchResponses(first.watch, responses)) this.writer.write(frame);
+      return;
+    }
     const now = this.context.deps.nowMs();
     const previousPendingCount = this.#pending.size;
     for (const delivery of batch) this.#addDelivery(delivery, now);

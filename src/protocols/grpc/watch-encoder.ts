@@ -24,7 +24,7 @@ import { toWatchRequest } from '../api/tree-operations.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
 import { AttachedCall } from './attached-call.js';
-import { encodeMessage, writeWatchEvents } from './fast-encoders.js';
+import { encodeMessage, StreamFrames, writeWatchEvents } from './fast-encoders.js';
 
 /**
  * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.
@@ -135,6 +135,26 @@ export function encodeWatchResponses(delivery: Delivery, format?: WatchFormat): 
     default:
       return [];
   }
+}
+
+let lastFramed:
+  | { watch: number; responses: readonly Buffer[]; frames: readonly Buffer[] }
+  | undefined;
+
+/**
+ * Wraps a watch's responses in session stream frames, caching the last result. Replicas of an
+ * application use the same watch IDs and are notified consecutively, so they share the frames.
+ */
+export function frameWatchResponses(
+  watch: number,
+  responses: readonly Buffer[],
+): readonly Buffer[] {
+  if (lastFramed?.responses !== responses || lastFramed.watch !== watch) {
+    const frames = new StreamFrames();
+    for (const response of responses) frames.addWatch(watch, response);
+    lastFramed = { watch, responses, frames: frames.take() };
+  }
+  return lastFramed.frames;
 }
 
 type Call = ServerCall<wire.WatchRequest, unknown>;
