@@ -217,7 +217,7 @@ export class Registrations {
    */
   async #warnIfLoopback({ service, id }: ServiceRegistration, address: string): Promise<void> {
     if (!isLoopback(address)) return;
-    const member = await this.#addressDetector.findRemoteMember({}).catch(() => undefined);
+    const member = await this.#addressDetector.findRemoteMember();
     if (member === undefined) return;
     const text =
       'registered a loopback address, but a member runs on another machine; ' +

@@ -28,6 +28,7 @@ export type FetchClusterAddresses = (options: CallOptions) => Promise<ClusterAdd
 export class AddressDetector {
   readonly #fetchCluster: FetchClusterAddresses;
   readonly #machine: HostNetwork;
+  #remoteMember: Promise<string | undefined> | undefined;
 
   constructor(fetchCluster: FetchClusterAddresses, hostNetwork: HostNetwork) {
     this.#fetchCluster = fetchCluster;
@@ -44,9 +45,19 @@ export class AddressDetector {
     return addressChoice;
   }
 
-  /** Returns the address of a member on another host, if there is one. */
-  async findRemoteMember(options: CallOptions): Promise<string | undefined> {
-    return (await this.#inspectNetwork(options)).remoteMembers[0];
+  /**
+   * Returns the address of a member on another host, or undefined if there is none or the lookup
+   * fails. The first result is kept, because the lookup costs more than a registration.
+   */
+  findRemoteMember(): Promise<string | undefined> {
+    this.#remoteMember ??= this.#inspectNetwork({}).then(
+      ({ remoteMembers }) => remoteMembers[0],
+      () => {
+        this.#remoteMember = undefined;
+        return undefined;
+      },
+    );
+    return this.#remoteMember;
   }
 
   /** Returns true if the address still belongs to this host. */

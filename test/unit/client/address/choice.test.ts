@@ -2,8 +2,9 @@
  * Tests choosing the address to advertise, based on the server's bind address and the routes to the
  * members.
  */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
+  AddressDetector,
   chooseAddress,
   type NetworkTopology,
 } from '../../../../src/client/registration/address/address-detector.js';
@@ -112,4 +113,16 @@ test('a server bound to loopback is accepted only when all members are local', (
     ),
   ).toEqual(expectedError);
   expect(chooseAddress('::1', makeNetwork({ remoteMembers }))).toEqual(expectedError);
+});
+
+test('the lookup of a remote member is shared by all registrations, unless it fails', async () => {
+  const fetchCluster = vi.fn(async () => ({ endpoint: '10.0.0.2:8655', members: [] }));
+  fetchCluster.mockRejectedValueOnce(new Error('no member responds'));
+  const detector = new AddressDetector(fetchCluster, {
+    addresses: () => [],
+    findRoutesTo: async () => [],
+  });
+  expect(await detector.findRemoteMember()).toBeUndefined();
+  for (let i = 0; i < 3; i++) expect(await detector.findRemoteMember()).toBe('10.0.0.2:8655');
+  expect(fetchCluster).toHaveBeenCalledTimes(2);
 });
