@@ -1,45 +1,18 @@
 /**
  * Tracks in-flight requests and latency for each instance of a service, across changes of the
- * instance list and the load-balancing policy. The counts are stored in one contiguous array, so
- * that a pick among 20,000 instances touches little memory. Invariant: an instance's array slot is
- * freed only when it has no requests in flight.
+ * instance list and the load-balancing policy. Invariant: an instance's entry is dropped only when
+ * it has no requests in flight.
  */
 
 import type { ListDiff } from '../../common/catalog/list-diff.js';
 import type { CallTimes } from '../../common/lib/latency-histogram.js';
 import type { Instance } from '../../common/model/instance.js';
 
-const INITIAL_ROWS = 16;
-
-/** In-flight request counters for one service, with one row for each instance. */
-export class InFlightTable {
-  /** In-flight counts, indexed by row. The array is replaced when it grows, so do not cache it. */
-  counts = new Int32Array(INITIAL_ROWS);
-  readonly #freeRows: number[] = [];
-  #rowCount = 0;
-
-  /** Allocates a row with a count of 0. */
-  allocate(): number {
-    const row = this.#freeRows.pop() ?? this.#rowCount++;
-    if (row >= this.counts.length) {
-      const largerCounts = new Int32Array(this.counts.length * 2);
-      largerCounts.set(this.counts);
-      this.counts = largerCounts;
-    }
-    this.counts[row] = 0;
-    return row;
-  }
-
-  free(row: number): void {
-    this.#freeRows.push(row);
-  }
-}
-
 /** Load statistics of one instance. There is one object per instance ID, shared by all pickers. */
 export class Load {
   readonly latency = new PeakEwma();
-  readonly table: InFlightTable;
-  readonly row: number;
+  /** Number of in-flight requests. */
+  active = 0;
   /**
    * Statistics of the calls since the last report. Allocated lazily, because a client never calls
    * most instances of a large service.
@@ -47,24 +20,9 @@ export class Load {
   times: CallTimes | undefined;
   /** The version of a traffic split for which `times` counts, if any. */
   side: 'old' | 'new' | undefined;
-
-  constructor(table: InFlightTable) {
-    this.table = table;
-    this.row = table.allocate();
-  }
-
-  /** Number of in-flight requests. */
-  get active(): number {
-    return this.table.counts[this.row]!;
-  }
-
-  set active(count: number) {
-    this.table.counts[this.row] = count;
-  }
 }
 
 export class LoadTracker {
-  readonly #table = new InFlightTable();
   readonly #byId = new Map<string, Load>();
   /** IDs of instances that were deregistered but still have in-flight requests. */
   readonly #departedIds = new Set<string>();
@@ -76,7 +34,7 @@ export class LoadTracker {
   getOrCreate(id: string): Load {
     let load = this.#byId.get(id);
     if (load === undefined) {
-      load = new Load(this.#table);
+      load = new Load();
       this.#byId.set(id, load);
     }
     return load;
@@ -97,7 +55,6 @@ export class LoadTracker {
       if (load !== undefined && load.active > 0) continue;
       this.#departedIds.delete(id);
       this.#byId.delete(id);
-      if (load !== undefined) this.#table.free(load.row);
     }
   }
 }

@@ -17,12 +17,8 @@ export function createP2c({ random }: PolicyOptions): Policy {
 }
 
 function createP2cPicker(sampler: WeightedSampler): Picker {
-  const { endpoints, weights } = sampler;
-  /** All endpoints belong to one service, so they share one table of in-flight request counts. */
-  const table = endpoints[0]?.load.table;
-  const rows = new Int32Array(endpoints.length);
-  for (let index = 0; index < endpoints.length; index++) rows[index] = endpoints[index]!.load.row;
-  const getInFlightCount = (index: number): number => table!.counts[rows[index]!]!;
+  const { endpoints } = sampler;
+  const getInFlightCount = (index: number): number => endpoints[index]!.load.active;
   /**
    * Samples two endpoints by weight and returns the index of the less loaded one. If the first has
    * no requests in flight, it wins immediately. If the same endpoint is sampled twice, it is
@@ -35,12 +31,12 @@ function createP2cPicker(sampler: WeightedSampler): Picker {
     if (firstInFlightCount <= 0) return firstIndex;
     const secondIndex = sampler.sample(exclusion);
     if (secondIndex !== firstIndex)
-      return getInFlightCount(secondIndex) * weights[firstIndex]! <
-        firstInFlightCount * weights[secondIndex]!
+      return getInFlightCount(secondIndex) * sampler.weightAt(firstIndex) <
+        firstInFlightCount * sampler.weightAt(secondIndex)
         ? secondIndex
         : firstIndex;
     const otherIndex = sampler.sampleOther(firstIndex, exclusion);
-    const penalty = Math.max(1, weights[firstIndex]! / weights[otherIndex]!);
+    const penalty = Math.max(1, sampler.weightAt(firstIndex) / sampler.weightAt(otherIndex));
     return (getInFlightCount(otherIndex) + 1) * penalty < firstInFlightCount + 1
       ? otherIndex
       : firstIndex;
@@ -120,7 +116,7 @@ function createP2cEwmaPicker(
   pickHistory: PickHistory,
   now: () => number,
 ): Picker {
-  const { endpoints, weights } = sampler;
+  const { endpoints } = sampler;
   const lastPicks = endpoints.map((endpoint) => pickHistory.getLastPick(endpoint));
   /**
    * Picks the endpoint with the lower cost (latency times load), except when the other one is due
@@ -144,7 +140,7 @@ function createP2cEwmaPicker(
       const secondIndex = sampler.sample(exclusion);
       const otherIndex =
         secondIndex === firstIndex ? sampler.sampleOther(firstIndex, exclusion) : secondIndex;
-      const weightRatio = weights[firstIndex]! / weights[otherIndex]!;
+      const weightRatio = sampler.weightAt(firstIndex) / sampler.weightAt(otherIndex);
       if (secondIndex === firstIndex)
         return choose(firstIndex, otherIndex, Math.max(1, weightRatio));
       // If both endpoints are idle, do not apply the weights again: the sampling has already

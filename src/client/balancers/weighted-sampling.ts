@@ -113,8 +113,8 @@ const SAMPLE_ATTEMPTS_MAX = 4;
  */
 export class WeightedSampler {
   readonly endpoints: readonly WeightedEndpoint[];
-  /** Normalized weight of each endpoint, by index. All are positive and the largest is 1. */
-  readonly weights: Float64Array;
+  /** Undefined if all weights are equal. */
+  readonly #weights: Float64Array | undefined;
   readonly #random: Random;
   /** Samples an index by weight. Undefined if there are fewer than two endpoints. */
   readonly #sampleIndex: (() => number) | undefined;
@@ -123,12 +123,17 @@ export class WeightedSampler {
     const isUniform = haveEqualWeights(endpoints);
     this.endpoints = isUniform ? endpoints : filterPositiveWeight(endpoints);
     const { length } = this.endpoints;
-    this.weights = isUniform ? new Float64Array(length).fill(1) : normalizeWeights(this.endpoints);
+    this.#weights = isUniform ? undefined : normalizeWeights(this.endpoints);
     this.#random = random;
     if (length < 2) return;
-    this.#sampleIndex = isUniform
-      ? () => random.below(length)
-      : createAliasSampler(this.weights, random);
+    this.#sampleIndex = this.#weights
+      ? createAliasSampler(this.#weights, random)
+      : () => random.below(length);
+  }
+
+  /** Returns the normalized weight of an endpoint. All are positive and the largest is 1. */
+  weightAt(index: number): number {
+    return this.#weights?.[index] ?? 1;
   }
 
   /** Returns the index of a sampled endpoint, or -1 if none is eligible. */
@@ -164,16 +169,16 @@ export class WeightedSampler {
   }
 
   #searchExcluding(exclusion: Exclusion): number {
-    const { endpoints, weights } = this;
+    const { endpoints } = this;
     let total = 0;
     for (let i = 0; i < endpoints.length; i++) {
-      if (!isExcluded(endpoints[i]!, exclusion)) total += weights[i]!;
+      if (!isExcluded(endpoints[i]!, exclusion)) total += this.weightAt(i);
     }
     let remainingWeight = total * (this.#random.below(SCALE) / SCALE);
     let foundIndex = -1;
     for (let i = 0; i < endpoints.length && remainingWeight >= 0; i++) {
       if (isExcluded(endpoints[i]!, exclusion)) continue;
-      remainingWeight -= weights[i]!;
+      remainingWeight -= this.weightAt(i);
       foundIndex = i;
     }
     return foundIndex;

@@ -4,11 +4,14 @@
  * never mutated.
  */
 import { diffLists, type ListDiff } from '../../common/catalog/list-diff.js';
-import { isRoutable } from '../../common/catalog/routing.js';
+import { alwaysReceivesTraffic, isRoutable } from '../../common/catalog/routing.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Candidate } from '../balancers/candidate-selection.js';
 import { LoadTracker } from '../balancers/load-tracker.js';
 import type { HealthTracker } from '../health/health-tracker.js';
+
+/** Each change moves the rest of the list, so a rebuild is cheaper than many. */
+const SPLICES_MAX = 32;
 
 export class CandidateList {
   readonly loads = new LoadTracker();
@@ -16,6 +19,12 @@ export class CandidateList {
   #routable: readonly Instance[] = [];
   /** One healthy candidate for each entry of `#routable`. */
   #candidates: readonly Candidate[] = [];
+  #conditionalCount = 0;
+
+  /** True if, without a version policy, `route` selects all of any part of `instances`. */
+  get allReceiveTraffic(): boolean {
+    return this.#conditionalCount === 0;
+  }
 
   /** The routable instances, in registration order. */
   get instances(): readonly Instance[] {
@@ -27,7 +36,9 @@ export class CandidateList {
     const diff = diffLists(this.#listed, listed);
     const [removed, added] = [diff.removed.filter(isRoutable), diff.added.filter(isRoutable)];
     this.#listed = listed;
-    this.#merge(removed, added);
+    this.#conditionalCount += countConditional(added) - countConditional(removed);
+    if (removed.length + added.length > SPLICES_MAX) this.#rebuild();
+    else this.#splice(removed, added);
     this.loads.pruneDeparted({ removed, added });
     return { removed, added };
   }
@@ -51,22 +62,27 @@ export class CandidateList {
     });
   }
 
-  /** Both arguments are in the order of their lists, so one pass finds every position. */
-  #merge(removed: readonly Instance[], added: readonly Instance[]): void {
-    const previous = this.#routable;
-    const length = previous.length - removed.length + added.length;
-    const routable = new Array<Instance>(length);
-    const candidates = new Array<Candidate>(length);
-    let [from, to, removedCount, addedCount] = [0, 0, 0, 0];
-    for (let i = 0; to < length; i++) {
-      const instance = this.#listed[i]!;
-      for (; removedCount < removed.length && previous[from] === removed[removedCount]; from++)
-        removedCount++;
-      if (addedCount < added.length && instance === added[addedCount])
-        candidates[to] = this.#createCandidate(added[addedCount++]!);
-      else if (instance === previous[from]) candidates[to] = this.#candidates[from++]!;
-      else continue;
-      routable[to++] = instance;
+  #rebuild(): void {
+    this.#routable = this.#listed.filter(isRoutable);
+    this.#candidates = this.#routable.map((instance) => this.#createCandidate(instance));
+  }
+
+  /** The built-in array methods neither read the instances nor wait for the JIT compiler. */
+  #splice(removed: readonly Instance[], added: readonly Instance[]): void {
+    const listed = this.#listed;
+    const routable = this.#routable.slice();
+    const candidates = this.#candidates.slice();
+    for (const instance of removed) {
+      const index = routable.indexOf(instance);
+      routable.splice(index, 1);
+      candidates.splice(index, 1);
+    }
+    for (const instance of added) {
+      let previous = listed.indexOf(instance) - 1;
+      while (previous >= 0 && !isRoutable(listed[previous]!)) previous--;
+      const index = previous < 0 ? 0 : routable.indexOf(listed[previous]!) + 1;
+      routable.splice(index, 0, instance);
+      candidates.splice(index, 0, this.#createCandidate(instance));
     }
     this.#routable = routable;
     this.#candidates = candidates;
@@ -76,4 +92,9 @@ export class CandidateList {
     const load = this.loads.getOrCreate(instance.id);
     return { instance, load, weight: instance.weight, isUsable: true, isHalfOpen: false };
   }
+}
+
+/** Counts the instances whose traffic depends on the others. */
+function countConditional(instances: readonly Instance[]): number {
+  return instances.filter((instance) => !alwaysReceivesTraffic(instance)).length;
 }

@@ -445,7 +445,6 @@ export class LoadBalancer {
     const matchingInstances = filter
       ? instances.filter((instance) => matchesFilter(instance, filter))
       : instances;
-    const { endpoints, sides } = route(matchingInstances, versions);
     const toEligibleCandidates = (routedInstances: readonly Instance[]): readonly Candidate[] => {
       const routedCandidates = filterCandidates(routedInstances, allCandidates);
       const eligibleCandidates = excludedIds?.size
@@ -455,6 +454,9 @@ export class LoadBalancer {
         ? eligibleCandidates
         : selectSubset(eligibleCandidates, this.#config, this.#deps.getSubsetSeed());
     };
+    if (versions === undefined && this.#candidates.allReceiveTraffic)
+      return selectCandidates(toEligibleCandidates(matchingInstances), this.#config);
+    const { endpoints, sides } = route(matchingInstances, versions);
     if (sides === undefined) return selectCandidates(toEligibleCandidates(endpoints), this.#config);
     if (!isNew) return selectCandidates(toEligibleCandidates(sides.old), this.#config);
     return selectForNewVersion(

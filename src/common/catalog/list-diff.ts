@@ -21,7 +21,8 @@ export function diffLists<T extends Instance>(
   let i = 0;
   let j = 0;
   while (i < before.length && j < after.length) {
-    if (before[i] === after[j]) {
+    // `===` would check the type of each instance, at the cost of a cache miss.
+    if (Object.is(before[i], after[j])) {
       i++;
       j++;
     } else if (compareByCreation(before[i]!, after[j]!) <= 0) removed.push(before[i++]!);

@@ -6,7 +6,7 @@ import { CandidateList } from '../../../../src/client/discovery/candidate-list.j
 import { LoadBalancer } from '../../../../src/client/discovery/load-balancer.js';
 import { HealthTracker } from '../../../../src/client/health/health-tracker.js';
 import { InstanceKeys } from '../../../../src/common/catalog/instance-keys.js';
-import { isRoutable } from '../../../../src/common/catalog/routing.js';
+import { isRoutable, route } from '../../../../src/common/catalog/routing.js';
 import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
@@ -21,12 +21,24 @@ const VARIANTS = IDS.flatMap((id, i) => [
   instance({ id, createRevision: asRevision(i) }),
   instance({ id, createRevision: asRevision(i), state: 'DRAINING' }),
   instance({ id, createRevision: asRevision(20 - i), weight: 50 }),
+  instance({ id, createRevision: asRevision(i), weight: 0 }),
 ]);
+/** Enough instances that a list is rebuilt when they join or leave together. */
+const BULK = Array.from({ length: 33 }, (_, i) =>
+  instance({ id: `${i}`, createRevision: asRevision(30 + i) }),
+);
 /** Lists from different cluster epochs share no order, so some are not sorted. */
 const arbitraryLists = fc.array(
   fc
-    .tuple(fc.uniqueArray(fc.constantFrom(...VARIANTS), { selector: ({ id }) => id }), fc.boolean())
-    .map(([list, isSorted]) => (isSorted ? list.sort(compareByCreation) : list)),
+    .tuple(
+      fc.uniqueArray(fc.constantFrom(...VARIANTS), { selector: ({ id }) => id }),
+      fc.boolean(),
+      fc.nat(7),
+    )
+    .map(([list, isSorted, n]) => [
+      ...(isSorted ? list.sort(compareByCreation) : list),
+      ...(n === 3 ? BULK : []),
+    ]),
 );
 const ignore = () => {};
 
@@ -41,10 +53,14 @@ test('after any lists, candidates, loads and keys are those of the last one', ()
       const expected = list.filter(isRoutable);
       expect(candidates.instances).toEqual(expected);
       const actual = candidates.withHealth(health, 0, new Map([['a', 1]]));
-      expect(actual.map((it) => [it.instance, it.load.row, it.isUsable])).toEqual(
-        expected.map((it) => [it, candidates.loads.get(it.id)!.row, it.id !== 'a']),
+      expect(actual.map((it) => [it.instance, it.isUsable])).toEqual(
+        expected.map((it) => [it, it.id !== 'a']),
       );
-      const ids = expected.map(({ id }) => id).sort();
+      for (const it of actual) expect(it.load).toBe(candidates.loads.get(it.instance.id));
+      const ids = expected
+        .map(({ id }) => id)
+        .filter((id) => IDS.includes(id))
+        .sort();
       expect(IDS.filter((id) => candidates.loads.get(id))).toEqual(ids);
       expect(IDS.filter((id) => keys.has(id))).toEqual(ids);
     }
@@ -52,7 +68,7 @@ test('after any lists, candidates, loads and keys are those of the last one', ()
   fc.assert(property);
 });
 
-test('after any lists, with calls in flight, exactly the routable instances are picked', () => {
+test('after any lists, with calls in flight, exactly the routed instances are picked', () => {
   const listeners = { onHealthEvent: ignore, trackCalls: ignore, onNewVersionFailure: ignore };
   const property = fc.property(arbitraryLists, (lists) => {
     const deps = {
@@ -67,7 +83,7 @@ test('after any lists, with calls in flight, exactly the routable instances are 
       const picked: Instance[] = [];
       const acquire = () => balancer.acquire({ exclude: picked.map(({ id }) => id) });
       for (let pick = acquire(); pick !== undefined; pick = acquire()) picked.push(pick.instance);
-      expect(new Set(picked)).toEqual(new Set(list.filter(isRoutable)));
+      expect(new Set(picked)).toEqual(new Set(route(list).endpoints));
     }
   });
   fc.assert(property);
