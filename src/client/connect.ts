@@ -35,11 +35,21 @@ import type { Client, ClientOptions } from './types.js';
  * await client.ready();
  * ```
  */
-export const connect: (endpoints?: string | readonly string[], options?: ClientOptions) => Client =
-  connectInternal;
+export function connect(endpoints?: string | readonly string[], options?: ClientOptions): Client;
+/** Creates a client whose endpoints are detected from the environment. */
+export function connect(options?: ClientOptions): Client;
+export function connect(
+  first?: string | readonly string[] | ClientOptions,
+  options?: ClientOptions,
+): Client {
+  // The tag also matches objects from another realm, as in Jest, but not a URL or a Set.
+  const isOptions = Object.prototype.toString.call(first) === '[object Object]';
+  if (isOptions && options === undefined) return connectInternal(undefined, first as ClientOptions);
+  return connectInternal(first as string | undefined, options);
+}
 
 /**
- * The same function as `connect`, with a return type that includes the agent's methods.
+ * Like `connect`, with a return type that includes the agent's methods.
  * `isDelegated` means that the token is another program's, which must not gain this host's roles.
  * @internal
  */
@@ -93,10 +103,7 @@ function createChannelFactory(
 function parseEndpoints(input: string | readonly string[]): string[] {
   const texts = typeof input === 'string' ? [input] : input;
   if (!Array.isArray(texts) || texts.some((text) => typeof text !== 'string'))
-    throw invalidArgument(
-      'endpoints must be HOST:PORT or an array of them; ' +
-        'to pass only options, use connect(undefined, options)',
-    );
+    throw invalidArgument('endpoints must be HOST:PORT or an array of them');
   const addresses = texts.flatMap((text) => text.split(',')).filter((text) => text.trim() !== '');
   if (addresses.length === 0)
     throw invalidArgument(

@@ -48,10 +48,10 @@ describe('client options', () => {
     expect(createClient).toThrow(errorWith('INVALID_ARGUMENT', option));
   });
 
-  test('connect explains the correct argument order when options are passed first', () => {
-    const createClient = () => connect({ timeoutMs: 100 } as unknown as string);
-    expect(createClient).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
-    expect(createClient).toThrow('connect(undefined, options)');
+  test('connect accepts options as its only argument, but no other object', () => {
+    expect(() => connect({ timeoutMs: -1 })).toThrow(errorWith('INVALID_ARGUMENT', 'timeoutMs'));
+    expect(() => connect(new URL('http://a') as never)).toThrow('endpoints must be');
+    expect(() => connect({} as never, {})).toThrow('endpoints must be');
   });
 
   test.each<ClientOptions>([

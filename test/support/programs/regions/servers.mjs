@@ -7,7 +7,7 @@ import { createServer as createHttp2Server } from 'node:http2';
 import { connect } from '../../../../dist/client/index.js';
 
 const [region, ...services] = process.argv.slice(2);
-const client = connect(undefined, { timeoutMs: 60_000 });
+const client = connect({ timeoutMs: 60_000 });
 
 function respondWithGrpc(request, response) {
   const message = [0x0a, region.length, ...Buffer.from(region)];
