@@ -78,6 +78,11 @@ export const CONNECTION_BROKEN_CODES: readonly string[] = [
   'UND_ERR_SOCKET',
 ];
 
+/** The errors of Deno's `fetch` have no code. The URL in their messages cannot contain a space. */
+const DENO_CONNECT_FAILURE = /^error sending request for url \((\S+)\): client error \(Connect\)/;
+const DENO_CONNECTION_BROKEN =
+  /^Connection reset by peer |^error sending request .*: client error \(SendRequest\): connection (?:closed|error)/;
+
 /** Hard limit on the attempts of one call, including attempts that failed to connect. */
 const TOTAL_ATTEMPTS_MAX = 10;
 
@@ -209,8 +214,25 @@ function classifyErrorResponse(error: unknown): CallResult | undefined {
 export function wasConnectFailure(error: unknown): boolean {
   return matchesErrorChain(
     error,
-    (fields) => CONNECT_FAILURE_CODES.has(fields.code) || wasNotConnected(fields),
+    (fields) =>
+      CONNECT_FAILURE_CODES.has(fields.code) ||
+      wasNotConnected(fields) ||
+      matchesDenoError(fields, DENO_CONNECT_FAILURE),
   );
+}
+
+/** Returns whether an established connection was lost. */
+export function wasConnectionBroken(error: unknown): boolean {
+  return matchesErrorChain(
+    error,
+    (fields) =>
+      CONNECTION_BROKEN_CODES.includes(String(fields.code)) ||
+      matchesDenoError(fields, DENO_CONNECTION_BROKEN),
+  );
+}
+
+function matchesDenoError({ message }: Fields, pattern: RegExp): boolean {
+  return typeof message === 'string' && pattern.test(message);
 }
 
 /**
@@ -218,10 +240,17 @@ export function wasConnectFailure(error: unknown): boolean {
  * another server does not prove that the instance never received the request.
  */
 export function isErrorFromInstance({ port, ports }: Instance, error: unknown): boolean {
-  const errorPort = findInErrorChain(error, (fields) =>
-    typeof fields.port === 'number' ? fields.port : undefined,
-  );
+  const errorPort = findInErrorChain(error, findPort);
   return errorPort === undefined || errorPort === port || Object.values(ports).includes(errorPort);
+}
+
+/** Node.js reports the port of a failed connection, whereas Bun and Deno report its URL. */
+function findPort({ port, path, message }: Fields): number | undefined {
+  if (typeof port === 'number') return port;
+  const text = DENO_CONNECT_FAILURE.exec(String(message))?.[1] ?? String(path);
+  if (!/^https?:/.test(text) || !URL.canParse(text)) return undefined;
+  const url = new URL(text);
+  return Number(url.port) || (url.protocol === 'https:' ? 443 : 80);
 }
 
 function wasNotConnected({ code, details }: Fields): boolean {

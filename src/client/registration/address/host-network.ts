@@ -1,13 +1,13 @@
 /**
- * Queries the operating system for this host's addresses and its routes to other hosts. No packets
- * are sent to those hosts.
+ * Queries the operating system for this host's addresses and its routes to other hosts. On Node.js,
+ * no packets are sent to those hosts.
  */
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
-import { isIP } from 'node:net';
+import { connect, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isLoopback, parseHostPort } from '../../../common/lib/net/address.js';
+import { isLoopback, isWildcard, parseHostPort } from '../../../common/lib/net/address.js';
 
 /** A network route from this host to a destination address. */
 export interface LocalRoute {
@@ -30,6 +30,8 @@ export interface HostNetwork {
  */
 const DNS_TIMEOUT_MS = 1_000;
 
+const CONNECT_TIMEOUT_MS = 1_000;
+
 export const systemHostNetwork: HostNetwork = {
   addresses: () =>
     Object.values(networkInterfaces())
@@ -40,7 +42,10 @@ export const systemHostNetwork: HostNetwork = {
     const { host, port } = parseHostPort(endpoint)!;
     const addresses = await resolveHost(host);
     const routes = addresses.map(async (destination) => {
-      const from = await getSourceAddress(destination, port);
+      let from = await getSourceAddress(destination, port);
+      // Deno does not connect UDP sockets in the kernel, so it reports the wildcard address.
+      if (from !== undefined && isWildcard(from))
+        from = await getTcpSourceAddress(destination, port);
       return from === undefined
         ? []
         : [{ from, isLocal: isLoopback(destination) || from === destination }];
@@ -68,4 +73,12 @@ function getSourceAddress(address: string, port: number): Promise<string | undef
     socket.once('error', () => resolve(undefined));
     socket.connect(port, address, () => resolve(socket.address().address));
   }).finally(() => socket.close());
+}
+
+function getTcpSourceAddress(host: string, port: number): Promise<string | undefined> {
+  const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS });
+  return new Promise<string | undefined>((resolve) => {
+    socket.on('error', () => resolve(undefined)).once('timeout', () => resolve(undefined));
+    socket.once('connect', () => resolve(socket.localAddress));
+  }).finally(() => socket.destroy());
 }
