@@ -13,7 +13,7 @@ import {
 } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Instance } from '../../client/index.js';
-import { rewriteLocationHeaders } from '../../client/integrations/http/address.js';
+import { prependBasePath, rewriteLocationHeaders } from '../../client/integrations/http/address.js';
 import { ResponseWait } from '../../client/integrations/http/response-wait.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import {
@@ -230,7 +230,7 @@ export class Exchange implements CallHandler {
 
   #getPath(): string {
     const { path } = this.#target;
-    return this.#pool === undefined || path === '*' ? path : this.#pool.address.base + path;
+    return this.#pool === undefined ? path : prependBasePath(this.#pool.address, path);
   }
 
   #getHost(): string {

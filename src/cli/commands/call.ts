@@ -127,7 +127,9 @@ function buildRequestUrl(instance: Instance, path: string): string {
       `get its address with \`rollcall url ${instance.service}\` and use a client for that protocol`,
     );
   }
-  return `${instance.url.replace(/\/$/, '')}/${path.replace(/^\//, '')}`;
+  // Resolve dot segments first, so that they cannot leave the instance's base path.
+  const { pathname, search } = new URL(`http://service/${path.replace(/^\//, '')}`);
+  return instance.url.replace(/\/$/, '') + pathname + search;
 }
 
 /**

@@ -132,6 +132,13 @@ describe('output', () => {
 });
 
 describe('callers', () => {
+  it('`rollcall call` stays under the base path of the instance', async () => {
+    processes.start('register', 'based', '--base-path', '/v1', '--', 'node', '-e', SERVER_SCRIPT);
+    await processes.run('wait', 'based', '--min', '1', '--timeout', '10s');
+    expect((await processes.run('call', 'based', '/../a')).out).toContain(' /v1/a');
+    expect((await processes.run('call', 'based', '//other/')).out).toContain(' /v1//other/');
+  });
+
   it('`rollcall url` prints an instance’s URL, `call` prints its response, and `wait` returns once it is up or gone', async () => {
     const registrar = processes.start('register', 'api', '--', 'node', '-e', SERVER_SCRIPT);
     expect((await processes.run('wait', 'api', '--min', '1', '--timeout', '10s')).code).toBe(0);

@@ -8,6 +8,9 @@ import { formatHostPort } from '../../../common/lib/net/address.js';
 import { TLS_PROTOCOLS } from '../../../common/model/instance.js';
 import type { Instance } from '../../index.js';
 
+/** The headers that a redirect to another origin drops, as in the Fetch standard and undici. */
+export const CREDENTIAL_HEADERS = ['authorization', 'proxy-authorization', 'cookie'];
+
 export interface HttpAddress {
   readonly isSecure: boolean;
   /** The URL authority as host:port, with IPv6 addresses in brackets. */
@@ -32,6 +35,25 @@ export const getHttpAddress = memoizeWeak(toHttpAddress);
 
 export function getOrigin({ isSecure, authority }: HttpAddress): string {
   return `${isSecure ? 'https' : 'http'}://${authority}`;
+}
+
+const DOT_SEGMENT = /^[^?]*[/\\](?:\.|%2e){2}(?:[/\\?#]|$)/i;
+
+/**
+ * Prepends an instance's base path to a path that starts with "/". Dot segments are resolved first,
+ * because other services may share the server under other base paths.
+ */
+export function prependBasePath({ base }: HttpAddress, path: string): string {
+  if (!path.startsWith('/')) return path;
+  if (base === '' || !DOT_SEGMENT.test(path)) return base + path;
+  const { pathname, search } = new URL(`http://service${path}`);
+  return base + pathname + search;
+}
+
+/** Returns why a request target cannot be sent to a service: any other form could name a host. */
+export function validateRequestTarget(method: string, path: string): string | undefined {
+  if (path.startsWith('/') || path === '*' || method === 'CONNECT') return undefined;
+  return `the path "${path}" must start with "/"`;
 }
 
 /**
@@ -71,7 +93,7 @@ export function rewriteLocation(
   path: string,
 ): string {
   const origin = getOrigin(instanceAddress);
-  const target = tryParseUrl(location, tryParseUrl(path, origin)?.href ?? origin);
+  const target = tryParseUrl(location, path.startsWith('/') ? origin + path : origin);
   const base = tryParseUrl(instanceAddress.base, origin)!;
   if (target === undefined) return location;
   const prefix = instanceAddress.base === '' ? '' : base.pathname;

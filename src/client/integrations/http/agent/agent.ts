@@ -24,11 +24,14 @@ import {
 } from '../../../../common/model/error-classification.js';
 import type * as api from '../../../index.js';
 import {
+  CREDENTIAL_HEADERS,
   createActivePoolKeys,
   getHttpAddress,
   getPoolKey,
+  prependBasePath,
   rewriteLocation,
   rewriteLocationHeaders,
+  validateRequestTarget,
 } from '../address.js';
 import { ResponseWait } from '../response-wait.js';
 
@@ -73,7 +76,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
   readonly #pick: (request: ClientRequest) => api.PickOptions;
   readonly #isFailure: AgentOptions['isFailure'];
   readonly #poolKeyBySocket = new WeakMap<object, string>();
-  readonly #redirectHosts = new RedirectHosts();
+  readonly #redirectTargets = new RedirectTargets();
   readonly #subscription: Disposable;
   readonly #activePoolKeys = createActivePoolKeys();
   #isDestroyed = false;
@@ -89,7 +92,13 @@ export class ServiceAgent extends Agent implements NodeAgent {
   /** Called by Node.js for each new request. */
   addRequest(request: ClientRequest, options: SocketOptions): void {
     const isSecure = request.protocol === 'https:';
-    if (this.#redirectHosts.has(options)) return this.#send(request, { ...options, isSecure });
+    const pathError = validateRequestTarget(request.method, request.path);
+    if (pathError !== undefined) return failRequest(request, new TypeError(pathError));
+    if (!request.headersSent && this.#redirectTargets.has(options, request.path)) {
+      // The Agent cannot tell a followed redirect from another request for the same URL.
+      for (const name of CREDENTIAL_HEADERS) request.removeHeader(name);
+      return this.#send(request, { ...options, isSecure });
+    }
     if (this.#discovery.state !== 'PENDING') return this.#assign(request, options);
     this.#discovery.ready({ min: 0 }).then(
       () => this.#assign(request, options),
@@ -130,7 +139,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
     } catch (error) {
       return failRequest(request, error as Error);
     }
-    this.#redirectHosts.trackRedirect(request, options, pickHandle.instance);
+    this.#redirectTargets.trackRedirect(request, options, pickHandle.instance);
     const errorMessage = directToInstance(request, pickHandle.instance, options.host ?? '');
     if (errorMessage !== undefined) {
       pickHandle.report('cancelled');
@@ -158,7 +167,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
 /**
  * Creates a load-balancing Agent for `node:http`, `node:https` and libraries that accept an Agent.
  * The host in a request's URL is ignored, unless an instance has redirected the caller to that
- * host.
+ * URL.
  *
  * @example
  * ```ts
@@ -190,7 +199,7 @@ function directToInstance(
   const errorMessage =
     'requests to an instance with a base path must pass headers as an object, not an array';
   if (request.headersSent) return base === '' ? undefined : errorMessage;
-  request.path = `${base}${request.path}`;
+  request.path = prependBasePath(getHttpAddress(instance), request.path);
   const host = request.getHeader('host');
   const isServiceHost =
     typeof host === 'string' && (host === serviceHost || host.startsWith(`${serviceHost}:`));
@@ -210,15 +219,15 @@ interface HostAndPort {
 }
 
 /**
- * Remembers the external hosts that a service has redirected to. Libraries that follow redirects
+ * Remembers the external URLs that a service has redirected to. Libraries that follow redirects
  * (axios, got, follow-redirects) reuse the same Agent, which would otherwise ignore the new host
  * and send the request back to the service.
  */
-class RedirectHosts {
-  readonly #hosts = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
+class RedirectTargets {
+  readonly #targets = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
 
-  has(requestedHost: HostAndPort): boolean {
-    return this.#hosts.get(toHostKey(requestedHost)) === true;
+  has(requestedHost: HostAndPort, path: string): boolean {
+    return this.#targets.get(toHostKey(requestedHost) + path.split('?', 1)[0]) === true;
   }
 
   /**
@@ -227,7 +236,7 @@ class RedirectHosts {
    */
   trackRedirect(request: ClientRequest, requestedHost: HostAndPort, instance: api.Instance): void {
     const instanceAddress = getHttpAddress(instance);
-    const path = `${instanceAddress.base}${request.path}`;
+    const path = prependBasePath(instanceAddress, request.path);
     const rewrite = (location: string) => rewriteLocation(location, instanceAddress, path);
     request.prependOnceListener('response', (response: IncomingMessage) => {
       const { location } = response.headers;
@@ -235,7 +244,8 @@ class RedirectHosts {
       response.headers.location = rewrite(location);
       response.rawHeaders = rewriteLocationHeaders(response.rawHeaders, rewrite);
       const host = getRedirectHostKey(response.headers.location);
-      if (host !== undefined && host !== toHostKey(requestedHost)) this.#hosts.set(host, true);
+      if (host !== undefined && host !== toHostKey(requestedHost))
+        this.#targets.set(host + new URL(response.headers.location).pathname, true);
     });
   }
 }
