@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client, Discovery } from '../../../src/client/index.js';
-import { createFetch } from '../../../src/client/integrations/http/dispatcher.js';
+import { createFetch } from '../../../src/client/integrations/http/index.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';

@@ -1,88 +1,51 @@
 /**
  * An undici Dispatcher that load-balances over services: `http://web.rollcall/path` goes to an
- * instance of `web` that is picked per request. Requests to any other origin are sent as `fetch`
- * would send them by default. The dispatcher closes everything that it opened and never keeps the
- * process alive.
+ * instance of `web` that is picked per request. The dispatcher closes everything that it opened
+ * and never keeps the process alive.
  */
-import { EventEmitter } from 'node:events';
-import { type Duplex, Readable } from 'node:stream';
-import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
-import { LruCache } from '../../../common/lib/collections/lru-cache.js';
-import { type OptionSchemaFor, validateOptionNames } from '../../../common/model/check-options.js';
-import { DISPATCHER_SERVICES_MAX } from '../../../common/model/client-limits.js';
+
+import { Agent, Dispatcher, EnvHttpProxyAgent, errors } from 'undici';
+import { validateOptionNames } from '../../../common/model/check-options.js';
+import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
+import type { Client, Discovery, PickHandle } from '../../index.js';
 import {
-  appendResourceLimitHint,
-  CONNECTION_BROKEN_CODES,
-  classifyHttpStatus,
-  findResourceLimitHint,
-  IDEMPOTENT_METHODS,
-  wasLastAttempt,
-} from '../../../common/model/error-classification.js';
-import { isTimeout } from '../../../common/model/errors.js';
-import type { CallResult, Client, Discovery, PickHandle, PickOptions } from '../../index.js';
-import { getHttpAddress, rewriteLocation, rewriteLocationHeaders } from './address.js';
-import { ServicePools } from './connection-pools.js';
-import { ResponseWait } from './response-wait.js';
+  getHttpAddress,
+  prependBasePath,
+  rewriteLocation,
+  validateRequestTarget,
+} from './address.js';
+import { Attempt, adaptLegacyHandler, type Handler, RequestControl } from './attempt.js';
+import type { ServicePools } from './connection-pools.js';
+import { DISPATCHER_OPTION_SCHEMA, type DispatcherOptions } from './options.js';
+import { type AttemptFailure, isInstanceAtFault, RetryState } from './retry-policy.js';
+import { ServiceRouter } from './service-router.js';
 
 type Request = Dispatcher.DispatchOptions;
 type Done = () => void;
 
-/** Options for `createDispatcher` and `createFetch`. */
-export interface DispatcherOptions {
-  /** Returns the pick options for a request: a hash key, a role or tags. */
-  readonly pick?: ((request: Request) => PickOptions) | undefined;
-  /** Decides which HTTP status codes count as a failure of the instance. Default: 500 and above. */
-  readonly isFailure?: ((statusCode: number) => boolean) | undefined;
-  /** Maximum number of attempts for a retryable request, including the first. Default 3. */
-  readonly maxAttempts?: number | undefined;
-  /**
-   * Per-attempt timeout for the response headers, in milliseconds. An instance that takes longer
-   * has failed, and an idempotent request is retried on another instance. By default, undici's
-   * `headersTimeout` fails the whole request.
-   */
-  readonly attemptTimeoutMs?: number | undefined;
-  /**
-   * undici options for the connection pool of each instance: TLS, connection count and timeouts.
-   * The connect timeout defaults to 2 s.
-   */
-  readonly pool?: Pool.Options | undefined;
-}
-
-const DISPATCHER_OPTION_SCHEMA: OptionSchemaFor<DispatcherOptions> = {
-  pick: true,
-  isFailure: true,
-  maxAttempts: true,
-  attemptTimeoutMs: true,
-  pool: true,
-};
-const DEFAULT_MAX_ATTEMPTS = 3;
-const CONNECT_TIMEOUT_MS = 2_000;
-const SERVICE_HOST = /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i;
 /**
  * A Dispatcher for one service or for all services of a client. Closing it closes its sockets, but
  * not a `Discovery` that was passed in.
  */
 export class ServiceDispatcher extends Dispatcher {
-  readonly #source: Client | Discovery;
+  readonly #router: ServiceRouter;
   readonly #options: DispatcherOptions;
-  readonly #services = new LruCache<string, ServicePools>(DISPATCHER_SERVICES_MAX);
   #fallbackDispatcher: Dispatcher | undefined;
   #shutdownPromise: Promise<unknown> | undefined;
 
   constructor(source: Client | Discovery, options: DispatcherOptions) {
     super();
-    this.#source = source;
+    this.#router = new ServiceRouter(source, options.pool, (pool) => this.#forwardEvents(pool));
     this.#options = options;
   }
 
   override dispatch(request: Request, rawHandler: Dispatcher.DispatchHandler): boolean {
     const handler = adaptLegacyHandler(rawHandler);
-    const name = SERVICE_HOST.exec(String(request.origin))?.[1];
-    if (name === undefined && this.#shutdownPromise === undefined) {
-      this.#fallbackDispatcher ??= this.#forwardEvents(createFallbackDispatcher());
-      return this.#fallbackDispatcher.dispatch(request, handler);
-    }
-    return this.#dispatchTo(name ?? '', request, handler);
+    const service = this.#resolve(request);
+    if (service instanceof Error) return rejectRequest(handler, service);
+    if (service !== undefined) return this.#dispatchTo(service, request, handler);
+    this.#fallbackDispatcher ??= this.#forwardEvents(createFallbackDispatcher());
+    return this.#fallbackDispatcher.dispatch(request, handler);
   }
 
   override close(): Promise<void>;
@@ -108,13 +71,11 @@ export class ServiceDispatcher extends Dispatcher {
     return resolveOrCallBack(this.#shutdownPromise, callback);
   }
 
-  #dispatchTo(name: string, request: Request, handler: Dispatcher.DispatchHandler): boolean {
-    const { pick, isFailure, maxAttempts = DEFAULT_MAX_ATTEMPTS } = this.#options;
-    const { attemptTimeoutMs } = this.#options;
-    const service = this.#getServicePools(name);
-    if (service instanceof Error) return rejectRequest(handler, service);
-    const deps = { service, maxAttempts, attemptTimeoutMs, isFailure };
-    const exchange = new Exchange(deps, { request, handler, pick: pick?.(request) ?? {} });
+  #dispatchTo(service: ServicePools, request: Request, handler: Handler): boolean {
+    const pathError = validateRequestTarget(request.method, request.path);
+    if (pathError !== undefined)
+      return rejectRequest(handler, new errors.InvalidArgumentError(pathError));
+    const exchange = new Exchange({ service, options: this.#options, request, handler });
     exchange.begin();
     if (service.isLoaded) return exchange.send();
     service.discovery.ready({ min: 0 }).then(
@@ -124,43 +85,13 @@ export class ServiceDispatcher extends Dispatcher {
     return true;
   }
 
-  #getServicePools(name: string): ServicePools | Error {
+  #resolve({ origin }: Request): ServicePools | Error | undefined {
     if (this.#shutdownPromise !== undefined) return new errors.ClientClosedError();
     try {
-      return this.#services.get(name) ?? this.#open(name);
+      return this.#router.resolve(String(origin));
     } catch (error) {
       return error as Error;
     }
-  }
-
-  #open(name: string): ServicePools {
-    const poolOptions: Pool.Options = { connectTimeout: CONNECT_TIMEOUT_MS, ...this.#options.pool };
-    const servicePools = new ServicePools(this.#discover(name), poolOptions, (target) =>
-      this.#forwardEvents(target),
-    );
-    const evictedPools = this.#services.set(name, servicePools);
-    // Close the evicted service's pools after its in-flight requests finish. This fails only if the
-    // client is closing, which closes the service's `Discovery` anyway.
-    evictedPools
-      ?.close()
-      .then(() => evictedPools.discovery.close())
-      .catch(() => {});
-    return servicePools;
-  }
-
-  /**
-   * Returns the `Discovery` for the named service. Names are compared case-insensitively, because
-   * URL hosts are lowercase.
-   */
-  #discover(name: string): Discovery {
-    const source = this.#source;
-    if (!isClient(source)) {
-      if (source.service.toLowerCase() === name.toLowerCase()) return source;
-      throw new errors.InvalidArgumentError(
-        `this dispatcher only serves ${source.service}, not ${name}`,
-      );
-    }
-    return source.discover(name);
   }
 
   #forwardEvents<T extends Dispatcher>(innerDispatcher: T): T {
@@ -180,18 +111,15 @@ export class ServiceDispatcher extends Dispatcher {
   async #shutDown(
     closeTarget: (target: ServicePools | Dispatcher) => Promise<void>,
   ): Promise<void> {
-    const services = [...this.#services.values()];
-    const fallbacks = this.#fallbackDispatcher === undefined ? [] : [this.#fallbackDispatcher];
-    await Promise.all([...services, ...fallbacks].map(closeTarget));
-    if (isClient(this.#source))
-      await Promise.all(services.map((target) => target.discovery.close()));
+    const fallback = this.#fallbackDispatcher;
+    await Promise.all([this.#router.close(closeTarget), fallback && closeTarget(fallback)]);
   }
 }
 
 /**
  * Creates an undici Dispatcher that sends requests for `http://SERVICE.rollcall` to the service's
- * instances. Given a client, it reaches every service by name. Given a `Discovery`, it reaches only
- * that service, and closing the dispatcher leaves the `Discovery` open.
+ * instances. Given a client, it reaches every service by name, and other hosts as usual. Given a
+ * `Discovery`, it reaches only that service, and leaves the `Discovery` open when it closes.
  *
  * @throws {RollcallError} INVALID_ARGUMENT for an unknown option.
  * @example
@@ -216,10 +144,6 @@ function createFallbackDispatcher(): Dispatcher {
   return process.env.NODE_USE_ENV_PROXY === '1' ? new EnvHttpProxyAgent() : new Agent();
 }
 
-function isClient(source: Client | Discovery): source is Client {
-  return 'discover' in source;
-}
-
 function rejectRequest(handler: Dispatcher.DispatchHandler, error: Error): boolean {
   handler.onResponseError?.(new RequestControl(() => undefined), error);
   return true;
@@ -233,45 +157,11 @@ function resolveOrCallBack(
   shutdown.then(callback, callback);
 }
 
-/**
- * Creates a `fetch` function that load-balances over a service's instances. Given a `Discovery`, it
- * resolves relative URLs against that service. It needs no cleanup, because its sockets close with
- * the `Discovery` or client.
- *
- * @example
- * ```ts
- * const orders = createFetch(client.discover('orders'));
- * const response = await orders('/today');
- * ```
- */
-export function createFetch(
-  source: Client | Discovery,
-  options: DispatcherOptions = {},
-): typeof fetch {
-  const dispatcher = createDispatcher(source, options) as unknown as NonNullable<
-    RequestInit['dispatcher']
-  >;
-  const base = 'service' in source ? `http://${source.service}.rollcall` : undefined;
-  return (input, init) => {
-    const url = typeof input === 'string' && base !== undefined ? new URL(input, base) : input;
-    return fetch(url, { ...init, dispatcher });
-  };
-}
-
-type Controller = Dispatcher.DispatchController;
-type Headers = Parameters<NonNullable<Handler['onResponseStart']>>[2];
-
-interface ExchangeDeps {
-  readonly service: ServicePools;
-  readonly maxAttempts: number;
-  readonly attemptTimeoutMs: number | undefined;
-  readonly isFailure: ((statusCode: number) => boolean) | undefined;
-}
-
 interface DispatchArgs {
+  readonly service: ServicePools;
+  readonly options: DispatcherOptions;
   readonly request: Request;
   readonly handler: Handler;
-  readonly pick: PickOptions;
 }
 
 /**
@@ -280,16 +170,14 @@ interface DispatchArgs {
  * its response body has ended, with the time to the response headers as its latency.
  */
 class Exchange {
-  readonly #deps: ExchangeDeps;
   readonly #args: DispatchArgs;
   readonly control: RequestControl;
-  readonly #triedIds: string[] = [];
-  /** The number of attempts that failed before anything was sent. */
-  #connectFailures = 0;
+  readonly #retries: RetryState;
   #attempt: Attempt | undefined;
 
-  constructor(deps: ExchangeDeps, args: DispatchArgs) {
-    this.#deps = deps;
+  constructor(args: DispatchArgs) {
+    const { service, options, request } = args;
+    this.#retries = new RetryState(service, options, options.pick?.(request));
     this.#args = args;
     this.control = new RequestControl((reason) => this.#onAbort(reason));
   }
@@ -308,7 +196,7 @@ class Exchange {
    */
   send(): boolean {
     if (this.control.aborted) return true;
-    const pickHandle = this.#pick(false);
+    const pickHandle = this.#retries.pick(false);
     if (!(pickHandle instanceof Error)) return this.#sendTo(pickHandle);
     this.fail(pickHandle);
     return true;
@@ -320,35 +208,23 @@ class Exchange {
     this.#args.handler.onResponseError?.(this.control, error);
   }
 
-  #pick(repeated: boolean): PickHandle | Error {
-    const { pick } = this.#args;
-    const exclude = [...(pick.exclude ?? []), ...this.#triedIds];
-    const attempt = this.#triedIds.length + 1;
-    try {
-      return this.#deps.service.acquire(Object.assign({}, pick, { exclude, attempt, repeated }));
-    } catch (error) {
-      return error as Error;
-    }
-  }
-
   #sendTo(pickHandle: PickHandle): boolean {
     const { instance } = pickHandle;
-    this.#triedIds.push(instance.id);
-    const { handler, request } = this.#args;
+    const { service, options, handler, request } = this.#args;
     const address = getHttpAddress(instance);
-    const path = request.path.startsWith('/') ? `${address.base}${request.path}` : request.path;
+    const path = prependBasePath(address, request.path);
     const attempt = new Attempt(pickHandle, {
       control: this.control,
       handler,
       rewriteLocation: (location) => rewriteLocation(location, address, path),
-      isFailure: this.#deps.isFailure,
-      isFault: (failure) => isInstanceAtFault(request, failure),
+      isFailure: options.isFailure,
+      isFault: (failure) => isInstanceAtFault(request.body, failure),
       onFailed: (failure) => this.#onFailed(failure),
     });
     this.#attempt = attempt;
-    const headersTimeout = this.#deps.attemptTimeoutMs ?? request.headersTimeout;
+    const headersTimeout = options.attemptTimeoutMs ?? request.headersTimeout;
     try {
-      const pool = this.#deps.service.poolFor(instance);
+      const pool = service.poolFor(instance);
       const body = attempt.trackUpload(request.body);
       // A spread with further fields would create a hidden class for each request on Node.js 20.
       const overrides: object = { origin: undefined, path, body, headersTimeout };
@@ -366,21 +242,8 @@ class Exchange {
    */
   #onFailed(failure: AttemptFailure): void {
     this.control.setCurrentAttempt(undefined);
-    const { maxAttempts, attemptTimeoutMs } = this.#deps;
-    const attemptCount = this.#triedIds.length;
-    const hasAttemptTimeout = attemptTimeoutMs !== undefined;
-    // After a local resource limit error, back off for longer with each attempt.
-    const pauseMs =
-      findResourceLimitHint(failure.error) === undefined
-        ? 0
-        : RESOURCE_LIMIT_BACKOFF_MS * attemptCount;
-    if (!failure.isSent && pauseMs === 0) this.#connectFailures++;
-    const isLast = wasLastAttempt(maxAttempts, {
-      made: attemptCount,
-      refused: this.#connectFailures,
-    });
-    if (isLast || !canRetry(this.#args.request, failure, hasAttemptTimeout))
-      return this.fail(failure.error);
+    const pauseMs = this.#retries.recordFailure(failure, isRepeatable(this.#args.request));
+    if (pauseMs === undefined) return this.fail(failure.error);
     if (pauseMs > 0) setTimeout(() => this.#retry(failure), pauseMs);
     else this.#retry(failure);
   }
@@ -388,7 +251,7 @@ class Exchange {
   /** Retries on another instance, unless the caller has aborted in the meantime. */
   #retry({ isSent, error }: AttemptFailure): void {
     if (this.control.aborted) return;
-    const pickHandle = this.#pick(isSent);
+    const pickHandle = this.#retries.pick(isSent);
     if (pickHandle instanceof Error) this.fail(error);
     else this.#sendTo(pickHandle);
   }
@@ -403,306 +266,12 @@ class Exchange {
   }
 }
 
-interface AttemptOptions {
-  readonly control: RequestControl;
-  readonly handler: Handler;
-  /** Rewrites the `Location` header of a redirect into a URL that the caller can follow. */
-  readonly rewriteLocation: (location: string) => string;
-  readonly isFailure: ((statusCode: number) => boolean) | undefined;
-  /** Returns whether a failure counts against the instance. */
-  readonly isFault: (failure: AttemptFailure) => boolean;
-  readonly onFailed: (failure: AttemptFailure) => void;
-}
-
-class Attempt implements Handler {
-  readonly #pickHandle: PickHandle;
-  readonly #options: AttemptOptions;
-  readonly #sentAtMs = performance.now();
-  readonly #wait = new ResponseWait();
-  #isSent = false;
-  #isUploading = false;
-  #hasResponse = false;
-  #isReported = false;
-  #result: CallResult = 'ok';
-  #latencyMs = 0;
-
-  constructor(pickHandle: PickHandle, options: AttemptOptions) {
-    this.#pickHandle = pickHandle;
-    this.#options = options;
-  }
-
-  /** Reports an attempt that the caller aborted. An explicit timeout always counts as a failure. */
-  abandon(reason: Error): void {
-    if (isTimeout(reason)) return this.#report('error');
-    const isBlockedByCaller = this.#isUploading || this.#options.control.paused;
-    const result = this.#wait.classifyAbort(this.#pickHandle, isBlockedByCaller);
-    this.#report(result, result === this.#result ? this.#latencyMs : undefined);
-  }
-
-  onRequestStart(controller: Controller): void {
-    this.#isSent = true;
-    this.#options.control.onResume = this.#wait.restart;
-    this.#options.control.setCurrentAttempt(controller);
-  }
-
-  /**
-   * Returns the body to send, and notes when the caller has produced all of it, which undici does
-   * not tell a handler. `fetch` passes every body as an async iterable.
-   */
-  trackUpload(body: unknown): unknown {
-    if (!(Symbol.asyncIterator in Object(body))) return body;
-    this.#isUploading = true;
-    const onEnd = (): void => {
-      this.#isUploading = false;
-      this.#wait.restart();
-    };
-    // undici reads the length of a stream and destroys it after an error, so it is not wrapped.
-    if (body instanceof EventEmitter) return body.once('end', onEnd);
-    return (async function* () {
-      yield* body as AsyncIterable<unknown>;
-      onEnd();
-    })();
-  }
-
-  onRequestUpgrade(_: Controller, status: number, headers: Headers, socket: Duplex): void {
-    this.#report(classifyHttpStatus(status), performance.now() - this.#sentAtMs);
-    const { control, handler } = this.#options;
-    if (control.end()) handler.onRequestUpgrade?.(control, status, headers, socket);
-  }
-
-  onResponseStart(_: Controller, status: number, headers: Headers, message?: string): void {
-    const { control, handler, rewriteLocation, isFailure } = this.#options;
-    const { location } = headers;
-    if (typeof location === 'string') control.rewriteLocation = rewriteLocation;
-    const rewrittenHeaders =
-      typeof location === 'string' ? { ...headers, location: rewriteLocation(location) } : headers;
-    if (status >= 200) {
-      this.#hasResponse = true;
-      this.#latencyMs = performance.now() - this.#sentAtMs;
-      this.#result = classifyHttpStatus(status, isFailure);
-      this.#wait.onHeaders(this.#result, headers);
-    }
-    handler.onResponseStart?.(control, status, rewrittenHeaders, message);
-  }
-
-  onResponseData(_: Controller, chunk: Buffer): void {
-    this.#wait.restart();
-    const { control, handler } = this.#options;
-    handler.onResponseData?.(control, chunk);
-  }
-
-  onResponseEnd(_: Controller, trailers: Headers): void {
-    this.#report(this.#result, this.#latencyMs);
-    const { control, handler } = this.#options;
-    if (control.end()) handler.onResponseEnd?.(control, trailers);
-  }
-
-  onResponseError(_: Controller, error: Error): void {
-    const failure = { isSent: this.#isSent, error };
-    const { control, handler, isFault, onFailed } = this.#options;
-    appendResourceLimitHint(error);
-    if (control.reason !== null) this.abandon(control.reason);
-    else this.#report(isFault(failure) ? 'error' : 'cancelled');
-    if (!this.#hasResponse && !control.aborted) onFailed(failure);
-    else if (control.end()) handler.onResponseError?.(control, error);
-  }
-
-  /**
-   * Reports the attempt's result to the load balancer. Only the first report counts, so an error
-   * that results from an already reported abort is ignored.
-   */
-  #report(result: CallResult, latencyMs?: number): void {
-    if (this.#isReported) return;
-    this.#isReported = true;
-    this.#pickHandle.report(result, latencyMs);
-  }
-}
-
-/**
- * The controller that the caller holds for a request, which stays the same across attempts. It
- * delegates to the current attempt. An abort while there is none ends the request immediately.
- */
-class RequestControl implements Controller {
-  readonly #onAbort: (reason: Error) => void;
-  #current: Controller | undefined;
-  /** Set if the response has a `Location` header that must be rewritten for the caller. */
-  rewriteLocation: ((location: string) => string) | undefined;
-  /** Called when the caller reads on after a pause. */
-  onResume: Done | undefined;
-  #reason: Error | null = null;
-  #isFinished = false;
-
-  constructor(onAbort: (reason: Error) => void) {
-    this.#onAbort = onAbort;
-  }
-
-  get aborted(): boolean {
-    return this.#reason !== null;
-  }
-
-  get reason(): Error | null {
-    return this.#reason;
-  }
-
-  get paused(): boolean {
-    return this.#current?.paused ?? false;
-  }
-
-  get rawHeaders(): NonNullable<Controller['rawHeaders']> | null {
-    const rawHeaderList = this.#current?.rawHeaders ?? null;
-    if (this.rewriteLocation === undefined || !Array.isArray(rawHeaderList)) return rawHeaderList;
-    return rewriteLocationHeaders(rawHeaderList as Buffer[], this.rewriteLocation);
-  }
-
-  get rawTrailers(): NonNullable<Controller['rawTrailers']> | null {
-    return this.#current?.rawTrailers ?? null;
-  }
-
-  abort(reason: Error): void {
-    if (this.#isFinished || this.aborted) return;
-    this.#reason = reason;
-    if (this.#current !== undefined) this.#current.abort(reason);
-    else if (this.end()) this.#onAbort(reason);
-  }
-
-  pause(): void {
-    this.#current?.pause();
-  }
-
-  resume(): void {
-    if (this.paused) this.onResume?.();
-    this.#current?.resume();
-  }
-
-  /**
-   * Sets the controller of the attempt that is being sent, and aborts it if the request was already
-   * aborted. Undefined means that the attempt failed and a retry may follow.
-   */
-  setCurrentAttempt(controller: Controller | undefined): void {
-    this.#current = controller;
-    if (this.#reason !== null) controller?.abort(this.#reason);
-  }
-
-  /** Marks the request as finished. Returns false if it already was. */
-  end(): boolean {
-    const wasFinished = this.#isFinished;
-    this.#isFinished = true;
-    return !wasFinished;
-  }
-}
-
-type Handler = Dispatcher.DispatchHandler;
-
-/**
- * The handler interface from before undici 7. Node's `fetch` still uses it, and undici 8 rejects
- * it.
- */
-interface LegacyHandler {
-  onConnect?(abort: (reason?: Error) => void): void;
-  onUpgrade?(status: number, headers: Buffer[], socket: Duplex): void;
-  onResponseStarted?(): void;
-  onHeaders?(status: number, headers: Buffer[], resume: () => void, message: string): boolean;
-  onData?(chunk: Buffer): boolean;
-  onComplete?(trailers: string[]): void;
-  onError?(error: Error): void;
-}
-
-/** Adapts a legacy handler to undici's current handler interface. */
-function adaptLegacyHandler(handler: Handler): Handler {
-  if (handler.onRequestStart !== undefined) return handler;
-  const legacyHandler = handler as LegacyHandler;
-  return {
-    onRequestStart: (controller) =>
-      legacyHandler.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
-    onRequestUpgrade: (controller, status, _, socket) =>
-      legacyHandler.onUpgrade?.(status, toRawHeaders<Buffer>(controller.rawHeaders), socket),
-    onResponseStarted: () => legacyHandler.onResponseStarted?.(),
-    onResponseStart(controller, status, _, message = '') {
-      const rawHeaderList = toRawHeaders<Buffer>(controller.rawHeaders);
-      const shouldContinue = legacyHandler.onHeaders?.(
-        status,
-        rawHeaderList,
-        () => controller.resume(),
-        message,
-      );
-      if (shouldContinue === false) controller.pause();
-    },
-    onResponseData(controller, chunk) {
-      if (legacyHandler.onData?.(chunk) === false) controller.pause();
-    },
-    onResponseEnd: (controller) =>
-      legacyHandler.onComplete?.(toRawHeaders<string>(controller.rawTrailers)),
-    onResponseError: (_, error) => legacyHandler.onError?.(error),
-  } as Handler;
-}
-
-/** Returns the raw headers as alternating names and values, as they were received. */
-function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
-  return (headers ?? []) as T[];
-}
-
-/** Error codes caused by the caller's request, which would fail on any instance. */
-const CALLER_ERROR_CODES: ReadonlySet<string> = new Set([
-  'UND_ERR_INVALID_ARG',
-  'UND_ERR_NOT_SUPPORTED',
-  'UND_ERR_REQ_CONTENT_LENGTH_MISMATCH',
-]);
-/**
- * Base delay before retrying a request that failed for lack of a file descriptor or local port.
- * Other requests must finish first.
- */
-const RESOURCE_LIMIT_BACKOFF_MS = 50;
-/** Error codes that mean that the dispatcher retired the pool between the pick and the dispatch. */
-const POOL_CLOSED_CODES: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
-
-/**
- * The error code for a response header timeout. It applies to the whole request unless
- * `attemptTimeoutMs` is set.
- */
-const HEADERS_TIMEOUT_CODE = 'UND_ERR_HEADERS_TIMEOUT';
-
-interface AttemptFailure {
-  /** True if part of the request may have been written to the socket. */
-  readonly isSent: boolean;
-  readonly error: Error;
-}
-
-function isInstanceAtFault({ body }: Request, { error }: AttemptFailure): boolean {
-  const code = getErrorCode(error);
-  if (
-    CALLER_ERROR_CODES.has(code) ||
-    POOL_CLOSED_CODES.has(code) ||
-    findResourceLimitHint(error) !== undefined
-  )
-    return false;
-  // An error from reading the request body is not the instance's fault.
-  return !(body instanceof Readable && body.errored === error);
-}
-
-/**
- * Returns whether a failed attempt may be retried. A header timeout is retryable only with
- * `hasAttemptTimeout`, because otherwise the request's time is used up.
- */
-function canRetry(request: Request, failure: AttemptFailure, hasAttemptTimeout: boolean): boolean {
-  const code = getErrorCode(failure.error);
-  if (!failure.isSent) return !CALLER_ERROR_CODES.has(code);
-  const isIdempotent = request.idempotent ?? IDEMPOTENT_METHODS.has(request.method);
-  const isRetryableFailure =
-    CONNECTION_BROKEN_CODES.includes(code) || (hasAttemptTimeout && code === HEADERS_TIMEOUT_CODE);
-  return isIdempotent && isReplayable(request.body) && isRetryableFailure;
-}
-
-/**
- * Returns whether a request body can be sent again. A stream or an iterable is consumed by the
- * first attempt.
- */
-function isReplayable(body: unknown): boolean {
-  return (
-    body === null || body === undefined || typeof body === 'string' || ArrayBuffer.isView(body)
-  );
-}
-
-function getErrorCode(error: Error): string {
-  const { code } = error as { readonly code?: unknown };
-  return typeof code === 'string' ? code : '';
+/** Returns whether a request may be sent again. A stream or an iterable is consumed by an attempt. */
+function isRepeatable({
+  method,
+  idempotent = IDEMPOTENT_METHODS.has(method),
+  body,
+}: Request): boolean {
+  const isEmpty = body === null || body === undefined;
+  return idempotent && (isEmpty || typeof body === 'string' || ArrayBuffer.isView(body));
 }

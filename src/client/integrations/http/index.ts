@@ -5,7 +5,7 @@
 export { type AgentOptions, createAgent, type ServiceAgent } from './agent/index.js';
 export {
   createDispatcher,
-  createFetch,
-  type DispatcherOptions,
   type ServiceDispatcher,
 } from './dispatcher.js';
+export { createFetch } from './fetch.js';
+export type { DispatcherOptions } from './options.js';

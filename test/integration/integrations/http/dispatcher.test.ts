@@ -75,7 +75,8 @@ describe('instance selection', () => {
     for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxyUrl);
     vi.stubEnv('NODE_USE_ENV_PROXY', '1');
     onTestFinished(() => void vi.unstubAllEnvs());
-    const dispatcher = createTestDispatcher();
+    const dispatcher = createDispatcher(world.client);
+    dispatchers.push(dispatcher);
     expect(await fetchServerName(dispatcher)).toBe('a');
     const directRequest = fetchServerName(dispatcher, {
       origin: `http://127.0.0.1:${server.port}`,
@@ -109,7 +110,7 @@ describe('instance selection', () => {
     const pendingResponse = fetchServerName(createTestDispatcher(), {
       origin: 'http://api.rollcall',
     });
-    await expect(pendingResponse).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
+    await expect(pendingResponse).rejects.toThrow(errorWith('INVALID_ARGUMENT', 'web', 'api'));
   });
 
   test('a dispatcher request to a service without instances fails immediately with NO_INSTANCE', async () => {

@@ -2,7 +2,9 @@
  * Tests `createFetch`, which sends requests to a service through the global `fetch`, with the
  * standard Request, Response and body types.
  */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { randomInt } from 'node:crypto';
+import { createServer } from 'node:http';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { createFetch } from '../../../../src/client/integrations/http/index.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';
@@ -120,4 +122,14 @@ test('createFetch with a client resolves services by host name and rejects a bar
   const serviceFetch = createFetch(world.client);
   expect(await (await serviceFetch('http://web.rollcall/')).text()).toBe('a');
   await expect(serviceFetch('/')).rejects.toThrow('Failed to parse URL');
+});
+
+test('createFetch reaches an instance on a port that browsers block', async () => {
+  // The port is fixed, so the test takes a loopback address of its own where there are several.
+  const address =
+    process.platform === 'linux' ? `127.77.${randomInt(256)}.${randomInt(256)}` : '127.0.0.1';
+  const server = createServer(echo as never).listen(10_080, address);
+  onTestFinished(() => void server.close());
+  await world.register('a', { address, port: 10_080 });
+  expect(await (await createFetch(world.discovery)('/a')).text()).toBe('GET /a ');
 });

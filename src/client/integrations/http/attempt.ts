@@ -1,0 +1,256 @@
+/** One attempt of an HTTP request on an undici pool, and its report to the load balancer. */
+
+import { EventEmitter } from 'node:events';
+import type { Duplex } from 'node:stream';
+import type { Dispatcher } from 'undici';
+import {
+  appendResourceLimitHint,
+  classifyHttpStatus,
+} from '../../../common/model/error-classification.js';
+import { isTimeout } from '../../../common/model/errors.js';
+import type { CallResult, PickHandle } from '../../index.js';
+import { rewriteLocationHeaders } from './address.js';
+import { ResponseWait } from './response-wait.js';
+
+import type { AttemptFailure } from './retry-policy.js';
+
+type Controller = Dispatcher.DispatchController;
+type Headers = Parameters<NonNullable<Handler['onResponseStart']>>[2];
+
+interface AttemptOptions {
+  readonly control: RequestControl;
+  readonly handler: Handler;
+  /** Rewrites the `Location` header of a redirect into a URL that the caller can follow. */
+  readonly rewriteLocation: (location: string) => string;
+  readonly isFailure: ((statusCode: number) => boolean) | undefined;
+  /** Returns whether a failure counts against the instance. */
+  readonly isFault: (failure: AttemptFailure) => boolean;
+  readonly onFailed: (failure: AttemptFailure) => void;
+}
+
+export class Attempt implements Handler {
+  readonly #pickHandle: PickHandle;
+  readonly #options: AttemptOptions;
+  readonly #sentAtMs = performance.now();
+  readonly #wait = new ResponseWait();
+  #isSent = false;
+  #isUploading = false;
+  #hasResponse = false;
+  #isReported = false;
+  #result: CallResult = 'ok';
+  #latencyMs = 0;
+
+  constructor(pickHandle: PickHandle, options: AttemptOptions) {
+    this.#pickHandle = pickHandle;
+    this.#options = options;
+  }
+
+  /** Reports an attempt that the caller aborted. An explicit timeout always counts as a failure. */
+  abandon(reason: Error): void {
+    if (isTimeout(reason)) return this.#report('error');
+    const isBlockedByCaller = this.#isUploading || this.#options.control.paused;
+    const result = this.#wait.classifyAbort(this.#pickHandle, isBlockedByCaller);
+    this.#report(result, result === this.#result ? this.#latencyMs : undefined);
+  }
+
+  onRequestStart(controller: Controller): void {
+    this.#isSent = true;
+    this.#options.control.onResume = this.#wait.restart;
+    this.#options.control.setCurrentAttempt(controller);
+  }
+
+  /**
+   * Returns the body to send, and notes when the caller has produced all of it, which undici does
+   * not tell a handler. `fetch` passes every body as an async iterable.
+   */
+  trackUpload(body: unknown): unknown {
+    if (!(Symbol.asyncIterator in Object(body))) return body;
+    this.#isUploading = true;
+    const onEnd = (): void => {
+      this.#isUploading = false;
+      this.#wait.restart();
+    };
+    // undici reads the length of a stream and destroys it after an error, so it is not wrapped.
+    if (body instanceof EventEmitter) return body.once('end', onEnd);
+    return (async function* () {
+      yield* body as AsyncIterable<unknown>;
+      onEnd();
+    })();
+  }
+
+  onRequestUpgrade(_: Controller, status: number, headers: Headers, socket: Duplex): void {
+    this.#report(classifyHttpStatus(status), performance.now() - this.#sentAtMs);
+    const { control, handler } = this.#options;
+    if (control.end()) handler.onRequestUpgrade?.(control, status, headers, socket);
+  }
+
+  onResponseStart(_: Controller, status: number, headers: Headers, message?: string): void {
+    const { control, handler, rewriteLocation, isFailure } = this.#options;
+    const { location } = headers;
+    if (typeof location === 'string') control.rewriteLocation = rewriteLocation;
+    const rewrittenHeaders =
+      typeof location === 'string' ? { ...headers, location: rewriteLocation(location) } : headers;
+    if (status >= 200) {
+      this.#hasResponse = true;
+      this.#latencyMs = performance.now() - this.#sentAtMs;
+      this.#result = classifyHttpStatus(status, isFailure);
+      this.#wait.onHeaders(this.#result, headers);
+    }
+    handler.onResponseStart?.(control, status, rewrittenHeaders, message);
+  }
+
+  onResponseData(_: Controller, chunk: Buffer): void {
+    this.#wait.restart();
+    const { control, handler } = this.#options;
+    handler.onResponseData?.(control, chunk);
+  }
+
+  onResponseEnd(_: Controller, trailers: Headers): void {
+    this.#report(this.#result, this.#latencyMs);
+    const { control, handler } = this.#options;
+    if (control.end()) handler.onResponseEnd?.(control, trailers);
+  }
+
+  onResponseError(_: Controller, error: Error): void {
+    const failure = { isSent: this.#isSent, error };
+    const { control, handler, isFault, onFailed } = this.#options;
+    appendResourceLimitHint(error);
+    if (control.reason !== null) this.abandon(control.reason);
+    else this.#report(isFault(failure) ? 'error' : 'cancelled');
+    if (!this.#hasResponse && !control.aborted) onFailed(failure);
+    else if (control.end()) handler.onResponseError?.(control, error);
+  }
+
+  /**
+   * Reports the attempt's result to the load balancer. Only the first report counts, so an error
+   * that results from an already reported abort is ignored.
+   */
+  #report(result: CallResult, latencyMs?: number): void {
+    if (this.#isReported) return;
+    this.#isReported = true;
+    this.#pickHandle.report(result, latencyMs);
+  }
+}
+
+/**
+ * The controller that the caller holds for a request, which stays the same across attempts. It
+ * delegates to the current attempt. An abort while there is none ends the request immediately.
+ */
+export class RequestControl implements Controller {
+  readonly #onAbort: (reason: Error) => void;
+  #current: Controller | undefined;
+  /** Set if the response has a `Location` header that must be rewritten for the caller. */
+  rewriteLocation: ((location: string) => string) | undefined;
+  /** Called when the caller reads on after a pause. */
+  onResume: (() => void) | undefined;
+  #reason: Error | null = null;
+  #isFinished = false;
+
+  constructor(onAbort: (reason: Error) => void) {
+    this.#onAbort = onAbort;
+  }
+
+  get aborted(): boolean {
+    return this.#reason !== null;
+  }
+
+  get reason(): Error | null {
+    return this.#reason;
+  }
+
+  get paused(): boolean {
+    return this.#current?.paused ?? false;
+  }
+
+  get rawHeaders(): NonNullable<Controller['rawHeaders']> | null {
+    const rawHeaderList = this.#current?.rawHeaders ?? null;
+    if (this.rewriteLocation === undefined || !Array.isArray(rawHeaderList)) return rawHeaderList;
+    return rewriteLocationHeaders(rawHeaderList as Buffer[], this.rewriteLocation);
+  }
+
+  get rawTrailers(): NonNullable<Controller['rawTrailers']> | null {
+    return this.#current?.rawTrailers ?? null;
+  }
+
+  abort(reason: Error): void {
+    if (this.#isFinished || this.aborted) return;
+    this.#reason = reason;
+    if (this.#current !== undefined) this.#current.abort(reason);
+    else if (this.end()) this.#onAbort(reason);
+  }
+
+  pause(): void {
+    this.#current?.pause();
+  }
+
+  resume(): void {
+    if (this.paused) this.onResume?.();
+    this.#current?.resume();
+  }
+
+  /**
+   * Sets the controller of the attempt that is being sent, and aborts it if the request was already
+   * aborted. Undefined means that the attempt failed and a retry may follow.
+   */
+  setCurrentAttempt(controller: Controller | undefined): void {
+    this.#current = controller;
+    if (this.#reason !== null) controller?.abort(this.#reason);
+  }
+
+  /** Marks the request as finished. Returns false if it already was. */
+  end(): boolean {
+    const wasFinished = this.#isFinished;
+    this.#isFinished = true;
+    return !wasFinished;
+  }
+}
+
+export type Handler = Dispatcher.DispatchHandler;
+
+/**
+ * The handler interface from before undici 7. Node's `fetch` still uses it, and undici 8 rejects
+ * it.
+ */
+interface LegacyHandler {
+  onConnect?(abort: (reason?: Error) => void): void;
+  onUpgrade?(status: number, headers: Buffer[], socket: Duplex): void;
+  onResponseStarted?(): void;
+  onHeaders?(status: number, headers: Buffer[], resume: () => void, message: string): boolean;
+  onData?(chunk: Buffer): boolean;
+  onComplete?(trailers: string[]): void;
+  onError?(error: Error): void;
+}
+
+/** Adapts a legacy handler to undici's current handler interface. */
+export function adaptLegacyHandler(handler: Handler): Handler {
+  if (handler.onRequestStart !== undefined) return handler;
+  const legacyHandler = handler as LegacyHandler;
+  return {
+    onRequestStart: (controller) =>
+      legacyHandler.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
+    onRequestUpgrade: (controller, status, _, socket) =>
+      legacyHandler.onUpgrade?.(status, toRawHeaders<Buffer>(controller.rawHeaders), socket),
+    onResponseStarted: () => legacyHandler.onResponseStarted?.(),
+    onResponseStart(controller, status, _, message = '') {
+      const rawHeaderList = toRawHeaders<Buffer>(controller.rawHeaders);
+      const shouldContinue = legacyHandler.onHeaders?.(
+        status,
+        rawHeaderList,
+        () => controller.resume(),
+        message,
+      );
+      if (shouldContinue === false) controller.pause();
+    },
+    onResponseData(controller, chunk) {
+      if (legacyHandler.onData?.(chunk) === false) controller.pause();
+    },
+    onResponseEnd: (controller) =>
+      legacyHandler.onComplete?.(toRawHeaders<string>(controller.rawTrailers)),
+    onResponseError: (_, error) => legacyHandler.onError?.(error),
+  } as Handler;
+}
+
+/** Returns the raw headers as alternating names and values, as they were received. */
+function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
+  return (headers ?? []) as T[];
+}

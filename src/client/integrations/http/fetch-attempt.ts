@@ -1,0 +1,154 @@
+/** One call of the runtime's `fetch` to a picked instance, and its report to the load balancer. */
+import type { Dispatcher } from 'undici';
+import {
+  classifyHttpStatus,
+  wasConnectFailure,
+} from '../../../common/model/error-classification.js';
+import { isTimeout } from '../../../common/model/errors.js';
+import type { PickHandle } from '../../index.js';
+import { getHttpAddress, getOrigin } from './address.js';
+import { Attempt, adaptLegacyHandler, type Handler, RequestControl } from './attempt.js';
+import type { ServicePools } from './connection-pools.js';
+import { type FetchBody, StreamBody } from './fetch-body.js';
+import type { DispatcherOptions } from './options.js';
+import { type AttemptFailure, HEADERS_TIMEOUT_CODE, isInstanceAtFault } from './retry-policy.js';
+
+/** Whether the runtime's `fetch` accepts an undici dispatcher. */
+export const HAS_DISPATCHERS = !('bun' in process.versions || 'deno' in process.versions);
+
+export interface FetchRequest {
+  readonly url: URL;
+  readonly method: string;
+  readonly headers: Headers;
+  readonly body: FetchBody;
+  /** The remaining options, including those that a runtime or a framework adds to `fetch`. */
+  readonly init: RequestInit;
+}
+
+/** Sends a request without following redirects. */
+export function sendOnce(
+  url: string,
+  request: FetchRequest,
+  overrides?: object,
+): Promise<Response> {
+  const { method, headers, init } = request;
+  const body = request.body instanceof StreamBody ? request.body.open() : request.body;
+  const fields = { method, headers, body, redirect: 'manual', duplex: 'half' };
+  return fetch(url, Object.assign({}, init, fields, overrides));
+}
+
+/**
+ * The URL has the instance's address, so any `fetch` reaches it. One that accepts a dispatcher also
+ * uses the instance's pool, which reports when the body ends. Otherwise the headers end the attempt.
+ */
+export class FetchAttempt {
+  readonly #service: ServicePools;
+  readonly #options: DispatcherOptions;
+  readonly #pickHandle: PickHandle;
+  readonly #request: FetchRequest;
+  #timer: NodeJS.Timeout | undefined;
+  #isDispatched = false;
+  /** Set if the attempt failed without a response, and the caller did not abort it. */
+  failure: AttemptFailure | undefined;
+
+  constructor(
+    service: ServicePools,
+    options: DispatcherOptions,
+    pickHandle: PickHandle,
+    request: FetchRequest,
+  ) {
+    this.#service = service;
+    this.#options = options;
+    this.#pickHandle = pickHandle;
+    this.#request = request;
+  }
+
+  /** `path` includes the instance's base path. */
+  async send(path: string): Promise<Response> {
+    try {
+      const response = await this.#fetch(path).catch((error: Error) => {
+        if (!this.#isDispatched) this.#reportError(error);
+        throw error;
+      });
+      if (!this.#isDispatched)
+        this.#pickHandle.report(classifyHttpStatus(response.status, this.#options.isFailure));
+      return response;
+    } finally {
+      clearTimeout(this.#timer);
+      if (!this.#isDispatched) this.#pickHandle[Symbol.dispose]();
+    }
+  }
+
+  async #fetch(path: string): Promise<Response> {
+    const request = this.#request;
+    const dispatcher = HAS_DISPATCHERS ? { dispatch: this.#dispatch } : undefined;
+    const overrides = { dispatcher, signal: this.#startTimeout() };
+    const origin = getOrigin(getHttpAddress(this.#pickHandle.instance));
+    try {
+      return await sendOnce(origin + path, request, overrides);
+    } catch (error) {
+      // Node.js rejects URLs with the ports that browsers block, such as 6000. A pool does not.
+      const isPortBlocked = ((error as Error)?.cause as Error)?.message === 'bad port';
+      if (!isPortBlocked || !HAS_DISPATCHERS) throw error;
+      return sendOnce(request.url.origin + path, request, overrides);
+    }
+  }
+
+  #startTimeout(): RequestInit['signal'] {
+    const { attemptTimeoutMs } = this.#options;
+    const { signal } = this.#request.init;
+    if (attemptTimeoutMs === undefined) return signal;
+    const controller = new AbortController();
+    this.#timer = setTimeout(() => {
+      const text = `no response headers within ${attemptTimeoutMs} ms`;
+      const cause = Object.assign(new Error(text), { code: HEADERS_TIMEOUT_CODE });
+      this.failure = { isSent: true, error: cause };
+      controller.abort(new TypeError('fetch failed', { cause }));
+    }, attemptTimeoutMs);
+    return signal ? AbortSignal.any([signal, controller.signal]) : controller.signal;
+  }
+
+  #reportError(error: Error): void {
+    const { init, body } = this.#request;
+    const pickHandle = this.#pickHandle;
+    if (body instanceof StreamBody && body.hasFailed) return pickHandle.report('cancelled');
+    if (init.signal?.aborted)
+      return pickHandle.report(
+        isTimeout(init.signal.reason) ? 'error' : pickHandle.classifyAbort(),
+      );
+    this.failure ??= { isSent: !wasConnectFailure(error), error };
+    pickHandle.reportError(error);
+  }
+
+  readonly #dispatch = (request: Dispatcher.DispatchOptions, rawHandler: Handler): boolean => {
+    const { isFailure, attemptTimeoutMs: headersTimeout } = this.#options;
+    const pool = this.#service.poolFor(this.#pickHandle.instance);
+    // The pool's own timeout excludes the time of the upload.
+    clearTimeout(this.#timer);
+    this.#isDispatched = true;
+    const handler = adaptLegacyHandler(rawHandler);
+    const control: RequestControl = new RequestControl((reason) => {
+      attempt.abandon(reason);
+      handler.onResponseError?.(control, reason);
+    });
+    const attempt = new Attempt(this.#pickHandle, {
+      control,
+      handler,
+      isFailure,
+      rewriteLocation: (location) => location,
+      isFault: (failure) => isInstanceAtFault(request.body, failure),
+      onFailed: (failure) => {
+        this.failure = failure;
+        if (control.end()) handler.onResponseError?.(control, failure.error);
+      },
+    });
+    handler.onRequestStart?.(control, undefined);
+    if (control.aborted) return true;
+    const overrides: object = {
+      origin: undefined,
+      body: attempt.trackUpload(request.body),
+      headersTimeout,
+    };
+    return pool.dispatch(Object.assign({}, request, overrides), attempt);
+  };
+}
