@@ -9,7 +9,12 @@ import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { AgentContext } from '../context.js';
 import type { ContainerServices } from '../registry/container-services.js';
 import { getName, hasEnded, isRunning, toService } from './container-definition.js';
-import { type Container, type ContainerEvent, EngineClient } from './engine-client.js';
+import {
+  type Container,
+  type ContainerEvent,
+  EngineClient,
+  SERVICE_LABEL,
+} from './engine-client.js';
 import {
   CONTAINERS_MAX,
   INSPECT_INTERVAL_MS,
@@ -110,7 +115,9 @@ export class ContainerWatcher {
   }
 
   #onEvent({ Action, Actor, timeNano }: ContainerEvent): void {
-    const container = Action.startsWith('exec') ? undefined : this.#watch(Actor.ID);
+    if (Action.startsWith('exec')) return;
+    const container =
+      SERVICE_LABEL in Actor.Attributes ? this.#watch(Actor.ID) : this.#containers.get(Actor.ID);
     if (container === undefined) return;
     if (Action === 'start') container.signalTimes.clear();
     if (Action === 'kill' && Actor.Attributes.signal !== undefined) {

@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import type { Time } from '../../common/lib/environment.js';
 import { MESSAGE_LENGTH_MAX, REQUEST_TIMEOUT_MS } from './limits.js';
 
-const FILTERS = { label: ['rollcall.service'] };
+export const SERVICE_LABEL = 'rollcall.service';
 
 const ID = v.pipe(v.string(), v.hexadecimal());
 const LIST = v.array(v.object({ Id: ID }));
@@ -34,7 +34,10 @@ const EVENT = v.object({
   Action: v.string(),
   Actor: v.object({
     ID,
-    Attributes: v.nullish(v.object({ signal: SIGNAL }), {}),
+    Attributes: v.nullish(
+      v.object({ signal: SIGNAL, [SERVICE_LABEL]: v.optional(v.string()) }),
+      {},
+    ),
   }),
   timeNano: v.number(),
 });
@@ -54,7 +57,8 @@ export class EngineClient {
 
   /** Returns the IDs of the running containers that have the service label. */
   async list(): Promise<string[]> {
-    const response = await this.#get(`/containers/json?${toQuery(FILTERS)}`, REQUEST_TIMEOUT_MS);
+    const query = toQuery({ label: [SERVICE_LABEL] });
+    const response = await this.#get(`/containers/json?${query}`, REQUEST_TIMEOUT_MS);
     return parseMessage(LIST, await readBody(response)).map(({ Id }) => Id);
   }
 
@@ -67,9 +71,12 @@ export class EngineClient {
     throw toStatusError(response, text);
   }
 
-  /** Opens the event stream of labeled containers. It begins with the events since `sinceMs`. */
+  /**
+   * Opens the event stream, which begins with the events since `sinceMs`. It covers all containers,
+   * because Podman 4.3 sends nothing for a label filter without a value.
+   */
   async openEvents(sinceMs: number): Promise<AsyncIterable<ContainerEvent>> {
-    const query = toQuery({ ...FILTERS, type: ['container'] });
+    const query = toQuery({ type: ['container'] });
     const response = await this.#get(`/events?since=${Math.floor(sinceMs / 1_000)}&${query}`);
     if (response.statusCode !== 200) throw toStatusError(response, await readText(response));
     return readEvents(response);

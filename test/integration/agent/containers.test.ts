@@ -49,7 +49,7 @@ function put(container = docker.healthy, StartedAt = '2020-01-01T00:00:00Z'): vo
 }
 
 function sendSignal(signal: string): void {
-  const Actor = { ...docker.kill.Actor, Attributes: { signal } };
+  const Actor = { ...docker.kill.Actor, Attributes: { ...docker.kill.Actor.Attributes, signal } };
   engine.emit({ ...docker.kill, Actor, timeNano: Date.now() * 1e6 });
 }
 
@@ -197,7 +197,7 @@ test("a revoked token is reported and not replaced by the agent's, and a new one
 
 test('a label named "signal" on one container does not hide the stop of another', async () => {
   // Engines copy a container's labels into the attributes of its events.
-  const Actor = { ID: 'bad', Attributes: { signal: 'traces' } };
+  const Actor = { ID: 'bad', Attributes: { 'rollcall.service': 'other', signal: 'traces' } };
   for (const Action of ['start', 'kill']) engine.emit({ ...docker.kill, Action, Actor });
   sendSignal('15');
   await poll(readStates).toEqual([]);
@@ -251,4 +251,17 @@ test('an agent that restarts without --containers deregisters the containers', a
   await stop();
   await agent.start();
   await poll(readStates).toEqual([]);
+});
+
+test('an event registers a labeled container, and no other container is inspected', async () => {
+  const paths: string[] = [];
+  engine.fault = {
+    path: /containers\/(json|bad)/,
+    respond: (response) => paths.push(response.end('[]').req.url!),
+  };
+  put(podman.healthy);
+  engine.emit({ ...podman.kill, Action: 'start', Actor: { ID: 'bad', Attributes: {} } });
+  engine.emit({ ...podman.kill, Action: 'start' });
+  await poll(readStates).toEqual(['UP', 'UP']);
+  expect(paths).not.toContain('/containers/bad/json');
 });

@@ -51,6 +51,8 @@ export class RecordedEngine {
   #respond(url: string, response: ServerResponse): unknown {
     if (this.fault?.path.test(url)) return this.fault.respond(response);
     if (url.startsWith('/events')) {
+      // Podman 4.3 sends no event for a label filter without a value.
+      if (url.includes('label')) return response.write('');
       this.#streams.push(response);
       return response.write(url.includes('since=') ? this.#history : '');
     }
