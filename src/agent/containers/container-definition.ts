@@ -27,6 +27,11 @@ export function getName({ Name }: Container): string {
   return Name.replace(/^\//, '');
 }
 
+/** `docker compose run` copies a service's labels to a container that runs another command. */
+export function isOneOff({ Config }: Container): boolean {
+  return Config.Labels['com.docker.compose.oneoff'] === 'True';
+}
+
 /** Podman's state `stopping` counts as ended. */
 export function hasEnded(container: Container | undefined): boolean {
   return container?.State.Status !== 'running' && container?.State.Status !== 'paused';

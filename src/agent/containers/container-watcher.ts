@@ -8,7 +8,7 @@ import { isRollcallError } from '../../common/model/errors.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { AgentContext } from '../context.js';
 import type { ContainerServices } from '../registry/container-services.js';
-import { getName, hasEnded, isRunning, toService } from './container-definition.js';
+import { getName, hasEnded, isOneOff, isRunning, toService } from './container-definition.js';
 import {
   type Container,
   type ContainerEvent,
@@ -170,7 +170,11 @@ export class ContainerWatcher {
     const { services, settings, time, socketPath } = this.#deps;
     const { id, details, signalTimes } = container;
     try {
-      if (details !== undefined && isRunning(details, signalTimes, time.wallMs())) {
+      if (
+        details !== undefined &&
+        !isOneOff(details) &&
+        isRunning(details, signalTimes, time.wallMs())
+      ) {
         const service = toService(details, settings);
         await services.set(id, { ...service, file: socketPath, token: this.#token });
       } else await services.remove(id);

@@ -265,3 +265,11 @@ test('an event registers a labeled container, and no other container is inspecte
   await poll(readStates).toEqual(['UP', 'UP']);
   expect(paths).not.toContain('/containers/bad/json');
 });
+
+test('a one-off container of Compose is neither registered nor reported', async () => {
+  put(withLabels(podman.healthy, { 'com.docker.compose.oneoff': 'False' }));
+  await poll(() => agent.list()).toEqual(['web:UP', 'web:UP']);
+  put(withLabels(podman.healthy, { 'com.docker.compose.oneoff': 'True' }));
+  await poll(() => agent.list()).toEqual(['web:UP']);
+  expect(agent.logs).toEqual([]);
+});
