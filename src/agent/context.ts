@@ -15,7 +15,14 @@ export interface AgentSettings {
   /** The directory of service files. */
   readonly servicesDir: string | undefined;
   /** The container engine whose labeled containers are registered, and the token for them. */
-  readonly containers?: { readonly socketPath: string; readonly tokenFile: string } | undefined;
+  readonly containers?:
+    | {
+        readonly socketPath: string;
+        readonly tokenFile: string;
+        /** The engine's network on which callers reach the ports that are not published. */
+        readonly network?: string | undefined;
+      }
+    | undefined;
   /** The directory for session secrets, registrations, check states and the catalog cache. */
   readonly dataDir: string;
   /** The timeout of the agent's sessions, which have no disconnect grace period. */

@@ -1,7 +1,7 @@
 /**
  * Pure functions that derive a service from a container. Labels are untrusted, because an image can
- * carry them. They only choose among the ports that the engine has published for the container, and
- * cannot name an address, an ID, a token or a check.
+ * carry them. They only choose among the container's own ports, and cannot name an address, a
+ * network, an ID, a token or a check.
  */
 import { isIPv6 } from 'node:net';
 import { constants } from 'node:os';
@@ -22,6 +22,8 @@ const KEYS = ['service', 'port', 'protocol', 'base-path', 'weight'];
 /** The length to which engines abbreviate container IDs. */
 const SHORT_ID_LENGTH = 12;
 const SIGRTMIN = 34;
+
+type Settings = Pick<AgentSettings, 'host' | 'address' | 'containers'>;
 
 export function getName({ Name }: Container): string {
   return Name.replace(/^\//, '');
@@ -59,13 +61,13 @@ function toSignalNumber(text: string): number {
   return constants.signals[`SIG${name}` as NodeJS.Signals] ?? Number(name);
 }
 
-/** Throws INVALID_ARGUMENT if a label is invalid, or other hosts cannot reach the port. */
+/** Throws INVALID_ARGUMENT if a label is invalid, or callers cannot reach the port. */
 export function toService(
   container: Container,
-  settings: Pick<AgentSettings, 'host' | 'address'>,
+  settings: Settings,
 ): Omit<ContainerDefinition, 'file' | 'token'> {
   const { fields, tags } = parseLabels(container.Config.Labels);
-  const { address, port } = findEndpoint(container, fields.port, settings.address);
+  const { address, port } = findEndpoint(container, fields.port, settings);
   const id = `${settings.host}-${container.Id.slice(0, SHORT_ID_LENGTH)}`;
   // This check also detects a container that ends while the engine is unreadable.
   const url = `tcp://${formatHostPort(address ?? OWN_HOST, Number(port))}`;
@@ -96,29 +98,45 @@ function parseLabels(labels: Readonly<Record<string, string>>) {
   return { fields, tags: Object.fromEntries(tags) };
 }
 
-/** Returns where the container's port is published. An undefined address is that of the host. */
-function findEndpoint(container: Container, label: string | undefined, hostAddress = '') {
-  const { Ports } = container.NetworkSettings;
-  const published = Object.keys(Ports).filter((key) => key.endsWith('/tcp') && Ports[key]!.length);
-  if (published.length === 0)
-    throw invalidArgument(
-      'it publishes no TCP port: run it with --publish, or use a service file if it is on the host network',
-    );
-  const advice = `set rollcall.port to one of ${published.join(', ').replaceAll('/tcp', '')}`;
-  if (label === undefined && published.length > 1)
-    throw invalidArgument(`it publishes several ports: ${advice}`);
-  const key = label === undefined ? published[0]! : `${label}/tcp`;
-  if (!published.includes(key))
-    throw invalidArgument(`its port "${label}" is not published: ${advice}`);
-  const bindings = Ports[key]!;
+/**
+ * Returns where the container's port is published, or else its own address on the operator's
+ * network. An undefined address is that of the host.
+ */
+function findEndpoint(container: Container, label: string | undefined, settings: Settings) {
+  const { Ports, Networks } = container.NetworkSettings;
+  const port = label ?? findOnlyPort(container);
+  const bindings = Ports[`${port}/tcp`] ?? [];
   // Docker may publish IPv4 and IPv6 on different ports. Podman leaves the address empty.
-  const wildcards = ['', isIPv6(hostAddress) ? '::' : '0.0.0.0'];
+  const wildcards = ['', isIPv6(settings.address ?? '') ? '::' : '0.0.0.0'];
   const onHost = bindings.find(({ HostIp }) => wildcards.includes(HostIp));
   if (onHost !== undefined) return { address: undefined, port: onHost.HostPort };
   const other = bindings.find(({ HostIp }) => !isLoopback(HostIp) && !isWildcard(HostIp));
   if (other !== undefined) return { address: other.HostIp, port: other.HostPort };
+  const network = settings.containers?.network;
+  const address = network && Networks?.[network]?.IPAddress;
+  if (address) return { address, port };
+  const state = bindings[0] ? `published only on ${bindings[0].HostIp}` : 'not published';
+  const networks = Object.keys(Networks ?? {}).join(', ') || 'none';
+  const hint = network
+    ? `give it an IPv4 address on the network "${network}"`
+    : 'start the agent with --containers-network';
   throw invalidArgument(
-    `its port ${key} is published only on ${bindings[0]!.HostIp}, where callers cannot reach it: publish it on the address of this host`,
+    `its port "${port}" is ${state} (its networks: ${networks}): publish the port on the address of this host, or ${hint}; on the host network, use a service file`,
+  );
+}
+
+/** Returns the only published TCP port, or the only exposed one if none is published. */
+function findOnlyPort({ Config, NetworkSettings: { Ports } }: Container): string {
+  const exposed = Object.keys({ ...Config.ExposedPorts, ...Ports })
+    .filter((key) => key.endsWith('/tcp'))
+    .map((key) => key.replace('/tcp', ''));
+  const published = exposed.filter((port) => Ports[`${port}/tcp`]?.length);
+  const ports = published.length > 0 ? published : exposed;
+  if (ports.length === 1) return ports[0]!;
+  throw invalidArgument(
+    ports.length === 0
+      ? 'it publishes and exposes no TCP port: run it with --publish, or set rollcall.port'
+      : `it has several ports: set rollcall.port to one of ${ports.join(', ')}`,
   );
 }
 

@@ -114,10 +114,12 @@ export class ContainerWatcher {
     });
   }
 
-  #onEvent({ Action, Actor, timeNano }: ContainerEvent): void {
+  #onEvent({ Type, Action, Actor, timeNano }: ContainerEvent): void {
     if (Action.startsWith('exec')) return;
+    // The actor of `connect` and `disconnect` is the network in Docker, and the container in Podman.
+    const id = (Type === 'network' && Actor.Attributes.container) || Actor.ID;
     const container =
-      SERVICE_LABEL in Actor.Attributes ? this.#watch(Actor.ID) : this.#containers.get(Actor.ID);
+      SERVICE_LABEL in Actor.Attributes ? this.#watch(id) : this.#containers.get(id);
     if (container === undefined) return;
     if (Action === 'start') container.signalTimes.clear();
     if (Action === 'kill' && Actor.Attributes.signal !== undefined) {
@@ -181,7 +183,8 @@ export class ContainerWatcher {
       container.rejection = undefined;
     } catch (error) {
       this.#logRejection(container, error as Error);
-      // A container may have lost its port. If the registry is busy, the next inspection retries.
+      // A container may have lost its port or its network. If the registry is busy, the next
+      // inspection retries.
       if (isRollcallError(error, 'INVALID_ARGUMENT')) await services.remove(id).catch(() => {});
     }
   }

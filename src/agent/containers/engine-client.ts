@@ -22,20 +22,28 @@ const CONTAINER = v.object({
   }),
   Config: v.object({
     Labels: v.nullish(v.record(v.string(), v.string()), {}),
+    ExposedPorts: v.nullish(v.record(v.string(), v.unknown())),
     StopSignal: v.nullish(v.string(), ''),
   }),
   NetworkSettings: v.object({
     Ports: v.nullish(v.record(v.string(), v.nullish(v.array(BINDING), [])), {}),
+    Networks: v.nullish(v.record(v.string(), v.object({ IPAddress: v.nullish(v.string()) }))),
   }),
 });
 /** An event's attributes include the container's labels, so another value is not an error. */
 const SIGNAL = v.fallback(v.optional(v.pipe(v.string(), v.digits(), v.maxLength(2))), undefined);
 const EVENT = v.object({
+  Type: v.string(),
   Action: v.string(),
   Actor: v.object({
-    ID,
+    // The ID of an overlay network is not hexadecimal.
+    ID: v.string(),
     Attributes: v.nullish(
-      v.object({ signal: SIGNAL, [SERVICE_LABEL]: v.optional(v.string()) }),
+      v.object({
+        signal: SIGNAL,
+        container: v.optional(v.string()),
+        [SERVICE_LABEL]: v.optional(v.string()),
+      }),
       {},
     ),
   }),
@@ -64,7 +72,10 @@ export class EngineClient {
 
   /** Returns undefined only if the engine itself states that the container does not exist. */
   async inspect(id: string): Promise<Container | undefined> {
-    const response = await this.#get(`/containers/${id}/json`, REQUEST_TIMEOUT_MS);
+    const response = await this.#get(
+      `/containers/${encodeURIComponent(id)}/json`,
+      REQUEST_TIMEOUT_MS,
+    );
     if (response.statusCode !== 404) return parseMessage(CONTAINER, await readBody(response));
     const text = await readText(response);
     if (/no such container/i.test(text)) return undefined;
@@ -76,7 +87,7 @@ export class EngineClient {
    * because Podman 4.3 sends nothing for a label filter without a value.
    */
   async openEvents(sinceMs: number): Promise<AsyncIterable<ContainerEvent>> {
-    const query = toQuery({ type: ['container'] });
+    const query = toQuery({ type: ['container', 'network'] });
     const response = await this.#get(`/events?since=${Math.floor(sinceMs / 1_000)}&${query}`);
     if (response.statusCode !== 200) throw toStatusError(response, await readText(response));
     return readEvents(response);

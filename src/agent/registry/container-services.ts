@@ -92,7 +92,11 @@ export class ContainerServices {
   }
 }
 
-/** Check results do not carry over to a restarted container or to another port. */
+/** Check results do not carry over to a restarted container or to another address or port. */
 function isSameServer({ container, spec }: InstanceRecord, next: ContainerDefinition): boolean {
-  return container?.startedAt === next.startedAt && spec.port === next.spec.port;
+  return (
+    container?.startedAt === next.startedAt &&
+    spec.address === next.spec.address &&
+    spec.port === next.spec.port
+  );
 }

@@ -67,8 +67,8 @@ async function setUp(name: EngineName) {
   const flags = `${ENDPOINTS} --token-file=${dir}/member/owner.token --data-dir=${dir}/agent --address=${ADDRESS}
     --containers=${engine.socketPath} --containers-token-file=${dir}/containers
     --listen=${bridge} --allowed-networks=${bridge.replace(/1$/, '0/16')} --listen-token-file=${dir}/callers`;
-  const startAgent = () => {
-    const agent = hosts.run('h1', MAIN, 'agent', ...flags.split(/\s+/));
+  const startAgent = (...extraFlags: string[]) => {
+    const agent = hosts.run('h1', MAIN, 'agent', ...flags.split(/\s+/), ...extraFlags);
     onTestFailed(() => void process.stderr.write(agent.errors));
     return agent;
   };
@@ -177,6 +177,41 @@ test.for(ENGINES)(
     expect(await call()).toBe('hello');
     await engine.run('kill web');
     await poll(listStates).toEqual([]);
+  },
+);
+
+test.for(ENGINES)(
+  '%s: a container without published ports is registered while it is on the named network',
+  TIMEOUT,
+  async (name, context) => {
+    skipIfMissing(context, describeMissingEngine(name));
+    const { engine, startAgent, call, list, readWarnings } = await setUp(name);
+    const agent = startAgent('--containers-network=services');
+    const run = (flags: string) =>
+      engine.run(`run -d -l rollcall.service=web --expose 80 ${flags} ${SERVER}`);
+    const expectOnly = async (containerId: string, address: string) => {
+      const id = expect.stringContaining(containerId.slice(0, 12));
+      await poll(list).toMatchObject([{ id, address, port: 80, state: 'UP' }]);
+      await poll(call).toBe('hello');
+    };
+    await engine.run('network create --subnet 172.30.0.0/24 services');
+    const first = await run('--network bridge');
+    await poll(readWarnings).toContain('container_invalid');
+    expect(agent.errors).toMatch(/on the network .{1,2}services/);
+    expect(await list()).toEqual([]);
+    await engine.run(`network connect --ip 172.30.0.9 services ${first}`);
+    await expectOnly(first, '172.30.0.9');
+
+    await engine.run(`network disconnect services ${first}`);
+    const second = await run('--network services --ip 172.30.0.9');
+    await expectOnly(second, '172.30.0.9');
+
+    await engine.run(`kill ${second}`);
+    await engine.run(`rm -f ${second}`);
+    await engine.run(`run -d --network services --ip 172.30.0.9 ${SERVER}`);
+    await engine.run(`network connect --ip 172.30.0.10 services ${first}`);
+    await expectOnly(first, '172.30.0.10');
+    expect(await readWarnings()).not.toMatch(/container_invalid|engine_unreadable/);
   },
 );
 

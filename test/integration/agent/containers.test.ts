@@ -48,6 +48,14 @@ function put(container = docker.healthy, StartedAt = '2020-01-01T00:00:00Z'): vo
   });
 }
 
+/** Replaces the container by one without published ports. */
+function putOnNetwork(IPAddress: string, network = 'services'): void {
+  const container = engine.containers.get(docker.healthy.Id)!;
+  const Ports = { [`${(server.address() as AddressInfo).port}/tcp`]: [] };
+  const NetworkSettings = { Ports, Networks: { [network]: { IPAddress } } };
+  engine.containers.set(container.Id, { ...container, NetworkSettings });
+}
+
 function sendSignal(signal: string): void {
   const Actor = { ...docker.kill.Actor, Attributes: { ...docker.kill.Actor.Attributes, signal } };
   engine.emit({ ...docker.kill, Actor, timeNano: Date.now() * 1e6 });
@@ -55,7 +63,10 @@ function sendSignal(signal: string): void {
 
 async function start(): Promise<void> {
   const { socketPath } = engine;
-  await agent.start([], { address: '127.0.0.1', containers: { socketPath, tokenFile: '' } });
+  await agent.start([], {
+    address: '127.0.0.1',
+    containers: { socketPath, tokenFile: '', network: 'services' },
+  });
   const services = agent.registry.containers;
   watcher = new ContainerWatcher({
     ...agent.context,
@@ -272,4 +283,28 @@ test('a one-off container of Compose is neither registered nor reported', async 
   put(withLabels(podman.healthy, { 'com.docker.compose.oneoff': 'True' }));
   await poll(() => agent.list()).toEqual(['web:UP']);
   expect(agent.logs).toEqual([]);
+});
+
+test.each([
+  ['Docker', { ID: 'overlay1', Attributes: { container: docker.healthy.Id } }],
+  ['Podman', { ID: docker.healthy.Id, Attributes: {} }],
+])('the network events of %s deregister and register a container', async (_, Actor) => {
+  // Without lists, only an event causes an inspection.
+  engine.fault = { path: /containers\/json/, respond: (response) => response.destroy() };
+  await poll(() => watcher.isEngineUnreadable).toBe(true);
+  putOnNetwork('127.0.0.1', 'other');
+  engine.emit({ ...docker.kill, Type: 'network', Action: 'disconnect', Actor });
+  await poll(readStates).toEqual([]);
+  expect(watcher.hasInvalidContainer).toBe(true);
+  putOnNetwork('127.0.0.1');
+  engine.emit({ ...docker.kill, Type: 'network', Action: 'connect', Actor });
+  await poll(readStates).toEqual(['UP']);
+  expect(watcher.hasInvalidContainer).toBe(false);
+});
+
+test('a container whose address changes does not keep the result of its port check', async () => {
+  putOnNetwork('127.0.0.2');
+  engine.emit({ ...docker.kill, Action: 'update' });
+  await expect.poll(read, { timeout: WAIT_TIMEOUT_MS }).toMatchObject([{ address: '127.0.0.2' }]);
+  expect(await readStates()).not.toEqual(['UP']);
 });

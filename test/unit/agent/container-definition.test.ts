@@ -1,6 +1,7 @@
 /** Tests which service the agent derives from the recorded containers of Docker and Podman. */
 import { describe, expect, test } from 'vitest';
 import { isRunning, toService } from '../../../src/agent/containers/container-definition.js';
+import type { Container } from '../../../src/agent/containers/engine-client.js';
 import { STOPPING_MS_MAX } from '../../../src/agent/containers/limits.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { RECORDED, withLabels } from '../../support/containers/recorded-engine.js';
@@ -82,3 +83,45 @@ test.each([
     expect(isRunning(container, new Map([[signal, startMs - 1]]), startMs + 2)).toBe(true);
   },
 );
+
+describe('with --containers-network', () => {
+  const settings = { ...HOST, containers: { socketPath: '', tokenFile: '', network: 'services' } };
+  const other = { IPAddress: '172.18.0.2' };
+  const Networks = { other, services: { IPAddress: '172.30.0.2' } };
+  const publish = (HostIp: string) => [{ HostIp, HostPort: '8080' }];
+  const create = (NetworkSettings: Container['NetworkSettings'], labels = {}) =>
+    withLabels({ ...RECORDED.docker.healthy, NetworkSettings }, labels);
+
+  test.each([
+    ['the only exposed TCP port', { '80/tcp': [], '53/udp': [] }, {}, '172.30.0.2:80'],
+    ['a labeled port that is not exposed', {}, PORT, '172.30.0.2:80'],
+    ['a labeled port beside a published one', { '81/tcp': publish('') }, PORT, '172.30.0.2:80'],
+    ['a port that is published on loopback', { '80/tcp': publish('::1') }, {}, '172.30.0.2:80'],
+    ['a published port', { '80/tcp': publish('10.0.0.2'), '81/tcp': [] }, {}, '10.0.0.2:8080'],
+  ])('%s is registered and checked where callers reach it', (_, Ports, labels, endpoint) => {
+    const { spec, checks } = toService(create({ Ports, Networks }, labels), settings);
+    expect(`${spec.address}:${spec.port}`).toBe(endpoint);
+    expect(checks[0]?.definition.probe?.target).toMatchObject({
+      host: spec.address,
+      port: spec.port,
+    });
+  });
+
+  test.each([
+    ['is on another network', create({ Ports: {}, Networks: { other } }, PORT)],
+    ['has no address', create({ Ports: {}, Networks: { services: { IPAddress: '' } } }, PORT)],
+    ['exposes no port', create({ Ports: {}, Networks })],
+    ['exposes two ports', create({ Ports: { '80/tcp': [], '81/tcp': [] }, Networks })],
+    ['names a network', create({ Ports: {}, Networks }, { ...PORT, 'rollcall.network': 'other' })],
+  ])('a container that %s is rejected', (_, container) => {
+    expect(() => toService(container, settings)).toThrow(errorWith('INVALID_ARGUMENT'));
+  });
+
+  test.each(['', '0', '65536', '80/tcp', '80@169.254.169.254'])(
+    'the port "%s" is rejected',
+    (port) => {
+      const container = create({ Ports: {}, Networks }, { 'rollcall.port': port });
+      expect(() => toService(container, settings)).toThrow(errorWith('INVALID_ARGUMENT'));
+    },
+  );
+});

@@ -40,6 +40,7 @@ type AgentFlags = Record<`${(typeof PORTS)[number][0]}Port`, PortFlag> &
     readonly services?: string;
     readonly containers?: string;
     readonly containersTokenFile?: string;
+    readonly containersNetwork?: string;
     readonly name?: string;
     readonly address?: string;
     readonly zone?: string;
@@ -61,6 +62,10 @@ export function addAgent(program: Command): void {
       parseSocket,
     )
     .option('--containers-token-file <file>', 'token with which containers are registered')
+    .option(
+      '--containers-network <name>',
+      'network on which callers reach unpublished container ports',
+    )
     .option('--data-dir <dir>', DATA_DIR_HELP)
     .option(
       '--name <name>',
@@ -184,9 +189,18 @@ async function start(command: Command, flags: AgentFlags): Promise<void> {
   );
 }
 
-function toContainerSettings({ containers, containersTokenFile }: AgentFlags) {
+function toContainerSettings({ containers, containersTokenFile, containersNetwork }: AgentFlags) {
+  if (containersNetwork && !containers)
+    throw new UsageError(
+      '--containers-network requires --containers',
+      'for example: --containers /run/docker.sock',
+    );
   if (containers && containersTokenFile)
-    return { socketPath: containers, tokenFile: resolve(containersTokenFile) };
+    return {
+      socketPath: containers,
+      tokenFile: resolve(containersTokenFile),
+      network: containersNetwork,
+    };
   if (!containers && !containersTokenFile) return undefined;
   throw new UsageError(
     '--containers and --containers-token-file require each other',
