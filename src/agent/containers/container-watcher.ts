@@ -1,6 +1,6 @@
 /**
- * Keeps the registry in step with the labeled containers of an engine. The list and the events only
- * say which containers to inspect. An instance changes only on the engine's statement about that
+ * Keeps the registry in step with the labeled containers of an engine. The list and the events say
+ * which containers to inspect. An instance changes only on the engine's statement about that
  * container, so an error, a timeout or an empty list deregisters nothing.
  */
 import { runPeriodically } from '../../common/health/check-loop.js';
@@ -36,7 +36,7 @@ interface WatchedContainer {
   readonly id: string;
   /** The Unix time in milliseconds at which the engine last sent each signal. */
   readonly signalTimes: Map<number, number>;
-  /** The result of the last successful inspection. */
+  /** The result of the last successful inspection, unless the container has exited since. */
   details?: Container | undefined;
   isListed?: boolean;
   /** The number of lists after which it is inspected again. */
@@ -128,6 +128,12 @@ export class ContainerWatcher {
       // The details may be old, so they can end an instance but not confirm it.
       if (details !== undefined && !isRunning(details, signalTimes, this.#deps.time.wallMs()))
         void this.#apply(container);
+    }
+    // Docker gives the address to the next container, which would pass this one's port check.
+    const startedAt = container.details?.State.StartedAt;
+    if (Action === 'die' && startedAt !== undefined && timeNano / 1e6 > Date.parse(startedAt)) {
+      container.details = undefined;
+      void this.#apply(container);
     }
     // It is inspected now and after the next list, because an event may precede its change.
     container.listsUntilDue = 0;

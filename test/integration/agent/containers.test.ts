@@ -308,3 +308,14 @@ test('a container whose address changes does not keep the result of its port che
   await expect.poll(read, { timeout: WAIT_TIMEOUT_MS }).toMatchObject([{ address: '127.0.0.2' }]);
   expect(await readStates()).not.toEqual(['UP']);
 });
+
+test('a container that exits is deregistered while its address is reused and inspections hang', async () => {
+  const before = await read();
+  // The stream replays the exits of earlier runs.
+  engine.emit({ ...docker.kill, Action: 'die', timeNano: Date.parse('2019-01-01') * 1e6 });
+  await waitForInspection();
+  expect(await read()).toEqual(before);
+  engine.fault = { path: /json$/, respond: () => {} };
+  engine.emit({ ...docker.kill, Action: 'die' });
+  await poll(readStates).toEqual([]);
+});
