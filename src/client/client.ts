@@ -51,6 +51,7 @@ import {
 import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
 import { PollReporter } from './discovery/poll-reporter.js';
+import type { SignalSubscriber } from './lifecycle/signals.js';
 import { SEMAPHORE_LIMIT_MAX } from './limits.js';
 import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
@@ -76,6 +77,8 @@ export interface ClientDeps {
   readonly isSafeForTokens?: (endpoint: string) => boolean;
   /** The timers of periodic health checks. Default: the global ones. */
   readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
+  /** Subscribes to the signals of the process. Default: the client ignores signals. */
+  readonly onShutdownSignal?: (subscriber: SignalSubscriber) => () => void;
 }
 
 /** The dependencies, configuration and shared connections that all parts of the client use. */

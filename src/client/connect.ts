@@ -19,6 +19,7 @@ import { createWarningEmitter } from './core/log.js';
 import { createTokenSource, getTokenNamespace, TokenGuard } from './core/token.js';
 import { normalizeEndpoint } from './core/validate-arguments.js';
 import { findEndpoints, findTls } from './find-endpoints.js';
+import { onShutdownSignal } from './lifecycle/signals.js';
 import { type ClientConfig, resolveClientConfig } from './options.js';
 import { systemHostNetwork } from './registration/address/host-network.js';
 import type { Client, ClientOptions } from './types.js';
@@ -75,6 +76,7 @@ export function connectInternal(
     random,
     entropy: systemEntropy,
     machine: systemHostNetwork,
+    onShutdownSignal,
   };
   const { cacheDir, namespace } = config;
   // Use a separate cache directory for each namespace, because service names are only unique within

@@ -78,7 +78,15 @@ export class IdentitySession {
     { port, ...desired }: DesiredInstance & { readonly ifFree?: boolean | undefined },
     predecessor: Promise<void> = Promise.resolve(),
   ): PendingRegistration {
-    const options = { ...desired, ...this.#sessionOptions, id, retry: 'always' } as const;
+    const options = {
+      ...desired,
+      ...this.#sessionOptions,
+      id,
+      retry: 'always',
+      signals: false,
+      // The servers outlive the agent, so it need not wait for their requests.
+      shutdownTimeoutMs: 0,
+    } as const;
     // The agent may register the checks of its host only once it has announced that host.
     const ready = isHostEntry({ service })
       ? predecessor.then(() => this.#firstAnnouncement)
@@ -125,7 +133,7 @@ export class IdentitySession {
   /** Drains the instances, deregisters them and closes the session. */
   async leave(): Promise<void> {
     this.#closeController.abort();
-    await Promise.all([...this.#registrations].map(async (pending) => (await pending)?.drain()));
+    await Promise.all([...this.#registrations].map(async (pending) => (await pending)?.shutdown()));
     await this.#client.close();
   }
 

@@ -7,11 +7,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, type Registration } from '../../client/index.js';
+import { connect } from '../../client/index.js';
 import { clockMs, type ServerStep } from './server-lifecycle-message.js';
 
-/** Long enough for every caller to learn that the server is draining. */
-const DRAIN_MS = 300;
 /**
  * If the server is stopped while registering, it waits this long for the registration, because
  * callers may already have been notified of it.
@@ -35,7 +33,11 @@ const target = { port, address: '127.0.0.1', protocol: 'http' };
 const pendingRegistration = client.register('web', target, {
   id,
   tags: { version },
-  drainOnSigterm: false,
+  signals: false,
+  close: async () => {
+    await once(server.close(), 'close');
+    reportStep('leaving');
+  },
 });
 let isShuttingDown = false;
 process.once('SIGTERM', () => shutDown('sigterm'));
@@ -52,18 +54,9 @@ function shutDown(reason: ShutdownReason): void {
 async function deregisterAndClose(reason: ShutdownReason): Promise<void> {
   const registration = await Promise.race([pendingRegistration, sleep(JOIN_MS_MAX)]);
   if (registration === undefined) return;
-  if (reason === 'sigterm') await drain(registration);
-  server.close();
-  server.closeIdleConnections();
-  reportStep('leaving');
-  await registration.close();
+  reportStep(reason === 'sigterm' ? 'draining' : 'leaving');
+  if (reason === 'sigterm') await registration.shutdown();
   await client.close();
-}
-
-async function drain(registration: Registration): Promise<void> {
-  reportStep('draining');
-  await registration.setState('DRAINING');
-  await sleep(DRAIN_MS);
 }
 
 function reportStep(step: ServerStep['step']): void {

@@ -110,11 +110,20 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly graceMs?: number | undefined;
   /**
-   * If true and a server object was given, SIGTERM and SIGINT trigger a graceful shutdown: the
-   * instance is set to DRAINING, the server is closed, and the instance is deregistered. Default:
-   * true.
+   * If true, SIGTERM and SIGINT run `Registration.shutdown`. The process then exits, unless the
+   * application handles the signal too. Default: true, except for a static instance.
    */
-  readonly drainOnSigterm?: boolean | undefined;
+  readonly signals?: boolean | undefined;
+  /**
+   * Closes the server behind a port during the shutdown, once callers have been notified. It should
+   * resolve when the active requests have finished. A server object needs none.
+   */
+  readonly close?: (() => unknown) | undefined;
+  /**
+   * How long the shutdown waits for active requests, in milliseconds. Default: 10000. For a port
+   * without `close`, it always waits this long, and the default is 2000.
+   */
+  readonly shutdownTimeoutMs?: number | undefined;
   /**
    * The Consul or Eureka fields of an instance that a mirror or an agent registers.
    * @internal
@@ -272,8 +281,13 @@ export interface Registration extends AsyncDisposable {
    * when the drain started. It is 250 if all clients use streams, and up to 20000 if some poll.
    */
   readonly drainWaitMs: number;
-  /** Sets the instance to DRAINING and deregisters it after `waitMs` (default: `drainWaitMs`). */
-  drain(options?: { readonly waitMs?: number | undefined }): Promise<void>;
+  /**
+   * Shuts down gracefully: sets the instance to DRAINING, waits `drainWaitMs`, closes the server,
+   * waits for active requests, and deregisters. Other registrations of a server that it closes
+   * take part. It runs once, and does not exit the process. If `close` or a close hook of Fastify
+   * fails, it rejects with that error after the last step.
+   */
+  shutdown(): Promise<void>;
   /** Deregisters the instance immediately, without draining. */
   close(): Promise<void>;
   /** Returns a plain-data snapshot of the registration, for logs and tests. */

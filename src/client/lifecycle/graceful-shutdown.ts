@@ -5,8 +5,10 @@
  * connection closes or shortly afterwards. Runs only once.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Time } from '../../common/lib/environment.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
 import { startTimer, withTimeout } from '../../common/lib/time/timeout.js';
+import { DRAIN_WAIT_MS_MIN } from '../../common/model/limits.js';
 
 /**
  * A service registration that takes part in its server's graceful shutdown: it is first marked as
@@ -20,11 +22,8 @@ export interface ShutdownParticipant {
   announceDraining(): Promise<void>;
   /** Deregisters the instance, so that no more callers are routed to it. */
   remove(): Promise<void>;
-  /**
-   * A connection that has been idle for this long during shutdown may be closed, because its client
-   * has by then learned that the server is draining.
-   */
-  readonly quietMs: number;
+  /** Time that active requests get to finish. The longest of all participants applies. */
+  readonly timeoutMs: number;
 }
 
 /** Drains and closes one kind of server. */
@@ -36,13 +35,15 @@ export interface ServerDrainer {
   begin(): void;
   /**
    * Stops accepting connections. Resolves when the last connection has closed or `forceClose` was
-   * called.
+   * called. A connection that has been idle for `quietMs` may be closed.
    */
   finish(quietMs: number): Promise<void>;
   /** Destroys the connections that are still open. */
   forceClose(): void;
   /** Removes the drainer's hooks and leaves the server running. */
   detach(): void;
+  /** Closes the framework that owns the server, after the server has closed. */
+  closeApplication?(): Promise<void>;
 }
 
 export interface ServerDrainerHooks {
@@ -66,16 +67,24 @@ const DEREGISTER_WAIT_MS_MAX = 250;
 
 export class GracefulShutdown {
   readonly #drainer: ServerDrainer;
+  readonly #time: Time;
   readonly #participants = new Set<ShutdownParticipant>();
   readonly #stopped = createDeferred();
   readonly #deregistered = createDeferred();
   #ended: Promise<void> | undefined;
   #finished: Promise<void> | undefined;
-  #quietMs = 0;
+  #completed: Promise<void> | undefined;
+  #timeoutMs = 0;
+  #isDetached = false;
 
-  constructor(createDrainer: (hooks: ServerDrainerHooks) => ServerDrainer) {
+  constructor(
+    createDrainer: (hooks: ServerDrainerHooks) => ServerDrainer,
+    time: Time = systemTime,
+  ) {
+    this.#time = time;
     this.#drainer = createDrainer({
-      onCloseCalled: () => void this.#begin(),
+      // Only `end` has a caller to whom it can report an error.
+      onCloseCalled: () => void this.#begin().catch(() => undefined),
       onPortNeeded: () => void this.#finish(),
       deregistered: this.#deregistered.promise,
     });
@@ -85,25 +94,42 @@ export class GracefulShutdown {
     return this.#ended !== undefined;
   }
 
+  /** False once the shutdown has begun, or its last participant has left. */
+  get acceptsParticipants(): boolean {
+    return !this.hasBegun && !this.#isDetached;
+  }
+
   /** Adds a participant. Returns a function that removes it. */
   add(participant: ShutdownParticipant): () => void {
     this.#participants.add(participant);
     return () => {
       const wasRegistered = this.#participants.delete(participant);
-      if (wasRegistered && this.#participants.size === 0 && !this.hasBegun) this.#drainer.detach();
+      if (!wasRegistered || this.#participants.size > 0 || this.hasBegun) return;
+      this.#isDetached = true;
+      this.#drainer.detach();
     };
   }
 
   /**
-   * Shuts the server down and resolves when that is complete. Connections still open `deadlineMs`
-   * after it stopped listening are destroyed.
+   * Shuts the server down and resolves when that is complete. Connections that are still open at
+   * the timeout are destroyed. Rejects, after the last step, if closing or deregistering failed.
    */
-  async end(deadlineMs: number): Promise<void> {
+  end(): Promise<void> {
+    this.#completed ??= this.#complete();
+    return this.#completed;
+  }
+
+  async #complete(): Promise<void> {
     const shutdownPromise = this.#begin();
     await this.#stopped.promise;
-    const cancel = startTimer(systemTime, deadlineMs, () => this.#drainer.forceClose());
-    await shutdownPromise;
-    cancel();
+    const cancel = startTimer(this.#time, this.#timeoutMs, () => this.#drainer.forceClose());
+    try {
+      await shutdownPromise;
+    } finally {
+      cancel();
+      const closed = this.#drainer.closeApplication?.();
+      if (closed !== undefined) await withTimeout(this.#time, this.#timeoutMs, closed);
+    }
   }
 
   #begin(): Promise<void> {
@@ -113,22 +139,23 @@ export class GracefulShutdown {
 
   async #runShutdown(): Promise<void> {
     const participants = [...this.#participants];
-    this.#quietMs = Math.max(0, ...participants.map(({ quietMs }) => quietMs));
+    this.#timeoutMs = participants.reduce((max, { timeoutMs }) => Math.max(max, timeoutMs), 0);
     this.#drainer.begin();
     await Promise.allSettled(participants.map((participant) => participant.announceDraining()));
-    const connectionsClosedPromise = this.#finish();
+    const connectionsClosedPromise = Promise.allSettled([this.#finish()]);
     this.#stopped.resolve();
-    await withTimeout(systemTime, DEREGISTER_DELAY_MS_MAX, connectionsClosedPromise);
+    await withTimeout(this.#time, DEREGISTER_DELAY_MS_MAX, connectionsClosedPromise);
     const deregistrationPromise = Promise.allSettled(
       participants.map((participant) => participant.remove()),
     );
-    await withTimeout(systemTime, DEREGISTER_WAIT_MS_MAX, deregistrationPromise);
+    await withTimeout(this.#time, DEREGISTER_WAIT_MS_MAX, deregistrationPromise);
     this.#deregistered.resolve();
-    await Promise.all([deregistrationPromise, connectionsClosedPromise]);
+    const results = await Promise.all([connectionsClosedPromise, deregistrationPromise]);
+    for (const result of results.flat()) if (result.status === 'rejected') throw result.reason;
   }
 
   #finish(): Promise<void> {
-    this.#finished ??= this.#drainer.finish(this.#quietMs);
+    this.#finished ??= this.#drainer.finish(DRAIN_WAIT_MS_MIN);
     return this.#finished;
   }
 }

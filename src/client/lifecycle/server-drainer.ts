@@ -20,7 +20,7 @@ const shutdownsByServer = new WeakMap<Closable, GracefulShutdown>();
 
 export function getGracefulShutdown(server: Closable): GracefulShutdown {
   const existingShutdown = shutdownsByServer.get(server);
-  if (existingShutdown?.hasBegun === false) return existingShutdown;
+  if (existingShutdown?.acceptsParticipants) return existingShutdown;
   const shutdown = new GracefulShutdown((hooks) => new NodeServerDrainer(server, hooks));
   shutdownsByServer.set(server, shutdown);
   return shutdown;
@@ -94,6 +94,10 @@ class NodeServerDrainer implements ServerDrainer {
     this.#restoreServer();
   }
 
+  async closeApplication(): Promise<void> {
+    if (!this.#listensAgain) await fastifyByServer.get(this.#server)?.close();
+  }
+
   #restoreServer(): void {
     for (const undo of this.#undo.splice(0)) undo();
   }
@@ -129,15 +133,9 @@ interface FastifyClose {
 const fastifyByServer = new WeakMap<object, FastifyClose>();
 
 subscribe('fastify.initialization', (message) => {
-  registerFastifyInstance((message as { readonly fastify: FastifyClose }).fastify);
+  const { fastify } = message as { readonly fastify: FastifyClose };
+  fastifyByServer.set(fastify.server, fastify);
 });
-
-/**
- * Records a Fastify instance. Call it directly for instances created before this module was loaded.
- */
-export function registerFastifyInstance(app: FastifyClose): void {
-  fastifyByServer.set(app.server, app);
-}
 
 /** Any server that listens and can be closed. */
 interface Closable {

@@ -99,7 +99,10 @@ class SignalDispatcher {
       await Promise.allSettled(subscribers.map((subscriber) => subscriber.releaseResources()));
     this.#activeShutdowns--;
     this.#removeListenerIfUnused();
-    if (isFromOs && isOnlyHandler) setTimeout(() => this.#exitIfIdle(), LINGER_MS_MAX).unref();
+    if (!isFromOs || !isOnlyHandler) return;
+    // The IPC channel would keep a cluster worker alive until PM2 kills it, after 1.6 s.
+    if (!this.#isNeeded) process.channel?.unref?.();
+    setTimeout(() => this.#exitIfIdle(), LINGER_MS_MAX).unref();
   }
 
   /** Terminates the process, unless a new server or signal handler has appeared in the meantime. */
@@ -129,14 +132,11 @@ const globalState = globalThis as {
 globalState[DISPATCHERS_KEY] ??= new Map();
 const dispatchers = globalState[DISPATCHERS_KEY];
 
-/** Subscribes to the signals. Returns a function that unsubscribes. */
-export function onSignals(
-  signals: readonly NodeJS.Signals[],
-  subscriber: SignalSubscriber,
-): () => void {
-  for (const signal of signals) getDispatcher(signal).add(subscriber);
+/** Subscribes to SIGTERM and SIGINT. Returns a function that unsubscribes. */
+export function onShutdownSignal(subscriber: SignalSubscriber): () => void {
+  for (const signal of SHUTDOWN_SIGNALS) getDispatcher(signal).add(subscriber);
   return () => {
-    for (const signal of signals) getDispatcher(signal).delete(subscriber);
+    for (const signal of SHUTDOWN_SIGNALS) getDispatcher(signal).delete(subscriber);
   };
 }
 

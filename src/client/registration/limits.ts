@@ -5,3 +5,12 @@
  * them, so this many wait only if a program keeps calling during an outage.
  */
 export const WAITING_CALLS_MAX = 1024;
+
+/** Time that active requests get to finish during a shutdown, before they are aborted. */
+export const SHUTDOWN_TIMEOUT_MS_DEFAULT = 10_000;
+
+/**
+ * The same for a port without `close`. Every shutdown waits this long, so it is well below the 10 s
+ * after which Docker kills a container.
+ */
+export const PORT_WAIT_MS_DEFAULT = 2_000;

@@ -6,35 +6,43 @@ import type * as api from '../types.js';
 import type { ServiceRegistration } from './registration.js';
 import type { ResolvedTarget } from './resolve-target.js';
 
-type StartChecks = (
-  registration: ServiceRegistration,
-  target: ResolvedTarget,
-  options: Pick<api.RegisterOptions, 'advertise'> & { readonly log: api.ClientLogger },
-) => void;
+export interface PeriodicChecks {
+  readonly monitor: CheckMonitor;
+  /** Starts the checks unless they are running, and reports to a registered instance. */
+  reportTo(registration: ServiceRegistration): void;
+}
 
-/** Validates the checks, and returns a function that starts them. */
+/** Validates the checks, and returns a function that creates their monitor. */
 export function preparePeriodicChecks(
   checks: readonly api.PeriodicCheck[],
   otherChecks: readonly api.CheckUpdate[],
-  deps: Pick<CheckMonitorOptions, 'random' | 'timers'>,
-): StartChecks {
+  {
+    log,
+    ...deps
+  }: Pick<CheckMonitorOptions, 'random' | 'timers'> & { readonly log: api.ClientLogger },
+): (service: string, target: ResolvedTarget, options: api.RegisterOptions) => PeriodicChecks {
   validatePeriodicChecks(checks, otherChecks);
-  return (registration, { boundAddress, boundPort }, { advertise, log }) => {
+  return (service, { fields, adapter, boundAddress, boundPort }, { advertise }) => {
+    let registered: ServiceRegistration | undefined;
     const monitor = new CheckMonitor({
       ...deps,
       checks,
       getEndpoint: () => {
-        const { instance } = registration;
-        if (advertise === undefined) return instance;
-        // The advertised address may be unreachable from this machine.
+        const instance = registered?.instance ?? fields;
+        if (registered !== undefined && advertise === undefined) return instance;
+        // The advertised address may be unreachable from this machine, or not detected yet.
         const isBound = boundAddress !== undefined && !isWildcard(boundAddress);
         return { ...instance, address: isBound ? boundAddress : 'localhost', port: boundPort };
       },
-      log: (level, text) =>
-        log[level]({ service: registration.service, id: registration.id }, text),
+      log: (level, text) => log[level]({ service, id: registered?.id }, text),
+      onStateChange: (state) => adapter?.setServing(state === 'UP'),
+      onFunctionError: (error) => log.debug({ service, error }, 'a health check failed'),
     });
-    monitor.stopOn(registration.signal);
-    monitor.reportTo(registration);
-    void monitor.start();
+    const reportTo = (registration: ServiceRegistration): void => {
+      registered = registration;
+      monitor.reportTo(registration);
+      void monitor.start();
+    };
+    return { monitor, reportTo };
   };
 }

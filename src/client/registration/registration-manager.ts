@@ -7,11 +7,7 @@ import type { Random, Time } from '../../common/lib/environment.js';
 import { isLoopback } from '../../common/lib/net/address.js';
 import { check, checkInteger } from '../../common/model/check-options.js';
 import { RollcallError } from '../../common/model/errors.js';
-import {
-  DRAIN_WAIT_MS_MIN,
-  SESSION_GRACE_MS_DEFAULT,
-  SESSION_TIMEOUT_MS_DEFAULT,
-} from '../../common/model/limits.js';
+import { SESSION_GRACE_MS_DEFAULT, SESSION_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
 import { splitChecks } from '../../common/model/periodic-check.js';
 import { isRejection } from '../../common/model/registration-errors.js';
 import type { AnnounceHostOptions, PruneResumedOptions } from '../api/internal.js';
@@ -20,8 +16,6 @@ import { createSharedDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
 import { checkName, checkTimeout } from '../core/validate-arguments.js';
-import { getGracefulShutdown } from '../lifecycle/server-drainer.js';
-import { onSignals, SHUTDOWN_SIGNALS } from '../lifecycle/signals.js';
 import type * as api from '../types.js';
 import {
   AddressDetector,
@@ -32,16 +26,16 @@ import type { HostNetwork } from './address/host-network.js';
 import { checkMaintenanceReason, parseCheckResults } from './desired-state.js';
 import { HostAnnouncer } from './host-announcer.js';
 import type { ClaimOptions } from './id-claim.js';
+import type { PeriodicChecks } from './periodic-checks.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
 import { generateIds, type ResolvedTarget, resolveTarget } from './resolve-target.js';
 import { ResumableSession } from './resumable-session.js';
+import { ShutdownManager, type ShutdownManagerDeps } from './shutdown-manager.js';
 
-export interface RegistrationsDeps {
-  readonly time: Time;
+export interface RegistrationsDeps extends ShutdownManagerDeps {
   readonly random: Random;
   readonly machine: HostNetwork;
   readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
-  readonly log: api.ClientLogger;
   readonly zone: string | undefined;
   readonly clientState: ObservableValue<api.ClientState>;
   readonly disconnectError: ObservableValue<RollcallError | undefined>;
@@ -54,11 +48,6 @@ export interface RegistrationsDeps {
   readonly closeSignal: AbortSignal;
   /** Throws if the client is closed or the caller's signal has aborted. */
   checkOpen(signal: AbortSignal | undefined): void;
-  /**
-   * Closes the client. Called once SIGTERM or SIGINT has shut down all registered servers, if the
-   * application does not handle the signal itself.
-   */
-  close(): Promise<void>;
 }
 
 export class Registrations {
@@ -67,9 +56,11 @@ export class Registrations {
   readonly #pool: SessionPool | ResumableSession;
   readonly #addressDetector: AddressDetector;
   readonly #registrations = new Set<ServiceRegistration>();
+  readonly #shutdowns: ShutdownManager;
 
   constructor(deps: RegistrationsDeps) {
     this.#deps = deps;
+    this.#shutdowns = new ShutdownManager(deps, this.#registrations);
     this.#resumableSession = deps.sessionStore && new ResumableSession(deps, deps.sessionStore);
     this.#pool = this.#resumableSession ?? new SessionPool(deps.connect);
     this.#addressDetector = new AddressDetector(deps.fetchCluster, deps.machine);
@@ -92,75 +83,56 @@ export class Registrations {
     checkOpen(options.signal);
     checkRegistration(service, options);
     const { periodic, others } = splitChecks<api.CheckUpdate>(options.checks ?? []);
-    const checks = parseCheckResults(others);
+    const results = parseCheckResults(others);
     // An adopted instance would be STARTING again until its periodic checks have passed.
     const canRunChecks = periodic.length === 0 || this.#resumableSession === undefined;
     check('checks', canRunChecks, 'results, not periodic checks, in a client with a sessionStore');
-    const startChecks =
-      periodic.length > 0 ? await loadPeriodicChecks(periodic, checks, this.#deps) : undefined;
+    const createChecks =
+      periodic.length > 0 ? await loadPeriodicChecks(periodic, results, this.#deps) : undefined;
     const { timeoutMs } = options;
     const deadline =
       timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
     const target = await resolveTarget(targetArgument, { options, zone, closeSignal });
-    checkOpen(options.signal);
+    const periodicChecks = createChecks?.(service, target, options);
+    const monitor = periodicChecks?.monitor;
+    try {
+      if ((target.server ?? target.adapter ?? options.close) !== undefined)
+        await prepareServer(target, periodicChecks);
+      checkOpen(options.signal);
+      if (target.server?.listening === false)
+        throw new RollcallError('CLOSED', 'the server was closed while it was being registered');
+    } catch (error) {
+      monitor?.stop();
+      throw error;
+    }
+    const checks = [...results, ...parseCheckResults(monitor?.reports ?? [])];
     // An instance that would be UP has to pass its periodic checks first.
-    const isStarting = startChecks !== undefined && target.fields.state === 'UP';
+    const isStarting = monitor?.state === 'STARTING' && target.fields.state === 'UP';
     const fields = isStarting ? { ...target.fields, state: 'STARTING' as const } : target.fields;
-    const { maintenance, isHostMaintenance, protocolData, registeredAt, retry, advertise, signal } =
-      options;
+    const { maintenance, isHostMaintenance, protocolData, registeredAt, retry, signal } = options;
     const registration = new ServiceRegistration(
       this.#createRegistrationDeps(options, target),
       { fields, checks, maintenance, isHostMaintenance, protocolData, registeredAt },
       this.#createClaimOptions(service, options, target),
     );
     this.#registrations.add(registration);
+    this.#shutdowns.add(registration, target, options, monitor);
     const onRegistered = (): void => {
-      startChecks?.(registration, target, { advertise, log: this.#deps.log });
+      periodicChecks?.reportTo(registration);
       if (fields.address !== '') void this.#warnIfLoopback(registration, fields.address);
     };
     if (retry === undefined) {
-      await registration.start({ signal, timeoutMs: deadline?.nextTimeoutMs() });
-      onRegistered();
+      await registration
+        .start({ signal, timeoutMs: deadline?.nextTimeoutMs() })
+        .then(onRegistered, (error: unknown) => {
+          // After a signal, an unhandled rejection would end the process during its shutdown.
+          if (!this.#shutdowns.isShutdownRequested(registration)) throw error;
+        });
     } else {
       // A failure is reported by the registration's state and by `ready`.
       registration.start({ retry, timeoutMs }).then(onRegistered, () => undefined);
     }
-    if (target.server !== undefined) await this.#bindToServer(registration, target.server, options);
     return registration;
-  }
-
-  /**
-   * Ties the registration to the server's graceful shutdown, so that draining, closing and
-   * deregistering happen in order however the server is stopped.
-   */
-  async #bindToServer(
-    registration: ServiceRegistration,
-    server: api.ServerLike,
-    { drainOnSigterm }: api.RegisterOptions,
-  ): Promise<void> {
-    if (!server.listening) {
-      await registration.close();
-      throw new RollcallError('CLOSED', 'the server was closed while it was being registered');
-    }
-    const shutdown = getGracefulShutdown(server);
-    const removeShutdownHook = shutdown.add({
-      announceDraining: () => registration.announceDrain(),
-      remove: () => registration.close(),
-      quietMs: DRAIN_WAIT_MS_MIN,
-    });
-    const signalHandler = {
-      shutDown: () => shutdown.end(SHUTDOWN_TIMEOUT_MS),
-      releaseResources: async () => {
-        if (this.#registrations.size === 0) await this.#deps.close();
-      },
-    };
-    const removeSignalHandler =
-      drainOnSigterm === false ? undefined : onSignals(SHUTDOWN_SIGNALS, signalHandler);
-    const cleanUp = (): void => {
-      removeShutdownHook();
-      removeSignalHandler?.();
-    };
-    registration.signal.addEventListener('abort', cleanUp, { once: true });
   }
 
   /** Ends all registrations because the client is closing. */
@@ -271,6 +243,8 @@ export class Registrations {
         if (connection !== clientConnection) await this.#pool.release(connection);
       },
       registrations: this.#registrations,
+      shutDown: this.#shutdowns.shutDown,
+      onEnding: this.#shutdowns.remove,
       onEnded: (registration) => {
         this.#registrations.delete(registration);
         // Close the idle stream after the last registration, so that it does not keep a stopping
@@ -289,6 +263,28 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   const isRetryValid = [undefined, 'transient', 'always'].includes(options.retry);
   check('retry', isRetryValid, '"transient" or "always"');
   check('checks', Array.isArray(options.checks ?? []), 'an array of health checks');
+  const { signals, close } = options;
+  check('signals', signals === undefined || typeof signals === 'boolean', 'true or false');
+  check(
+    'signals',
+    !(signals && options.static),
+    'false for a static instance, which outlives its process',
+  );
+  check('close', close === undefined || typeof close === 'function', 'a function');
+  checkInteger('shutdownTimeoutMs', options.shutdownTimeoutMs);
+}
+
+/**
+ * Runs each check of a server in this process once. A healthy server then registers as UP, and
+ * leaves no gap when it replaces the instance of its predecessor.
+ */
+async function prepareServer(
+  { adapter }: ResolvedTarget,
+  checks: PeriodicChecks | undefined,
+): Promise<void> {
+  await adapter?.prepare();
+  if (checks === undefined) adapter?.setServing(true);
+  else await checks.monitor.start();
 }
 
 function checkTimeouts(options: PruneResumedOptions): void {
@@ -301,17 +297,11 @@ function checkTimeouts(options: PruneResumedOptions): void {
 async function loadPeriodicChecks(
   checks: readonly api.PeriodicCheck[],
   otherChecks: readonly api.CheckUpdate[],
-  { random, checkTimers }: RegistrationsDeps,
+  { random, checkTimers, log }: RegistrationsDeps,
 ) {
   const { preparePeriodicChecks } = await import('./periodic-checks.js');
-  return preparePeriodicChecks(checks, otherChecks, { random, timers: checkTimers });
+  return preparePeriodicChecks(checks, otherChecks, { random, timers: checkTimers, log });
 }
-
-/**
- * Time that in-flight requests get to finish after a termination signal, before their connections
- * are closed.
- */
-const SHUTDOWN_TIMEOUT_MS = 10_000;
 
 /**
  * Pool of sessions for a client's registrations. Registrations with the same timeout and grace

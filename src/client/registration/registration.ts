@@ -16,7 +16,6 @@ import {
 import type { Random, Time } from '../../common/lib/environment.js';
 import { TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import { sleep } from '../../common/lib/time/timeout.js';
-import { checkInteger } from '../../common/model/check-options.js';
 import { ignoreErrorCodes, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import type { Instance, InstanceState } from '../../common/model/instance.js';
 import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
@@ -58,6 +57,9 @@ export interface RegistrationDeps {
   /** Acquires the connection whose session owns the instance. */
   acquireConnection(): Connection;
   releaseConnection(connection: Connection): Promise<void>;
+  shutDown(registration: ServiceRegistration): Promise<void>;
+  /** Called as soon as the registration has ended. `onEnded` follows after its cleanup. */
+  onEnding(registration: ServiceRegistration): void;
   onEnded(registration: ServiceRegistration): void;
   /** All registrations of the client. */
   readonly registrations: Iterable<ServiceRegistration>;
@@ -248,24 +250,20 @@ export class ServiceRegistration implements api.Registration {
     return this.#change({ apply: (state) => ({ ...state, maintenance: reason }) }, options);
   }
 
-  async drain(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
-    checkOptions('drain', options);
-    checkInteger('waitMs', options.waitMs);
-    if (this.#isEnded) return;
-    await this.announceDrain(options.waitMs);
-    await this.close();
+  shutdown(): Promise<void> {
+    return this.#deps.shutDown(this);
   }
 
   /**
    * Sets the instance to DRAINING and waits for clients to be notified. It waits only briefly if
    * the cluster is unreachable.
    */
-  async announceDrain(waitMs?: number): Promise<void> {
+  async announceDrain(): Promise<void> {
+    if (this.#isEnded) return;
     // An instance that is not registered has no callers, and must not appear now.
     if (this.#registered === undefined || this.state === 'REPLACED') return this.close();
     const isDisconnected = this.#deps.disconnectError.value !== undefined;
-    const disconnectedTimeoutMs = Math.min(waitMs ?? DRAIN_WAIT_MS_MIN, DEREGISTER_TIMEOUT_MS);
-    const timeoutMs = isDisconnected ? disconnectedTimeoutMs : DEREGISTER_TIMEOUT_MS;
+    const timeoutMs = isDisconnected ? DRAIN_WAIT_MS_MIN : DEREGISTER_TIMEOUT_MS;
     try {
       await this.setState('DRAINING', { timeoutMs });
     } catch (error) {
@@ -275,7 +273,7 @@ export class ServiceRegistration implements api.Registration {
       // The instance was removed in the meantime. Clients still need time to be notified of
       // that.
     }
-    await sleep(this.#deps.time, waitMs ?? this.drainWaitMs);
+    await sleep(this.#deps.time, this.drainWaitMs);
   }
 
   /**
@@ -767,6 +765,7 @@ export class ServiceRegistration implements api.Registration {
     this.#backoffController?.abort();
     const error = reason ?? new RollcallError('CLOSED', 'the registration was closed');
     this.#status.close({ state: finalState, error: reason });
+    this.#deps.onEnding(this);
     this.#endSignal.end(error);
     this.#settleReady(error);
     this.#changes.close(error);

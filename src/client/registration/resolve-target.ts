@@ -16,6 +16,7 @@ import { withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/errors.js';
 import { checkOptions } from '../core/validate-arguments.js';
 import { isHttpServer } from '../lifecycle/http-drain.js';
+import { SERVER_ADAPTER, type ServerAdapter } from '../lifecycle/server-adapter.js';
 import { isHttp2 } from '../lifecycle/server-drainer.js';
 import type {
   InstanceFields,
@@ -32,6 +33,7 @@ export interface ResolvedTarget {
   readonly fields: InstanceFields;
   readonly defaults: FieldDefaults;
   readonly server: ServerLike | undefined;
+  readonly adapter: ServerAdapter | undefined;
   /** The server's listen address, if known. */
   readonly boundAddress: string | undefined;
   /** The port on which the server listens, which may differ from the advertised one. */
@@ -57,8 +59,20 @@ export async function resolveTarget(
     isObject,
     'a port, an object with a port, or a server that is or will be listening',
   );
+  check(
+    'target',
+    isServer(target) || !('listen' in target || 'fetch' in target || 'bindAsync' in target),
+    'a Node.js server or a port, not an application; pass app.server for Fastify, and createGrpcTarget(server, port) for gRPC',
+  );
   if (!isServer(target)) checkOptions('target of register', target);
   const server = isServer(target) ? target : undefined;
+  const adapter = Reflect.get(target, SERVER_ADAPTER) as ServerAdapter | undefined;
+  const isPort = (server ?? adapter) === undefined;
+  check(
+    'close',
+    isPort || context.options.close === undefined,
+    'omitted for a server object, which the SDK closes itself',
+  );
   if (server !== undefined && !server.listening) await waitUntilListening(server, context);
   const hostPort = isServer(target) ? getListenAddress(target) : target;
   const callerFields: CallerFields = {
@@ -72,12 +86,12 @@ export async function resolveTarget(
   // A static instance is usually registered from another machine.
   const host = (callerFields.static ? undefined : process.env.ROLLCALL_HOST) ?? FIELD_DEFAULTS.host;
   const defaults = {
-    protocol: inferProtocol(server),
+    protocol: adapter?.protocol ?? inferProtocol(server),
     zone: context.zone ?? FIELD_DEFAULTS.zone,
     host,
   };
   const fields = parseFields({ ...callerFields, address, port }, defaults);
-  return { fields, defaults, server, boundAddress, boundPort: hostPort.port };
+  return { fields, defaults, server, adapter, boundAddress, boundPort: hostPort.port };
 }
 
 /**

@@ -113,7 +113,11 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'client/balancers': { imports: 'model catalog', types: 'client/api' },
   'client/health': { imports: 'model catalog client/balancers', types: 'client/api' },
   regions: { imports: 'model codec catalog api client', packages: 'node:' },
-  'integrations/grpc': { imports: 'model catalog rpc', types: 'client', packages: '@grpc/grpc-js' },
+  'integrations/grpc': {
+    imports: 'model catalog rpc lifecycle',
+    types: 'client',
+    packages: '@grpc/grpc-js',
+  },
   'integrations/http': { imports: 'model catalog', types: 'client', packages: 'undici node:' },
   'integrations/metrics': { imports: 'model', types: 'client', packages: 'prom-client' },
   'integrations/opentelemetry': {
@@ -121,10 +125,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     types: 'client',
     packages: '@opentelemetry/api',
   },
-  'integrations/servers': {
-    imports: 'model rpc lib health/local lifecycle client/core',
-    types: 'client',
-    packages: '@grpc/grpc-js @hono/node-server node:',
+  'integrations/nestjs': {
+    imports: 'model client lifecycle integrations/grpc',
+    packages: '@nestjs/common @nestjs/core node:',
   },
   'agent/catalog': {
     imports: 'model codec catalog lib/fs lib/time api client/discovery agent/*',
@@ -316,7 +319,7 @@ const MAY_COMPARE_UP = [
   'client/registration/desired-state.ts',
   'client/registration/registration-manager.ts',
   'health/local/check-monitor.ts',
-  'integrations/servers/served-app.ts',
+  'client/registration/periodic-checks.ts',
   'cli/commands/mirror/kubernetes-source.ts',
   'cli/instance-event-format.ts',
   'protocols/eureka/status.ts',

@@ -13,7 +13,7 @@ const ENTRIES = [
   'src/testing/index.ts',
   'src/client/integrations/grpc/index.ts',
   'src/client/integrations/http/index.ts',
-  'src/client/integrations/servers/index.ts',
+  'src/client/integrations/nestjs/index.ts',
 ];
 const SMALL_ENTRIES = [
   'src/client/integrations/http/agent/index.ts',

@@ -38,7 +38,7 @@ const ENTRY_POINTS = [
   'src/cli/launcher/main.ts',
   'src/client/index.ts',
   'src/testing/index.ts',
-  'src/client/integrations/servers/index.ts',
+  'src/client/integrations/nestjs/index.ts',
   'src/client/integrations/grpc/index.ts',
   'src/client/integrations/http/index.ts',
   'src/client/integrations/metrics/index.ts',

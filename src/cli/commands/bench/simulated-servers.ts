@@ -168,7 +168,11 @@ export class Fleet {
     this.#nextServerId++;
     try {
       const target = { port: 9, address: '127.0.0.1' };
-      const registration = await client.register(service, target, { id, graceMs: GRACE_MS });
+      const registration = await client.register(service, target, {
+        id,
+        graceMs: GRACE_MS,
+        signals: false,
+      });
       return { client, registration };
     } catch (error) {
       void client.close();

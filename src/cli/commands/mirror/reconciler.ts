@@ -565,6 +565,7 @@ class CopyRegistrations {
       protocolData,
       sessionTimeoutMs: MIRROR_SESSION_MS,
       graceMs: 0,
+      signals: false,
     };
     await this.#attempt(path, result, async () => {
       const registration = await this.#client.register(service, toInstanceFields(spec), options);

@@ -164,7 +164,7 @@ async function registerExistingServer(
   reportHealth?: HealthReporter,
 ): Promise<void> {
   const { service, target, options } = registerArgs;
-  const registration = await client.register(service, target, options);
+  const registration = await client.register(service, target, { ...options, signals: false });
   const isStatic = options.static === true;
   if (!isStatic || reportHealth !== undefined)
     return keepRegistered(registration, isStatic, reportHealth);
@@ -254,7 +254,11 @@ async function runAndRegister(
   reportHealth: HealthReporter | undefined,
 ): Promise<ProgramExit> {
   const { service, target, options } = registerArgs;
-  const registration = await client.register(service, target, { ...options, retry: 'transient' });
+  const registration = await client.register(service, target, {
+    ...options,
+    signals: false,
+    retry: 'transient',
+  });
   const rejectionSignal = await awaitInitialResponse(registration);
   const doneController = new AbortController();
   const hasExplicitAddress = target.address !== undefined || options.advertise !== undefined;

@@ -4,4 +4,5 @@
  */
 export type { HealthOptions } from './health.js';
 export { installResolver, type ResolverOptions } from './resolver.js';
+export { createGrpcTarget, type GrpcServerLike } from './server-target.js';
 export type { GrpcLibrary, ServiceEndpoint } from './shared-discovery.js';

@@ -1,5 +1,5 @@
 /**
- * Runs the health checks of a registering program, for `rollcall register`, `register` and `serve`.
+ * Runs the health checks of a registering program, for `rollcall register` and `register`.
  * It reports each change of a check's status, and ends the instance's STARTING state once no check
  * is starting. The checks run whether or not the cluster is reachable.
  */
@@ -94,6 +94,7 @@ export class CheckMonitor {
   readonly #checks: readonly MonitoredCheck[];
   readonly #stopController = new AbortController();
   #sink: CheckSink | undefined;
+  #firstRuns: Promise<unknown> | undefined;
   #isMarkedStarted = false;
   #isSyncing = false;
   #needsSync = false;
@@ -123,9 +124,10 @@ export class CheckMonitor {
     return this.#checks.flatMap((check) => toReport(check) ?? []);
   }
 
-  /** Starts the checks. Resolves when each has run once, or when the monitor is stopped. */
+  /** Starts the checks once. Resolves when each has run, or when the monitor is stopped. */
   async start(): Promise<void> {
-    await Promise.all(this.#checks.map((check) => this.#startLoop(check)));
+    this.#firstRuns ??= Promise.all(this.#checks.map((check) => this.#startLoop(check)));
+    await this.#firstRuns;
   }
 
   /** Starts reporting to a registration. */
