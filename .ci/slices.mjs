@@ -99,6 +99,7 @@ export const SLICES = {
     ],
   },
   'compat/rollouts': { debian: ['golang-go'] },
+  'compat/sdk': {},
   'compat/secured': {
     debian: [
       'bind9-dnsutils',

@@ -22,6 +22,7 @@ const CLIENT_DOCS = [
   'docs/guides/sdk.md',
   'docs/guides/balancing.md',
   'docs/guides/integrations.md',
+  'docs/guides/recipes.md',
   'docs/reference/balancing.md',
 ];
 

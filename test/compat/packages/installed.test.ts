@@ -211,6 +211,7 @@ test('the documentation shipped in the rollcall and rollcall-client packages has
       'docs/guides/sdk.md',
       'docs/guides/balancing.md',
       'docs/guides/integrations.md',
+      'docs/guides/recipes.md',
       'docs/reference/balancing.md',
     ]
       .map((document) => join(packageDir, document))

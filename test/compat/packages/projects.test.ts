@@ -26,11 +26,6 @@ const PACKAGES = [
   'typescript@5.9.3',
   '@types/node@20.19.24',
   'jest@30.5.2',
-  '@nestjs/core@11.2.14',
-  '@nestjs/common@11.2.14',
-  '@nestjs/platform-express@11.2.14',
-  'reflect-metadata@0.2.2',
-  'rxjs@7.8.2',
 ];
 const INSTALL_MS = 600_000;
 const TIMEOUT_MS = 120_000;
@@ -47,7 +42,7 @@ beforeAll(async () => {
   const { filename } = await pack(project);
   skipReason = await install(project, [join(project, filename), ...PACKAGES]);
   cluster = await startTestCluster({ members: 1 });
-  for (const file of ['app.ts', 'nest.ts', 'discovery.test.js'])
+  for (const file of ['app.ts', 'discovery.test.js'])
     writeFileSync(join(project, file), findProgram(BLOCKS, file));
   writeFileSync(join(project, 'grpc.ts'), GRPC_PROGRAM);
 }, INSTALL_MS);
@@ -124,7 +119,8 @@ async function shell(line: string, cwd = project): Promise<string> {
   return `${stdout}${stderr}`.trim();
 }
 
-function writeTsconfig(overrides: object, files = ['app.ts', 'grpc.ts']): void {
+function writeTsconfig(overrides: object): void {
+  const files = ['app.ts', 'grpc.ts'];
   const compilerOptions = { types: ['node'], ...overrides };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
 }
@@ -165,18 +161,6 @@ test('ts-node runs the example program in a CommonJS project', async () => {
 
 test('Jest loads the package without extra configuration and starts a test cluster', async () => {
   expect(await shell('jest --rootDir . discovery.test.js')).toContain('1 passed');
-});
-
-test('a NestJS application is registered while it serves', async () => {
-  const decoratorOptions = { experimentalDecorators: true, emitDecoratorMetadata: true };
-  writeTsconfig({ module: 'commonjs', target: 'es2022', strict: true, ...decoratorOptions }, [
-    'nest.ts',
-  ]);
-  await shell('tsc -p . --outDir nest');
-  // The application serves until it receives SIGTERM, and then deregisters and exits on its own.
-  const line =
-    'node nest/nest.js > output & until grep -q . output; do sleep 0.1; done; kill $!; wait $!; cat output';
-  expect(await shell(line)).toBe('1');
 });
 
 test('a Vite SSR build of the example runs, both with external and with bundled dependencies', async () => {
