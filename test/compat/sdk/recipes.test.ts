@@ -64,9 +64,10 @@ const PACKAGES = [
 const RUNTIMES = ['@oven/bun-linux-x64/bin/bun', '@deno/linux-x64-glibc/deno'];
 const INSTALL_MS = 600_000;
 const RESTARTS = 3;
-const CALLERS = 8;
+const CALLERS = 12;
+const SLOW_CALLERS = 6;
 /** A slow request outlasts the drain wait and PM2's default kill timeout. */
-const SLOW_MS = 2_000;
+const SLOW_MS = 2_500;
 const WAIT = { timeout: WAIT_TIMEOUT_MS, interval: 100 };
 
 const FILES = {
@@ -270,8 +271,11 @@ async function runUnderLoad(recipe: Recipe, steps: (() => Promise<void>)[]): Pro
     if (response !== body) throw new Error(`unexpected response: ${response}`);
   };
   const callers = Array.from({ length: CALLERS }, async (_, index) => {
+    const isSlow = index < SLOW_CALLERS;
+    // The slow calls are staggered, so that one has just begun at every signal.
+    if (isSlow) await sleep((index * SLOW_MS) / SLOW_CALLERS);
     while (isRunning) {
-      await call(index < 2 ? 'slow' : 'fast').catch((error: Error) => {
+      await call(isSlow ? 'slow' : 'fast').catch((error: Error) => {
         failures.push(String(error.cause ?? error));
       });
       // The pauses spread the calls, and leave some connections idle at each signal.
