@@ -184,7 +184,11 @@ class RedisSidecar {
 const [endpoints, service, id, port, servers] = process.argv.slice(2);
 const client = connect(endpoints);
 const options = { id, address: '127.0.0.1', protocol: 'redis', state: 'STARTING' };
-const registration = await client.register(service, { port: Number(port) }, options);
+const registration = await client.register(
+  service,
+  { port: Number(port) },
+  { ...options, signals: false },
+);
 const sidecar = new RedisSidecar({
   id,
   servers: Number(servers),

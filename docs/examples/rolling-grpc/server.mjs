@@ -1,8 +1,9 @@
 /** A gRPC server that drops no calls during a restart. Arguments: endpoints, service. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Server } from '@grpc/grpc-js';
+import { promisify } from 'node:util';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { connect } from 'rollcall';
-import { serve } from 'rollcall/servers';
+import { createGrpcTarget } from 'rollcall/grpc';
 import { ECHO } from './echo.mjs';
 
 const [endpoints, service] = process.argv.slice(2);
@@ -17,12 +18,13 @@ server.addService(ECHO, {
   },
 });
 
-const client = connect(endpoints);
-const runningServer = await serve(client, service, server, {
-  host: '127.0.0.1',
-  health: () => true,
-  healthNames: ['example.Echo'],
-  logger: console,
+const port = await promisify(server.bindAsync).call(
+  server,
+  '127.0.0.1:0',
+  ServerCredentials.createInsecure(),
+);
+const target = createGrpcTarget(server, port, ['example.Echo']);
+const registration = await connect(endpoints).register(service, target, {
+  checks: [{ id: 'health', probe: () => true }],
 });
-await runningServer.registered;
-process.stdout.write(`${runningServer.url}\n`);
+process.stdout.write(`${registration.url}\n`);

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import Fastify from 'fastify';
 import { connect } from 'rollcall';
-import { serve } from 'rollcall/servers';
 
 const [endpoints, service] = process.argv.slice(2);
 const app = Fastify();
@@ -14,11 +13,8 @@ app.get('/', async () => {
   return { pid: process.pid };
 });
 
-const client = connect(endpoints);
-const runningServer = await serve(client, service, app, {
-  host: '127.0.0.1',
-  health: () => true,
-  logger: console,
+await app.listen({ port: 0, host: '127.0.0.1' });
+const registration = await connect(endpoints).register(service, app.server, {
+  checks: [{ id: 'health', probe: () => true }],
 });
-await runningServer.registered;
-process.stdout.write(`${runningServer.url}\n`);
+process.stdout.write(`${registration.url}\n`);
