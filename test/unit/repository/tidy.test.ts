@@ -39,6 +39,7 @@ const ENTRY_POINTS = [
   'src/client/index.ts',
   'src/testing/index.ts',
   'src/client/integrations/nestjs/index.ts',
+  'src/client/integrations/nestjs/nest.d.ts',
   'src/client/integrations/grpc/index.ts',
   'src/client/integrations/http/index.ts',
   'src/client/integrations/metrics/index.ts',

@@ -1,4 +1,5 @@
 /** The NestJS module. It provides one client and the views of services, and registers servers. */
+// biome-ignore-all lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
 import { Inject } from '@nestjs/common';
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { check } from '../../../common/model/check-options.js';
@@ -37,7 +38,6 @@ export function InjectDiscovery(service: string): PropertyDecorator & ParameterD
  * const imports = [RollcallModule.forRoot({ http: { service: 'web' } })];
  * ```
  */
-// biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
 export class RollcallModule {
   /** Provides the client to all modules, and registers the servers. Import it once. */
   static forRoot(options: RollcallModuleOptions = {}): NestDynamicModule {
