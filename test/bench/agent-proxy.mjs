@@ -154,7 +154,8 @@ try {
     `http-request return status 200 content-type text/plain string ${'x'.repeat(256)}`,
   ]);
   await waitUntilServing(backend, backends[0]);
-  for (const port of backends) await client.register('web', { address: '127.0.0.1', port });
+  for (const port of backends)
+    await client.register('web', { address: '127.0.0.1', port }, { signals: false });
   const results = Object.keys(PROXIES).map((name) => ({ name, list: [] }));
   for (let round = 0; round < rounds; round++)
     for (const { name, list } of results)

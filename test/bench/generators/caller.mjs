@@ -27,7 +27,7 @@ async function register({ sdk, endpoints, service, count, listens }) {
     const target = listens
       ? createServer((_, response) => response.end('ok')).listen(0, '127.0.0.1')
       : { address: `127.1.${i >> 8}.${i & 255}`, port: 80 };
-    registrations.push(await client.register(service, target, { id: `i-${i}` }));
+    registrations.push(await client.register(service, target, { id: `i-${i}`, signals: false }));
   };
   while (next < count)
     await Promise.all(Array.from({ length: Math.min(100, count - next) }, registerNext));

@@ -30,7 +30,11 @@ async function register({ sdk, endpoints, instances, hasChecks }) {
       port: 2000 + Math.floor(i / hosts),
     };
     const client = clients[Math.floor(i / INSTANCES_PER_CLIENT)];
-    const registration = await client.register(service, target, { id: `i-${i}`, tags: { v: '7' } });
+    const registration = await client.register(service, target, {
+      id: `i-${i}`,
+      tags: { v: '7' },
+      signals: false,
+    });
     if (hasChecks) await registration.reportCheck({ id: 'ready', status: 'passing', output: 'OK' });
   };
   for (let first = 0; first < instances; first += CONCURRENCY)

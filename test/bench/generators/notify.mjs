@@ -20,7 +20,11 @@ async function openRollcall(endpoint, sdk) {
       void forward(events, onChange);
     },
     async register(service, port) {
-      const registration = await client.register(service, { address: '127.0.0.1', port });
+      const registration = await client.register(
+        service,
+        { address: '127.0.0.1', port },
+        { signals: false },
+      );
       return () => registration.close();
     },
   };
@@ -69,7 +73,9 @@ async function collect({ total }) {
 /** Connects one client to each member, and opens its session. */
 async function openRegistrars({ sdk, endpoints }) {
   registrars = await Promise.all(endpoints.map((endpoint) => open(endpoint, sdk)));
-  await Promise.all(registrars.map((client, i) => client.register('other', 1 + i)));
+  await Promise.all(
+    registrars.map((client, i) => client.register('other', 1 + i, { signals: false })),
+  );
 }
 
 async function change({ changes, pauseMs }) {

@@ -35,7 +35,7 @@ async function openSdk({ sdk, endpoints, discover = 0, credentials }, number) {
   });
   for (let i = 0; i < discover; i++) await client.discover(`upstream-${i}`).ready({ min: 0 });
   return ({ service, id, address, port, tags }) =>
-    client.register(service, { address, port }, { id, tags });
+    client.register(service, { address, port }, { id, tags, signals: false });
 }
 
 async function openEtcd3({ endpoints, discover = 0 }, number) {

@@ -4,9 +4,10 @@
  * behavior.
  */
 import { createServer } from 'node:http';
-import { Server, status } from '@grpc/grpc-js';
+import { promisify } from 'node:util';
+import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import { connect } from '../../../dist/client/index.js';
-import { serve } from '../../../dist/client/integrations/servers/index.js';
+import { createGrpcTarget } from '../../../dist/client/integrations/grpc/index.js';
 import { Behaviour } from './behaviour.mjs';
 import { LAB } from './grpc-service.mjs';
 
@@ -40,14 +41,19 @@ const grpc = new Server();
 grpc.addService(LAB, { request: handleGrpc });
 const http = createServer({ keepAliveTimeout: 60_000 }, handleHttp);
 const client = connect(endpoints);
-const serveOptions = { host: '127.0.0.1', id: `s${slot}`, takeover: true, deadlineMs: 3_000 };
+const options = { address: '127.0.0.1', id: `s${slot}`, takeover: true, shutdownTimeoutMs: 3_000 };
 
 process.on('message', (overrides) => behaviour.become(overrides));
 process.once('disconnect', () => process.exit(1));
-const runningServers = await Promise.all([
-  serve(client, 'lab', http, { ...serveOptions, port }),
-  serve(client, 'lab-grpc', grpc, { ...serveOptions, port: grpcPort }),
+await promisify(grpc.bindAsync).call(
+  grpc,
+  `127.0.0.1:${grpcPort}`,
+  ServerCredentials.createInsecure(),
+);
+const registrations = await Promise.all([
+  client.register('lab', http.listen(port, '127.0.0.1'), { ...options, retry: 'transient' }),
+  client.register('lab-grpc', createGrpcTarget(grpc, grpcPort), { ...options, retry: 'transient' }),
 ]);
-await Promise.all(runningServers.map(({ registered }) => registered));
+await Promise.all(registrations.map((registration) => registration.ready()));
 process.send({ type: 'ready' });
 process.channel.unref();

@@ -333,7 +333,11 @@ class Rollcall {
   async prepareFanout() {
     const { address } = await this.leader();
     const client = this.#build.connect(address, { learnMembers: false });
-    const registration = await client.register(SERVICE, { port: 80 }, { id: 'one' });
+    const registration = await client.register(
+      SERVICE,
+      { port: 80 },
+      { id: 'one', signals: false },
+    );
     return {
       change: (marker) => registration.set({ tags: { marker } }),
       subscription: toSubscription(SERVICE),
@@ -353,7 +357,10 @@ class Rollcall {
     const registrations = new Map();
     return {
       register: async ({ id, address, port, tags }) => {
-        registrations.set(id, await client.register(service, { address, port }, { id, tags }));
+        registrations.set(
+          id,
+          await client.register(service, { address, port }, { id, tags, signals: false }),
+        );
       },
       deregister: ({ id }) => registrations.get(id).close(),
       subscription: toSubscription(service),

@@ -55,8 +55,7 @@ afterAll(async () => {
 const GRPC_PROGRAM = `
 import * as grpc from '@grpc/grpc-js';
 import { connect } from 'rollcall';
-import { installResolver } from 'rollcall/grpc';
-import { serve } from 'rollcall/servers';
+import { createGrpcTarget, installResolver } from 'rollcall/grpc';
 
 const same = (bytes: Buffer): Buffer => bytes;
 const codecs = { requestSerialize: same, requestDeserialize: same, responseSerialize: same, responseDeserialize: same };
@@ -67,8 +66,9 @@ async function main(): Promise<void> {
   const server = new grpc.Server();
   const handleSay = (_: unknown, done: grpc.sendUnaryData<Buffer>) => done(null, Buffer.from('hello by gRPC'));
   server.addService({ say }, { say: handleSay });
-  const served = await serve(client, 'greeter', server);
-  await served.registered;
+  const port = await new Promise<number>((resolve) =>
+    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (_, bound) => resolve(bound)));
+  const registration = await client.register('greeter', createGrpcTarget(server, port));
   installResolver(client, { health: true });
   const greeter = new grpc.Client('rollcall:///greeter', grpc.credentials.createInsecure());
   const response = await new Promise((resolve, reject) => {
@@ -77,7 +77,7 @@ async function main(): Promise<void> {
   });
   console.log(String(response));
   greeter.close();
-  await served.stop();
+  await registration.shutdown();
   await client.close();
 }
 

@@ -86,7 +86,7 @@ async function startServers(endpoints: readonly string[]): Promise<string[]> {
   for (let i = 0; i < SERVERS; i++) {
     const server = createServer((_, response) => response.end('hello'));
     onTestFinished(() => void server.close().closeAllConnections());
-    const options = { id: `s${i}`, sessionTimeoutMs: SESSION_MS, drainOnSigterm: false };
+    const options = { id: `s${i}`, sessionTimeoutMs: SESSION_MS, signals: false };
     ids.push((await client.register('web', server.listen(0, '127.0.0.1'), options)).id);
   }
   // A caller's first list comes from its member's local state, so make every member catch up with a

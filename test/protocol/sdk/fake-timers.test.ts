@@ -36,8 +36,8 @@ const OPERATIONS: Record<string, () => Promise<unknown>> = {
   },
   'a unary call': () => client.status(),
   register: async () => {
-    const registration = await client.register('web', ENDPOINT);
-    await registration.drain({ waitMs: 1 });
+    const registration = await client.register('web', ENDPOINT, { shutdownTimeoutMs: 1 });
+    await registration.shutdown();
   },
   'a registered server that is closed': async () => {
     const server = createServer().listen(0, '127.0.0.1');

@@ -220,9 +220,6 @@ describe('a registration with invalid input', () => {
     );
     await expect(registration.set({ weight: 7 })).resolves.toMatchObject({ weight: 7, tags: {} });
     expect(registration.state).toBe('REGISTERED');
-    await expect(registration.drain({ waitMs: Number.NaN })).rejects.toEqual(
-      invalidArgument(/waitMs/),
-    );
     await registration.close();
   });
 

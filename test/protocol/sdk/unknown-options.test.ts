@@ -5,7 +5,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { createDispatcher } from '../../../src/client/integrations/http/index.js';
-import { serve } from '../../../src/client/integrations/servers/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
@@ -53,9 +52,9 @@ const CALLS: readonly (readonly [string, string, Call])[] = [
   ['connect', 'locality.zone', () => connect('a:1', untyped({ zone: 'a' }))],
   ['createDispatcher', 'maxAttempts', (sdk) => createDispatcher(sdk, untyped({ attempts: 1 }))],
   [
-    'serve',
-    'healthIntervalMs',
-    (sdk) => serve(sdk, 'web', untyped({}), untyped({ healthInterval: 1 })),
+    'register',
+    'shutdownTimeoutMs',
+    (sdk) => sdk.register('web', 80, untyped({ shutdownTimeout: 1 })),
   ],
 ];
 

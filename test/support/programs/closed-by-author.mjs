@@ -4,10 +4,11 @@
  */
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Server } from '@grpc/grpc-js';
+import { promisify } from 'node:util';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
 import Fastify from 'fastify';
 import { connect } from '../../../dist/client/index.js';
-import { serve } from '../../../dist/client/integrations/servers/index.js';
+import { createGrpcTarget } from '../../../dist/client/integrations/grpc/index.js';
 import { ECHO } from '../../../docs/examples/rolling-grpc/echo.mjs';
 
 const [endpoints, service, kind] = process.argv.slice(2);
@@ -31,7 +32,7 @@ const KINDS = {
    */
   async nest() {
     const server = startHttpServer();
-    await serve(client, service, server);
+    await client.register(service, server);
     process.once('SIGTERM', async () => {
       await Promise.resolve();
       await new Promise((resolve) => server.close(resolve));
@@ -59,7 +60,12 @@ const KINDS = {
         done(null, request);
       },
     });
-    await serve(client, service, server, { host: '127.0.0.1' });
+    const port = await promisify(server.bindAsync).call(
+      server,
+      '127.0.0.1:0',
+      ServerCredentials.createInsecure(),
+    );
+    await client.register(service, createGrpcTarget(server, port));
     process.once('SIGTERM', () => server.tryShutdown(() => process.exit(0)));
   },
 };

@@ -48,7 +48,9 @@ const REGISTRARS = {
     const endpoints = members.map(({ grpc }) => grpc);
     const client = connect(endpoints, { learnMembers: false });
     const options = { id, sessionTimeoutMs: timeoutMs, graceMs };
-    return retry(() => client.register(service, { address, port, tags }, options));
+    return retry(() =>
+      client.register(service, { address, port, tags }, { ...options, signals: false }),
+    );
   },
   eureka({ service, id, address, port, tags }, member) {
     const app = `http://${member.eureka}/eureka/apps/${service.toUpperCase()}`;

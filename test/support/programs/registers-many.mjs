@@ -13,7 +13,7 @@ const register = (id) =>
   connect(endpoints, { timeoutMs: 60_000 }).register(
     service,
     { address: '127.0.0.1', port },
-    { id, ...options },
+    { id, signals: false, ...options },
   );
 await Promise.all(ids.map(register));
 console.log('registered');

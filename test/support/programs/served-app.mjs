@@ -1,19 +1,22 @@
 /**
- * A typical application server that uses `serve`, with a slow request handler that prints a line
+ * A typical registered application server, with a slow request handler that prints a line
  * when a request arrives. Arguments: endpoints, service, the request duration in milliseconds, and
  * an optional behavior: `open` keeps a handle open forever, and `handles` also installs its own
- * signal handler.
+ * signal handler. `ipc` listens to its parent. `port` and `port-close` register only the port.
  */
+import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';
-import { serve } from '../../../dist/client/integrations/servers/index.js';
 
 const [endpoints, service, slowMs, behavior] = process.argv.slice(2);
-if (behavior !== undefined) setInterval(() => {}, 60_000);
+if (behavior === 'ipc') process.on('message', () => {});
+if (behavior === 'open' || behavior === 'handles') setInterval(() => {}, 60_000);
 if (behavior === 'handles') process.once('SIGINT', () => setTimeout(() => process.exit(7), 3_000));
 const server = createServer((_, response) => {
   console.log('asked');
   setTimeout(() => response.end('late'), slowMs);
 });
-const served = await serve(connect(endpoints), service, server, { host: '127.0.0.1' });
-console.log(served.url);
+await once(server.listen(0, '127.0.0.1'), 'listening');
+const target = behavior?.startsWith('port') ? server.address().port : server;
+const close = behavior === 'port-close' ? () => once(server.close(), 'close') : undefined;
+console.log((await connect(endpoints).register(service, target, { close })).url);

@@ -50,6 +50,8 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
       log: NOOP_LOGGER,
       acquireConnection: () => pool.acquire(timeoutMs, 0),
       releaseConnection: (connection: Connection) => pool.release(connection),
+      shutDown: () => expect.unreachable(),
+      onEnding: () => undefined,
       onEnded: () => undefined,
       registrations: [],
       disconnectError: links.disconnectError,
@@ -645,7 +647,7 @@ describe('a first attempt that is retried', () => {
     const registration = register();
     const ready = captureError(registration.start({ retry: 'transient', timeoutMs: 100 }));
     await time.advance(1_000);
-    await registration.drain();
+    await registration.announceDrain();
     cluster.member(A).isHung = false;
     await time.advance(10_000);
     expect((await ready).code).toBe('CLOSED');

@@ -57,9 +57,9 @@ test.each([
   },
 );
 
-test('the serve() example of the integrations guide registers the application and deregisters it on SIGTERM', async () => {
+test('the server example of the integrations guide registers the application and deregisters it on SIGTERM', async () => {
   const [port] = await freePorts(1);
-  const program = CODE_BLOCKS.find((text) => text.includes('serve('))!.replace(
+  const program = CODE_BLOCKS.find((text) => text.includes('Fastify()'))!.replace(
     '8080',
     String(port),
   );

@@ -1,32 +1,31 @@
 /**
- * Tests applications started with `serve()` in separate processes: graceful shutdown, and which
- * modules they load.
+ * Tests the graceful shutdown of registered applications in separate processes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServerFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useServeFixture();
+const stage = useServerFixture();
 
 async function start(service: string, slowMs: number, ...behaviorArgs: string[]) {
   const path = fileURLToPath(new URL('../../../support/programs/served-app.mjs', import.meta.url));
   const args = [path, stage.cluster.endpoints.join(), service, String(slowMs), ...behaviorArgs];
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit', 'ipc'] });
   onTestFinished(() => void child.kill('SIGKILL'));
   const ended = once(child, 'exit');
-  const [line] = await once(child.stdout.setEncoding('utf8'), 'data');
+  const [line] = await once(child.stdout!.setEncoding('utf8'), 'data');
   return { child, ended, url: String(line).trim() };
 }
 
 // A process started by npm receives Ctrl-C twice: once from the terminal and once from npm.
 test.each(['SIGTERM', 'SIGINT'] as const)(
-  'an application started with serve() finishes in-flight requests, deregisters and exits with 0 when it receives %s twice in quick succession',
+  'a registered application finishes in-flight requests, deregisters and exits with 0 when it receives %s twice in quick succession',
   async (signal) => {
     const { child, ended, url } = await start(signal, 600);
     const getEvents = await recordLifecycle(stage.client, signal);
-    const requestArrived = once(child.stdout, 'data');
+    const requestArrived = once(child.stdout!, 'data');
     const slowResponse = fetch(url).then((response) => response.text());
     await requestArrived;
     child.kill(signal);
@@ -38,9 +37,9 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   },
 );
 
-test('a second Ctrl-C one second after the first terminates an application started with serve() immediately, despite in-flight requests', async () => {
+test('a second Ctrl-C one second after the first terminates a registered application immediately, despite in-flight requests', async () => {
   const { child, ended, url } = await start('hurried', 60_000);
-  const requestArrived = once(child.stdout, 'data');
+  const requestArrived = once(child.stdout!, 'data');
   fetch(url).catch(() => undefined);
   await requestArrived;
   child.kill('SIGINT');
@@ -50,7 +49,7 @@ test('a second Ctrl-C one second after the first terminates an application start
   expect(await ended).toEqual([null, 'SIGINT']);
 });
 
-test('an application started with serve() terminates on SIGINT even if it leaves a handle open', async () => {
+test('a registered application terminates on SIGINT even if it leaves a handle open', async () => {
   const { child, ended } = await start('open', 0, 'open');
   const getEvents = await recordLifecycle(stage.client, 'open');
   child.kill('SIGINT');
@@ -66,7 +65,7 @@ test('an application that installs its own signal handler decides when the proce
   expect(await ended).toEqual([7, null]);
 });
 
-test('an application started with serve() exits within 10 s of SIGTERM when the cluster is unreachable', async () => {
+test('a registered application exits within 10 s of SIGTERM when the cluster is unreachable', async () => {
   const { child, ended } = await start('alone', 0);
   stage.cluster.pause('r1');
   onTestFinished(() => stage.cluster.resume('r1'));
@@ -76,20 +75,26 @@ test('an application started with serve() exits within 10 s of SIGTERM when the 
   expect(performance.now() - startMs).toBeLessThan(10_000);
 });
 
-test('importing integrations/servers loads no framework and no client code other than its log and context helpers', async () => {
-  const path = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));
-  const child = spawn(process.execPath, [path, 'client/integrations/servers']);
-  onTestFinished(() => void child.kill('SIGKILL'));
-  let output = '';
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    output += text;
-  });
-  await once(child, 'close');
-  const loaded = output.split('\n');
-  expect(loaded.some((url) => url.includes('/dist/client/integrations/servers/serve.js'))).toBe(
-    true,
-  );
-  const unneededPattern =
-    /\/node_modules\/|\/dist\/client\/(?!integrations\/|lifecycle\/|core\/(log|async-context)\.js)/;
-  expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
+test.each([
+  ['port', [null, 'SIGTERM']],
+  ['port-close', [0, null]],
+])(
+  'a registration of kind %s finishes an active request on SIGTERM, deregisters and exits',
+  async (kind, exit) => {
+    const { child, ended, url } = await start(kind, 1_500, kind);
+    const getEvents = await recordLifecycle(stage.client, kind);
+    const requestArrived = once(child.stdout!, 'data');
+    const response = fetch(url);
+    await requestArrived;
+    child.kill('SIGTERM');
+    expect(await (await response).text()).toBe('late');
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+    expect(await ended).toEqual(exit);
+  },
+);
+
+test('the IPC channel of a process manager does not keep an application alive after its shutdown', async () => {
+  const { child, ended } = await start('ipc', 0, 'ipc');
+  child.kill('SIGINT');
+  expect(await ended).toEqual([0, null]);
 });

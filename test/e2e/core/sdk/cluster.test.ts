@@ -166,10 +166,14 @@ describe('a registered server', () => {
         if (event.type === 'leave') return;
       }
     })();
-    const registration = await client.register(service, { port: 4_000, address: '10.1.1.1' });
+    const registration = await client.register(
+      service,
+      { port: 4_000, address: '10.1.1.1' },
+      { shutdownTimeoutMs: 0 },
+    );
     const discovery = await client.discover(service).ready();
     await registration.setState('DRAINING');
-    await registration.drain({ waitMs: 20 });
+    await registration.shutdown();
     await leaveReceived;
     expect(discovery.instances.length).toBe(0);
     const eventTypes = events.filter(({ type }) => type !== 'live').map(({ type }) => type);

@@ -18,7 +18,7 @@ test('the demo caller completes in-flight requests on stop and does not count th
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
-  await client.register('web', server, { drainOnSigterm: false });
+  await client.register('web', server, { signals: false });
   const discovery = await client.discover('web').ready();
   const caller = new DemoCaller(discovery);
   caller.start();

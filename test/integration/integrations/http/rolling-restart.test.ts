@@ -34,7 +34,7 @@ const echoHandler: RequestHandler = (incoming, response) => {
  */
 async function restartUnderLoad(sendRequest: () => Promise<string>): Promise<readonly string[]> {
   const failures: string[] = [];
-  let current = await world.serve('i0', { handler: echoHandler });
+  let current = await world.serve('i0', { handler: echoHandler, shutdownTimeoutMs: 0 });
   let isStopped = false;
   const worker = async () => {
     while (!isStopped) {
@@ -44,8 +44,8 @@ async function restartUnderLoad(sendRequest: () => Promise<string>): Promise<rea
   };
   const workers = Array.from({ length: 10 }, worker);
   for (let i = 1; i < 5; i++) {
-    const next = await world.serve(`i${i}`, { handler: echoHandler });
-    await current.registration.drain();
+    const next = await world.serve(`i${i}`, { handler: echoHandler, shutdownTimeoutMs: 0 });
+    await current.registration.shutdown();
     await new Promise((resolve) => current.server.server.close(resolve));
     current = next;
   }

@@ -14,10 +14,10 @@ import { Hono } from 'hono';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
-import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServerFixture } from '../../../support/integrations/servers/setup.js';
 import { createAuthority } from '../../../support/security/certificates.js';
 
-const stage = useServeFixture();
+const stage = useServerFixture();
 const HOST = '127.0.0.1';
 const { certificate: cert, key } = createAuthority('test').issue('localhost');
 /** Express ships without type declarations. */
@@ -121,77 +121,63 @@ test.each(Object.keys(ENDLESS_REQUESTS))(
   },
 );
 
-/** The ways to register a server. */
-const REGISTRATION_METHODS: Readonly<
-  Record<string, (service: string, server: HttpServer) => Promise<unknown>>
-> = {
-  register: (service, server) => stage.client.register(service, server),
-  serve: (service, server) => stage.serve(service, server),
-};
+describe('a registered server that the application closes', () => {
+  const startRegisteredServer = async (name: string) => {
+    const { server } = await startListening(createHelloServer());
+    await stage.client.register(name, server as HttpServer);
+    return { server: server as HttpServer, url: `http://${HOST}:${getPort(server)}` };
+  };
+  const closeServer = (server: Server) =>
+    new Promise<Error | undefined>((resolve) => server.close(resolve));
 
-describe.each(Object.keys(REGISTRATION_METHODS))(
-  'a server that the application closes after %s',
-  (method) => {
-    const startRegisteredServer = async (name: string) => {
-      const { server } = await startListening(createHelloServer());
-      await REGISTRATION_METHODS[method]!(`${method}-${name}`, server as HttpServer);
-      return { server: server as HttpServer, url: `http://${HOST}:${getPort(server)}` };
-    };
-    const closeServer = (server: Server) =>
-      new Promise<Error | undefined>((resolve) => server.close(resolve));
+  test('a closing server still responds, with "Connection: close", to clients that have not yet learned that it is draining', async () => {
+    const { server, url } = await startRegisteredServer('answers');
+    const getEvents = await recordLifecycle(stage.client, 'answers');
+    const closed = closeServer(server);
+    const response = await fetch(url);
+    expect([await response.text(), response.headers.get('connection')]).toEqual(['hello', 'close']);
+    expect(await closed).toBeUndefined();
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+    await expect(fetch(url)).rejects.toThrow();
+  });
 
-    test('a closing server still responds, with "Connection: close", to clients that have not yet learned that it is draining', async () => {
-      const { server, url } = await startRegisteredServer('answers');
-      const getEvents = await recordLifecycle(stage.client, `${method}-answers`);
-      const closed = closeServer(server);
-      const response = await fetch(url);
-      expect([await response.text(), response.headers.get('connection')]).toEqual([
-        'hello',
-        'close',
-      ]);
-      expect(await closed).toBeUndefined();
-      expect(await getEvents()).toEqual(['DRAINING', 'closed']);
-      await expect(fetch(url)).rejects.toThrow();
-    });
+  test('close() on a registered server sets listening to false immediately, and a second close() fails with ERR_SERVER_NOT_RUNNING', async () => {
+    const { server } = await startRegisteredServer('twice');
+    const firstClose = closeServer(server);
+    expect(server.listening).toBe(false);
+    const secondClose = closeServer(server);
+    expect(await firstClose).toBeUndefined();
+    expect(await secondClose).toMatchObject({ code: 'ERR_SERVER_NOT_RUNNING' });
+    expect(await stage.find('twice')).toBeUndefined();
+  });
 
-    test('close() on a registered server sets listening to false immediately, and a second close() fails with ERR_SERVER_NOT_RUNNING', async () => {
-      const { server } = await startRegisteredServer('twice');
-      const firstClose = closeServer(server);
-      expect(server.listening).toBe(false);
-      const secondClose = closeServer(server);
-      expect(await firstClose).toBeUndefined();
-      expect(await secondClose).toMatchObject({ code: 'ERR_SERVER_NOT_RUNNING' });
-      expect(await stage.find(`${method}-twice`)).toBeUndefined();
-    });
+  test('closeAllConnections() after close() ends an endless response so that the server can close', async () => {
+    const { server } = await startRegisteredServer('cut');
+    server.removeAllListeners('request');
+    await ENDLESS_REQUESTS['an endless answer']!(server);
+    const closed = closeServer(server);
+    server.closeAllConnections();
+    expect(await closed).toBeUndefined();
+  });
 
-    test('closeAllConnections() after close() ends an endless response so that the server can close', async () => {
-      const { server } = await startRegisteredServer('cut');
-      server.removeAllListeners('request');
-      await ENDLESS_REQUESTS['an endless answer']!(server);
-      const closed = closeServer(server);
-      server.closeAllConnections();
-      expect(await closed).toBeUndefined();
-    });
-
-    test('a closed server can listen again immediately and be registered again', async () => {
-      const { server, url } = await startRegisteredServer('again');
-      const getEvents = await recordLifecycle(stage.client, `${method}-again`);
-      server.close();
-      await once(server.listen(getPort(server), HOST), 'listening');
-      expect(await (await fetch(url)).text()).toBe('hello');
-      expect(await getEvents()).toEqual(['DRAINING', 'closed']);
-      await REGISTRATION_METHODS[method]!(`${method}-again`, server);
-      expect(await stage.find(`${method}-again`)).toMatchObject({ state: 'UP' });
-      const response = await fetch(url);
-      expect([await response.text(), response.headers.get('connection')]).toEqual([
-        'hello',
-        'keep-alive',
-      ]);
-      expect(await closeServer(server)).toBeUndefined();
-      expect(await stage.find(`${method}-again`)).toBeUndefined();
-    });
-  },
-);
+  test('a closed server can listen again immediately and be registered again', async () => {
+    const { server, url } = await startRegisteredServer('again');
+    const getEvents = await recordLifecycle(stage.client, 'again');
+    server.close();
+    await once(server.listen(getPort(server), HOST), 'listening');
+    expect(await (await fetch(url)).text()).toBe('hello');
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+    await stage.client.register('again', server);
+    expect(await stage.find('again')).toMatchObject({ state: 'UP' });
+    const response = await fetch(url);
+    expect([await response.text(), response.headers.get('connection')]).toEqual([
+      'hello',
+      'keep-alive',
+    ]);
+    expect(await closeServer(server)).toBeUndefined();
+    expect(await stage.find('again')).toBeUndefined();
+  });
+});
 
 test.each(Object.keys(SERVER_FACTORIES))(
   '%s: another server can listen on the port immediately after close()',
@@ -256,9 +242,18 @@ test('a registered server can close while the cluster is unreachable', async () 
 
 test('the application’s first close() succeeds after the SDK has already stopped the server', async () => {
   const { server } = await startListening(createHelloServer());
-  const runningServer = await stage.serve('late-author', server as HttpServer);
-  await runningServer.stop();
+  const registration = await stage.register('late-author', server as HttpServer);
+  await registration.shutdown();
   const close = () => new Promise<Error | undefined>((resolve) => server.close(resolve));
   expect(await close()).toBeUndefined();
   expect(await close()).toMatchObject({ code: 'ERR_SERVER_NOT_RUNNING' });
+});
+
+test('a server that is registered again after its registration ended still drains on close()', async () => {
+  const { server } = await startListening(createHelloServer());
+  await (await stage.client.register('second-time', server)).close();
+  await stage.client.register('second-time', server);
+  const getEvents = await recordLifecycle(stage.client, 'second-time');
+  server.close();
+  expect(await getEvents()).toEqual(['DRAINING', 'closed']);
 });

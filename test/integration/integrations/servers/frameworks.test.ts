@@ -4,17 +4,18 @@
  */
 
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import { createServer as createSecureServer, get } from 'node:https';
 import { createRequire } from 'node:module';
+import type { Server } from 'node:net';
+import { createAdaptorServer } from '@hono/node-server';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import { afterAll, describe, expect, test } from 'vitest';
-import type { App, ExpressLike } from '../../../../src/client/integrations/servers/index.js';
-import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServerFixture } from '../../../support/integrations/servers/setup.js';
 import { createAuthority } from '../../../support/security/certificates.js';
 
-const stage = useServeFixture();
+const stage = useServerFixture();
 
 // Hono's Node.js server replaces these globals, and other test files share this process, so restore
 // them afterwards.
@@ -43,28 +44,29 @@ class SlowHandler {
 interface ExpressResponse {
   send(text: string): void;
 }
-const express: () => ExpressLike & {
+const express: () => RequestListener & {
   get(path: string, handler: (request: object, response: ExpressResponse) => unknown): void;
 } = createRequire(import.meta.url)('express');
 
-const APPS: Readonly<Record<string, (slow: SlowHandler) => App>> = {
+const APPS: Readonly<Record<string, (slow: SlowHandler) => Server | Promise<Server>>> = {
   express: ({ respond }) => {
     const app = express();
     app.get('/', (_, response) => response.send('hello'));
     app.get('/slow', async (_, response) => response.send(await respond()));
-    return app;
+    return createServer(app);
   },
-  fastify: ({ respond }) => {
+  fastify: async ({ respond }) => {
     const app = Fastify();
     app.get('/', async () => 'hello');
     app.get('/slow', respond);
-    return app;
+    await app.listen({ port: 0, host: '127.0.0.1' });
+    return app.server;
   },
   hono: ({ respond }) => {
     const app = new Hono();
     app.get('/', (c) => c.text('hello'));
     app.get('/slow', async (c) => c.text(await respond()));
-    return app;
+    return createAdaptorServer(app);
   },
   'http.Server': ({ respond }) =>
     createServer(async (request, response) => {
@@ -73,21 +75,21 @@ const APPS: Readonly<Record<string, (slow: SlowHandler) => App>> = {
 };
 
 describe.each(Object.keys(APPS))('%s', (name) => {
-  test('a served app responds at its registered URL and finishes in-flight requests on graceful shutdown', async () => {
+  test('a registered app responds at its registered URL and finishes in-flight requests on graceful shutdown', async () => {
     const slowHandler = new SlowHandler();
     const service = `in-order-${name}`;
-    const runningServer = await stage.serve(service, APPS[name]!(slowHandler));
+    const registration = await stage.register(service, await APPS[name]!(slowHandler));
     const instance = await stage.find(service);
-    expect(instance).toMatchObject({ url: runningServer.url, state: 'UP', protocol: 'http' });
-    expect(await (await fetch(runningServer.url)).text()).toBe('hello');
+    expect(instance).toMatchObject({ url: registration.url, state: 'UP', protocol: 'http' });
+    expect(await (await fetch(registration.url)).text()).toBe('hello');
 
     const getEvents = await recordLifecycle(stage.client, service);
-    const slowResponse = fetch(new URL('/slow', runningServer.url));
+    const slowResponse = fetch(new URL('/slow', registration.url));
     await slowHandler.started;
-    const stopped = runningServer.stop();
+    const stopped = registration.shutdown();
     // A draining server still accepts requests, because clients may not have learned about the
     // drain yet.
-    const responseWhileDraining = await fetch(runningServer.url);
+    const responseWhileDraining = await fetch(registration.url);
     expect([responseWhileDraining.status, responseWhileDraining.headers.get('connection')]).toEqual(
       [200, 'close'],
     );
@@ -95,7 +97,7 @@ describe.each(Object.keys(APPS))('%s', (name) => {
     expect(await (await slowResponse).text()).toBe('slow');
     await stopped;
     expect(await getEvents()).toEqual(['DRAINING', 'closed']);
-    await expect(fetch(runningServer.url)).rejects.toThrow();
+    await expect(fetch(registration.url)).rejects.toThrow();
   });
 });
 
@@ -105,16 +107,16 @@ test('an https.Server is registered with an https URL and sends "Connection: clo
   const server = createSecureServer({ cert: certificate, key }, (_, response) => {
     response.end('hello');
   });
-  const runningServer = await stage.serve('secure', server);
-  expect(runningServer.url).toMatch(/^https:/);
+  const registration = await stage.register('secure', server);
+  expect(registration.url).toMatch(/^https:/);
   const getConnectionHeader = async () => {
-    const request = get(runningServer.url, { ca: authority.certificate });
+    const request = get(registration.url, { ca: authority.certificate });
     const [response] = await once(request, 'response');
     response.resume();
     return response.headers.connection;
   };
   expect(await getConnectionHeader()).toBe('keep-alive');
-  const stopped = runningServer.stop();
+  const stopped = registration.shutdown();
   expect(await getConnectionHeader()).toBe('close');
   await stopped;
 });

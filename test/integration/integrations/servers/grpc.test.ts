@@ -1,7 +1,9 @@
 /**
- * Tests serving and registering a gRPC server: its health service, in-flight calls during shutdown,
+ * Tests registering a gRPC server: its health service, in-flight calls during shutdown,
  * and servers from another copy of grpc-js.
  */
+
+import { promisify } from 'node:util';
 import {
   type ClientReadableStream,
   credentials,
@@ -16,10 +18,12 @@ import {
 import { service as healthService } from 'grpc-health-check';
 import * as older from 'grpc-js-1.13';
 import { expect, onTestFinished, test } from 'vitest';
+import type { RegisterOptions } from '../../../../src/client/index.js';
+import { createGrpcTarget } from '../../../../src/client/integrations/grpc/index.js';
 import { errorWith } from '../../../support/assertions/errors.js';
-import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServerFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useServeFixture();
+const stage = useServerFixture();
 
 const textCodec = {
   requestSerialize: (value: string) => Buffer.from(value),
@@ -37,6 +41,15 @@ function createEchoServer(handler: Echo = echo): Server {
   const server = new Server();
   server.addService(ECHO, { echo: handler });
   return server;
+}
+
+async function bindAndRegister(service: string, server: Server, options?: RegisterOptions) {
+  const port = await promisify(server.bindAsync).call(
+    server,
+    '127.0.0.1:0',
+    ServerCredentials.createInsecure(),
+  );
+  return stage.register(service, createGrpcTarget(server, port, ['test.Echo']), options);
 }
 
 interface Health {
@@ -70,7 +83,7 @@ const checkHealth = (health: Health, service: string) =>
     health.check({ service }, (error, response) => resolve(error?.code ?? response!.status));
   });
 
-test('a served gRPC server responds at its registered URL and finishes in-flight calls on graceful shutdown', async () => {
+test('a registered gRPC server responds at its registered URL and finishes in-flight calls on graceful shutdown', async () => {
   let markStarted = (): void => undefined;
   let finishSlowCall = (): void => undefined;
   const callStarted = new Promise<void>((resolve) => {
@@ -81,32 +94,27 @@ test('a served gRPC server responds at its registered URL and finishes in-flight
     finishSlowCall = () => done(null, 'late');
     return markStarted();
   });
-  const runningServer = await stage.serve('calls', server);
-  expect(runningServer.url).toMatch(/^grpc:\/\/127\.0\.0\.1:/);
-  expect(await callEcho(runningServer.url, 'a')).toBe('a');
+  const registration = await bindAndRegister('calls', server);
+  expect(registration.url).toMatch(/^grpc:\/\/127\.0\.0\.1:/);
+  expect(await callEcho(registration.url, 'a')).toBe('a');
   const getEvents = await recordLifecycle(stage.client, 'calls');
-  const slowCall = callEcho(runningServer.url, 'slow');
+  const slowCall = callEcho(registration.url, 'slow');
   await callStarted;
-  const stopped = runningServer.stop();
-  expect(await callEcho(runningServer.url, 'b')).toBe('b');
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  const stopped = registration.shutdown();
+  expect(await callEcho(registration.url, 'b')).toBe('b');
+  expect(await getEvents()).toEqual(['DRAINING', 'closed']);
   finishSlowCall();
   expect(await slowCall).toBe('late');
   await stopped;
-  expect(await getEvents()).toEqual(['DRAINING', 'closed']);
-  await expect(callEcho(runningServer.url, 'c')).rejects.toThrow('UNAVAILABLE');
+  await expect(callEcho(registration.url, 'c')).rejects.toThrow('UNAVAILABLE');
 });
 
 test('grpc.health.v1 reflects the health check, and reports NOT_SERVING as soon as the server drains', async () => {
   let isHealthy = true;
-  const runningServer = await stage.serve('healthy', createEchoServer(), {
-    health: () => isHealthy,
-    healthIntervalMs: 20,
-    healthFailures: 1,
-    healthNames: ['test.Echo'],
-    drainWaitMs: 200,
+  const registration = await bindAndRegister('healthy', createEchoServer(), {
+    checks: [{ id: 'health', probe: () => isHealthy, intervalMs: 20, failuresBeforeCritical: 1 }],
   });
-  const health = createClient<Health>(healthService, runningServer.url);
+  const health = createClient<Health>(healthService, registration.url);
   expect(await checkHealth(health, '')).toBe('SERVING');
   expect(await checkHealth(health, 'test.Echo')).toBe('SERVING');
   expect(await checkHealth(health, 'test.Other')).toBe(status.NOT_FOUND);
@@ -122,7 +130,7 @@ test('grpc.health.v1 reflects the health check, and reports NOT_SERVING as soon 
   isHealthy = true;
   await nextStatus();
   const startMs = performance.now();
-  const stopped = runningServer.stop();
+  const stopped = registration.shutdown();
   await nextStatus();
   expect(await checkHealth(health, '')).toBe('NOT_SERVING');
   expect(statuses).toEqual(['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
@@ -131,7 +139,7 @@ test('grpc.health.v1 reflects the health check, and reports NOT_SERVING as soon 
   expect(performance.now() - startMs).toBeLessThan(5_000);
 });
 
-test('serve keeps a grpc.health.v1 service that the application implements itself', async () => {
+test('register keeps a grpc.health.v1 service that the application implements itself', async () => {
   const server = createEchoServer();
   const healthHandler = (_: unknown, done: sendUnaryData<object>) =>
     done(null, { status: 'SERVICE_UNKNOWN' });
@@ -140,8 +148,8 @@ test('serve keeps a grpc.health.v1 service that the application implements itsel
     watch: () => undefined,
     list: healthHandler,
   });
-  const runningServer = await stage.serve('own-health', server);
-  expect(await checkHealth(createClient<Health>(healthService, runningServer.url), '')).toBe(
+  const registration = await bindAndRegister('own-health', server);
+  expect(await checkHealth(createClient<Health>(healthService, registration.url), '')).toBe(
     'SERVICE_UNKNOWN',
   );
 });
@@ -151,46 +159,52 @@ test('a gRPC call that never completes is cancelled at the shutdown deadline', a
   const callStarted = new Promise<void>((resolve) => {
     markStarted = resolve;
   });
-  const runningServer = await stage.serve(
+  const registration = await bindAndRegister(
     'hung',
     createEchoServer(() => markStarted()),
-    { deadlineMs: 100 },
+    { shutdownTimeoutMs: 100 },
   );
-  const callFailed = expect(callEcho(runningServer.url, 'a')).rejects.toThrow(
+  const callFailed = expect(callEcho(registration.url, 'a')).rejects.toThrow(
     /UNAVAILABLE|CANCELLED/,
   );
   await callStarted;
-  await runningServer.stop();
+  await registration.shutdown();
   await callFailed;
 });
 
-test('an already bound gRPC server is registered on the port given in boundPort', async () => {
+test('a gRPC server is registered on the given port', async () => {
   const server = createEchoServer();
   const boundPort = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
       error === null ? resolve(port) : reject(error),
     );
   });
-  const runningServer = await stage.serve('bound', server, { boundPort });
-  expect(new URL(runningServer.url).port).toBe(String(boundPort));
-  expect(await callEcho(runningServer.url, 'a')).toBe('a');
+  const registration = await stage.register('bound', createGrpcTarget(server, boundPort));
+  expect(new URL(registration.url).port).toBe(String(boundPort));
+  expect(await callEcho(registration.url, 'a')).toBe('a');
 });
 
-test('serving a gRPC server built with another copy of grpc-js fails without explicit credentials, and succeeds when retried with them', async () => {
+test('a gRPC server of another copy of grpc-js is registered and reports its health', async () => {
   const server = new older.Server();
   server.addService(ECHO as older.ServiceDefinition, {
     echo: ({ request }: { request: string }, done: older.sendUnaryData<string>) =>
       done(null, request),
   });
-  await expect(stage.serve('older', server)).rejects.toThrow(
-    errorWith('INVALID_ARGUMENT', 'credentials'),
-  );
   const credentials = older.ServerCredentials.createInsecure();
-  const runningServer = await stage.serve('older', server, { credentials });
-  expect(await callEcho(runningServer.url, 'a')).toBe('a');
-  expect(await checkHealth(createClient<Health>(healthService, runningServer.url), '')).toBe(
+  const port = await promisify(server.bindAsync).call(server, '127.0.0.1:0', credentials);
+  const registration = await stage.register('older', createGrpcTarget(server, port));
+  expect(await callEcho(registration.url, 'a')).toBe('a');
+  expect(await checkHealth(createClient<Health>(healthService, registration.url), '')).toBe(
     'SERVING',
   );
+});
+
+test.each([
+  ['server', () => createGrpcTarget({} as Server, 1)],
+  ['port', () => createGrpcTarget(new Server(), 0)],
+  ['healthNames', () => createGrpcTarget(new Server(), 1, 'Echo' as never)],
+])('createGrpcTarget rejects an invalid %s', (name, create) => {
+  expect(create).toThrow(errorWith('INVALID_ARGUMENT', name));
 });
 
 const SHUTDOWN_METHODS: Readonly<Record<string, (server: Server, address: string) => unknown>> = {
@@ -204,8 +218,8 @@ const SHUTDOWN_METHODS: Readonly<Record<string, (server: Server, address: string
 
 test('another gRPC server can bind the port immediately after the application calls forceShutdown', async () => {
   const server = createEchoServer();
-  const runningServer = await stage.serve('author-next', server);
-  const address = new URL(runningServer.url).host;
+  const registration = await bindAndRegister('author-next', server);
+  const address = new URL(registration.url).host;
   server.forceShutdown();
   const nextServer = createEchoServer();
   onTestFinished(() => nextServer.forceShutdown());
@@ -213,7 +227,7 @@ test('another gRPC server can bind the port immediately after the application ca
     const done = (error: Error | null, port: number) => (error ? reject(error) : resolve(port));
     nextServer.bindAsync(address, ServerCredentials.createInsecure(), done);
   });
-  expect(await bound).toBe(Number(new URL(runningServer.url).port));
+  expect(await bound).toBe(Number(new URL(registration.url).port));
 });
 
 test.each(Object.keys(SHUTDOWN_METHODS))(
@@ -221,20 +235,20 @@ test.each(Object.keys(SHUTDOWN_METHODS))(
   async (method) => {
     const server = createEchoServer();
     const service = `author-${method}`;
-    const runningServer = await stage.serve(service, server);
+    const registration = await bindAndRegister(service, server);
     const getEvents = await recordLifecycle(stage.client, service);
-    expect(await callEcho(runningServer.url, 'a')).toBe('a');
-    const shutdown = SHUTDOWN_METHODS[method]!(server, new URL(runningServer.url).host);
-    expect(await callEcho(runningServer.url, 'b')).toBe('b');
+    expect(await callEcho(registration.url, 'a')).toBe('a');
+    const shutdown = SHUTDOWN_METHODS[method]!(server, new URL(registration.url).host);
+    expect(await callEcho(registration.url, 'b')).toBe('b');
     await shutdown;
     expect(await getEvents()).toEqual(['DRAINING', 'closed']);
-    await expect(callEcho(runningServer.url, 'c')).rejects.toThrow('UNAVAILABLE');
+    await expect(callEcho(registration.url, 'c')).rejects.toThrow('UNAVAILABLE');
   },
 );
 
 test('unbinding an unregistered port of a gRPC server takes effect immediately and keeps the registration', async () => {
   const server = createEchoServer();
-  const runningServer = await stage.serve('two-ports', server);
+  const registration = await bindAndRegister('two-ports', server);
   const otherPort = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
       error === null ? resolve(port) : reject(error),
@@ -242,6 +256,6 @@ test('unbinding an unregistered port of a gRPC server takes effect immediately a
   });
   server.unbind(`127.0.0.1:${otherPort}`);
   await expect(callEcho(`grpc://127.0.0.1:${otherPort}`, 'a')).rejects.toThrow('UNAVAILABLE');
-  expect(await callEcho(runningServer.url, 'b')).toBe('b');
+  expect(await callEcho(registration.url, 'b')).toBe('b');
   expect(await stage.find('two-ports')).toMatchObject({ state: 'UP' });
 });

@@ -1,41 +1,39 @@
 /**
- * Tests `serve` from start to stop under failures: an unreachable cluster, unusable addresses,
+ * Tests a server from start to stop under failures: an unreachable cluster, unusable addresses,
  * signals, and arguments that are not servers.
  */
 import { createServer } from 'node:http';
-import { createServer as createHttp2 } from 'node:http2';
-import { type AddressInfo, createServer as createTcp } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import Fastify from 'fastify';
+import { Hono } from 'hono';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
-import { type App, serve } from '../../../../src/client/integrations/servers/index.js';
 import type { RegistrationFields } from '../../../../src/common/model/instance.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { until } from '../../../support/fault-injection/drill.js';
-import {
-  TEST_SERVE_OPTIONS,
-  useServeFixture,
-} from '../../../support/integrations/servers/setup.js';
+import { useServerFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useServeFixture();
+const stage = useServerFixture();
 const createHelloServer = () => createServer((_, response) => response.end('hello'));
+const listen = () => createHelloServer().listen(0, '127.0.0.1');
+const RETRYING = { signals: false, retry: 'transient' } as const;
 const fetchText = async (url: string) => (await fetch(url)).text();
 const hasInstances = async (client: Client, service: string) =>
   (await client.instances(service)).instances.length > 0;
 
-test('serve registers all instance fields that are passed as options', async () => {
+test('register registers all instance fields that are passed as options', async () => {
   const addressFields = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
   const otherFields = { basePath: '/api', weight: 7, zone: 'a', host: 'node1', tags: { v: '2' } };
   const fields: RegistrationFields = { ...addressFields, ...otherFields, state: 'DRAINING' };
-  const options = { ...fields, host: '127.0.0.1', hostName: fields.host };
-  await stage.serve('said', createHelloServer(), options);
+  await stage.register('said', createHelloServer(), fields);
   expect(await stage.find('said')).toMatchObject(fields);
 });
 
-test('serve does not take the listen address for the name of the host', async () => {
-  await stage.serve('unnamed', createHelloServer(), { host: '127.0.0.1' });
+test('register does not take the listen address for the name of the host', async () => {
+  await stage.register('unnamed', createHelloServer());
   expect(await stage.find('unnamed')).toMatchObject({ host: '' });
 });
 
@@ -47,50 +45,45 @@ describe('with an unreachable cluster', () => {
     return { cluster, client: cluster.connect({ failFast: true }) };
   }
 
-  test('serve starts without a reachable cluster and registers once the cluster is back', async () => {
+  test('with retry, a server starts without a reachable cluster and registers once the cluster is back', async () => {
     const { cluster, client } = await startUnreachableCluster();
-    const runningServer = await serve(client, 'web', createHelloServer(), TEST_SERVE_OPTIONS);
-    onTestFinished(() => runningServer.stop());
-    expect(runningServer.registration).toBeUndefined();
-    expect(await fetchText(runningServer.url)).toBe('hello');
+    const registration = await client.register('web', listen(), RETRYING);
+    onTestFinished(() => registration.shutdown());
+    expect(registration.state).toBe('REGISTERING');
+    expect(await fetchText(registration.url)).toBe('hello');
     await cluster.restart('r1');
-    const registration = await runningServer.registered;
-    expect(registration.url).toBe(runningServer.url);
+    const { url } = registration;
+    expect((await registration.ready()).url).toBe(url);
     expect(await hasInstances(client, 'web')).toBe(true);
   });
 
-  test('serve with requireRegistration fails and stops listening when the cluster is unreachable', async () => {
+  test('register without retry fails, and leaves the server to the application', async () => {
     const { client } = await startUnreachableCluster();
-    const server = createHelloServer();
-    const options = { ...TEST_SERVE_OPTIONS, requireRegistration: true };
-    await expect(serve(client, 'web', server, options)).rejects.toThrow(errorWith('UNAVAILABLE'));
-    expect(server.listening).toBe(false);
+    const server = listen();
+    onTestFinished(() => void server.close());
+    await expect(client.register('web', server)).rejects.toThrow(errorWith('UNAVAILABLE'));
+    expect([server.listening, Object.hasOwn(server, 'close')]).toEqual([true, false]);
   });
 
   test('a server stopped before the cluster becomes reachable never registers', async () => {
     const { cluster, client } = await startUnreachableCluster();
-    const runningServer = await serve(client, 'web', createHelloServer(), TEST_SERVE_OPTIONS);
-    await runningServer.stop();
-    await expect(runningServer.registered).rejects.toThrow(errorWith('CLOSED'));
+    const registration = await client.register('web', listen(), RETRYING);
+    await registration.shutdown();
+    await expect(registration.ready()).rejects.toThrow(errorWith('CLOSED'));
     await cluster.restart('r1');
     const otherClient = await cluster.connect().ready();
     expect(await hasInstances(otherClient, 'web')).toBe(false);
   });
 
-  test('stop() completes in bounded time when the cluster is unreachable', async () => {
+  test('shutdown() completes in bounded time when the cluster is unreachable', async () => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
-    const runningServer = await serve(
-      cluster.connect(),
-      'web',
-      createHelloServer(),
-      TEST_SERVE_OPTIONS,
-    );
+    const registration = await cluster.connect().register('web', listen(), { signals: false });
     await cluster.kill('r1');
     const startMs = performance.now();
-    await runningServer.stop();
+    await registration.shutdown();
     expect(performance.now() - startMs).toBeLessThan(6_000);
-    await expect(fetchText(runningServer.url)).rejects.toThrow();
+    await expect(fetchText(registration.url)).rejects.toThrow();
   });
 
   test('a health change during a cluster outage is reported once the cluster is back', async () => {
@@ -98,9 +91,9 @@ describe('with an unreachable cluster', () => {
     onTestFinished(() => cluster.close());
     let isHealthy = true;
     const client = cluster.connect({ failFast: true });
-    const options = { ...TEST_SERVE_OPTIONS, health: () => isHealthy, healthIntervalMs: 20 };
-    const runningServer = await serve(client, 'web', createHelloServer(), options);
-    onTestFinished(() => runningServer.stop());
+    const options = { checks: [{ id: 'health', probe: () => isHealthy, intervalMs: 20 }] };
+    const registration = await client.register('web', listen(), options);
+    onTestFinished(() => registration.shutdown());
     cluster.pause('r1');
     isHealthy = false;
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -113,161 +106,153 @@ describe('with an unreachable cluster', () => {
 });
 
 describe('a rejected or revoked registration', () => {
-  test('serve fails with ID_IN_USE and stops listening when the instance ID is taken', async () => {
+  test('register fails with ID_IN_USE when the instance ID is taken', async () => {
     const idOwner = stage.cluster.connect();
-    await idOwner.register('taken', { port: 1 }, { id: 'one' });
+    await idOwner.register('taken', { port: 1 }, { id: 'one', signals: false });
     const server = createHelloServer();
-    await expect(stage.serve('taken', server, { id: 'one' })).rejects.toThrow(
+    await expect(stage.register('taken', server, { id: 'one' })).rejects.toThrow(
       errorWith('ID_IN_USE'),
     );
-    expect(server.listening).toBe(false);
+    expect(server.listening).toBe(true);
   });
 
   test('a server deregistered by an operator stays deregistered but keeps serving', async () => {
-    const runningServer = await stage.serve('removed', createHelloServer(), { id: 'one' });
+    const registration = await stage.register('removed', createHelloServer(), { id: 'one' });
     await stage.client.deregister('removed', 'one');
-    await until(() => runningServer.registration?.state === 'DEREGISTERED', 'deregistered');
-    expect(await fetchText(runningServer.url)).toBe('hello');
-    await runningServer.stop();
+    await until(() => registration.state === 'DEREGISTERED', 'deregistered');
+    expect(await fetchText(registration.url)).toBe('hello');
+    await registration.shutdown();
+    await expect(fetchText(registration.url)).rejects.toThrow();
   });
 });
 
 describe('stopping', () => {
-  const SIGNAL = 'SIGUSR2';
+  const SIGNAL = 'SIGINT';
   const appSignalHandler = (): void => undefined;
   afterEach(() => void process.off(SIGNAL, appSignalHandler));
   const countSignalListeners = () => process.listenerCount(SIGNAL);
 
-  test('calling stop() repeatedly on a server started with serve returns the same promise', async () => {
-    const runningServer = await stage.serve('once', createHelloServer());
-    const stopped = runningServer.stop();
-    expect(runningServer.stop()).toBe(stopped);
+  test('calling shutdown() repeatedly returns the same promise', async () => {
+    const registration = await stage.register('once', createHelloServer());
+    const stopped = registration.shutdown();
+    expect(registration.shutdown()).toBe(stopped);
     await stopped;
-    expect(runningServer.registration?.state).toBe('CLOSED');
+    expect(registration.state).toBe('CLOSED');
   });
 
   test('a signal stops every server in the process, and a repeated signal has no further effect', async () => {
     const client = stage.cluster.connect();
-    const options = { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] } as const;
     const servers = [
-      await serve(client, 'many', createHelloServer(), options),
-      await serve(client, 'many', createHelloServer(), options),
+      await client.register('many', listen()),
+      await client.register('many', listen()),
     ];
     expect(countSignalListeners()).toBe(1);
     process.emit(SIGNAL);
     process.emit(SIGNAL);
     await until(() => client.state === 'CLOSED', 'the client is closed');
-    expect(servers.map(({ registration }) => registration?.state)).toEqual(['CLOSED', 'CLOSED']);
+    expect(servers.map(({ state }) => state)).toEqual(['CLOSED', 'CLOSED']);
     await until(() => countSignalListeners() === 0, 'the signal listener is removed');
   });
 
   test('the client stays open after a signal if the application has its own handler for it', async () => {
     process.on(SIGNAL, appSignalHandler);
     const client = stage.cluster.connect();
-    const runningServer = await serve(client, 'shared', createHelloServer(), {
-      ...TEST_SERVE_OPTIONS,
-      signals: [SIGNAL],
-    });
+    const registration = await client.register('shared', listen());
     process.emit(SIGNAL);
-    await runningServer.stop();
+    await registration.shutdown();
     await until(() => countSignalListeners() === 1, 'only the handler of the application is left');
     expect(client.state).toBe('READY');
   });
 
   test('a signal that arrives before registration completes rolls the registration back', async () => {
     const client = stage.cluster.connect();
-    const server = createHelloServer();
-    const pendingServe = serve(client, 'early', server, {
-      ...TEST_SERVE_OPTIONS,
-      signals: [SIGNAL],
-    });
+    const server = listen();
+    stage.cluster.pause('r1');
+    const pending = client.register('early', server);
     await until(() => countSignalListeners() === 1, 'the signal listener is installed');
     process.emit(SIGNAL);
-    const runningServer = await pendingServe;
-    await runningServer.stop();
+    stage.cluster.resume('r1');
+    const registration = await pending;
+    await registration.shutdown();
     await until(() => client.state === 'CLOSED', 'the client is closed');
     expect(server.listening).toBe(false);
     expect(await hasInstances(stage.client, 'early')).toBe(false);
   });
 });
 
-describe('invalid arguments to serve', () => {
+describe('invalid arguments to register', () => {
   const unsupportedApps: readonly unknown[] = [
     undefined,
     null,
-    42,
+    -1,
+    65_536,
+    Number.NaN,
     'app',
     {},
     () => undefined,
     { callback: () => undefined },
-    createTcp(),
-    createHttp2(),
+    Fastify(),
+    new Hono(),
   ];
 
   test.each(unsupportedApps.map((app, i) => [i, app]))(
-    'serve rejects unsupported app value #%i with INVALID_ARGUMENT',
+    'register rejects unsupported app value #%i with INVALID_ARGUMENT',
     async (_, app) => {
-      await expect(stage.serve('none', app as App)).rejects.toMatchObject({
+      await expect(stage.register('none', app as never)).rejects.toMatchObject({
         code: 'INVALID_ARGUMENT',
       });
     },
   );
 
   test.each([
-    [{ port: -1 }, 'port'],
-    [{ port: 65_536 }, 'port'],
-    [{ port: Number.NaN }, 'port'],
-    [{ host: '/tmp/web.sock' }, 'host'],
-    [{ health: true }, 'health'],
-    [{ healthIntervalMs: 0 }, 'healthIntervalMs'],
-    [{ healthFailures: 0 }, 'healthFailures'],
-    [{ drainWaitMs: -1 }, 'drainWaitMs'],
-    [{ deadlineMs: Number.POSITIVE_INFINITY }, 'deadlineMs'],
-    [{ signals: 'SIGTERM' }, 'signals'],
-    [{ signals: ['SIGKILL'] }, 'signals'],
-    [{ signals: ['SIGNAL'] }, 'signals'],
-    [{ boundPort: 0 }, 'boundPort'],
-    [{ healthNames: 'Echo' }, 'healthNames'],
+    [{ checks: [{ id: 'a', probe: true }] }, 'probe'],
+    [{ checks: [{ id: 'a', probe: '/', intervalMs: 0 }] }, 'intervalMs'],
+    [{ checks: [{ id: 'a', probe: '/', failuresBeforeCritical: 0 }] }, 'failuresBeforeCritical'],
+    [{ shutdownTimeoutMs: -1 }, 'shutdownTimeoutMs'],
+    [{ shutdownTimeoutMs: Number.POSITIVE_INFINITY }, 'shutdownTimeoutMs'],
+    [{ signals: ['SIGTERM'] }, 'signals'],
+    [{ signals: true, static: true }, 'signals'],
+    [{ close: true }, 'close'],
+    [{ close: () => undefined }, 'close'],
   ])(
-    'serve rejects the options %o with INVALID_ARGUMENT, without listening',
+    'register rejects the options %o with INVALID_ARGUMENT, before the server listens',
     async (options, optionName) => {
       const server = createHelloServer();
-      await expect(stage.serve('none', server, options as object)).rejects.toThrow(
+      await expect(stage.client.register('none', server, options as object)).rejects.toThrow(
         errorWith('INVALID_ARGUMENT', optionName),
       );
       expect(server.listening).toBe(false);
     },
   );
 
-  test('serve and register reject a server that listens on a Unix socket', async () => {
+  test('register rejects a server that listens on a Unix socket', async () => {
     const path = join(tmpdir(), `rollcall-${process.pid}.sock`);
     const server = createHelloServer().listen(path);
     onTestFinished(() => void server.close());
     await until(() => server.listening, 'listening');
-    await expect(stage.serve('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
-      `[RollcallError: INVALID_ARGUMENT: the server is not listening on a TCP port; a Unix socket cannot be registered]`,
-    );
     await expect(stage.client.register('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
       `[RollcallError: INVALID_ARGUMENT: the server is not listening on a TCP port; a Unix socket cannot be registered]`,
     );
   });
 
-  test('serve fails for a port in use and for an invalid service name', async () => {
-    const first = await stage.serve('first', createHelloServer());
+  test('register fails for a port in use and for an invalid service name', async () => {
+    const first = await stage.register('first', createHelloServer());
     const port = Number(new URL(first.url).port);
-    await expect(stage.serve('second', createHelloServer(), { port })).rejects.toThrow(
-      'EADDRINUSE',
-    );
+    await expect(
+      stage.client.register('second', createHelloServer().listen(port, '127.0.0.1')),
+    ).rejects.toMatchObject({ cause: { code: 'EADDRINUSE' } });
     const server = createHelloServer();
-    await expect(stage.serve('a/b', server)).rejects.toThrow(errorWith('INVALID_ARGUMENT'));
+    await expect(stage.client.register('a/b', server)).rejects.toThrow(
+      errorWith('INVALID_ARGUMENT'),
+    );
     expect(server.listening).toBe(false);
   });
 });
 
 test('a server listening on all interfaces is registered at a routable address', async () => {
-  const runningServer = await stage.serve('everywhere', createHelloServer(), { host: undefined });
-  expect(new URL(runningServer.url).hostname).toBe('127.0.0.1');
-  expect(await fetchText(runningServer.url)).toBe('hello');
+  const registration = await stage.register('everywhere', createHelloServer().listen(0));
+  expect(new URL(registration.url).hostname).toBe('127.0.0.1');
+  expect(await fetchText(registration.url)).toBe('hello');
 });
 
 test('a server listening on IPv6 is registered with its IPv6 address', async (context) => {
@@ -275,8 +260,9 @@ test('a server listening on IPv6 is registered with its IPv6 address', async (co
   if (!addresses.some((networkAddress) => networkAddress?.address === '::1'))
     context.skip('IPv6 is not available');
   const server = createHelloServer();
-  const runningServer = await stage.serve('six', server, { host: '::1' });
+  const registration = await stage.client.register('six', server.listen(0, '::1'));
+  onTestFinished(() => registration.shutdown());
   expect((server.address() as AddressInfo).family).toBe('IPv6');
-  expect(runningServer.url).toMatch(/^http:\/\/\[::1\]:\d+/);
-  expect(await fetchText(runningServer.url)).toBe('hello');
+  expect(registration.url).toMatch(/^http:\/\/\[::1\]:\d+/);
+  expect(await fetchText(registration.url)).toBe('hello');
 });

@@ -4,13 +4,12 @@
  */
 import { createServer } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { listPeriodicChecks } from '../../../../src/client/integrations/servers/served-app.js';
 import { CheckMonitor } from '../../../../src/common/health/local/check-monitor.js';
 import type { CheckFunction } from '../../../../src/common/model/periodic-check.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { firstChoice } from '../../../support/client/test-time.js';
 import { until } from '../../../support/fault-injection/drill.js';
-import { useServeFixture } from '../../../support/integrations/servers/setup.js';
+import { useServerFixture } from '../../../support/integrations/servers/setup.js';
 
 const INTERVAL_MS = 100;
 
@@ -22,7 +21,7 @@ describe('the health check loop', () => {
     const results: boolean[] = [];
     const errors: string[] = [];
     const health = new CheckMonitor({
-      checks: listPeriodicChecks({ health: check, healthIntervalMs: INTERVAL_MS }),
+      checks: [{ id: 'health', probe: check, intervalMs: INTERVAL_MS, timeoutMs: INTERVAL_MS }],
       getEndpoint: () => expect.unreachable(),
       log: () => {},
       onStateChange: (state) => void results.push(state === 'UP'),
@@ -119,7 +118,7 @@ describe('the health check loop', () => {
 });
 
 describe('health check results in the catalog', () => {
-  const stage = useServeFixture();
+  const stage = useServerFixture();
   const server = () => createServer((_, response) => response.end());
   const state = async (service: string) => (await stage.find(service))?.state;
   const waitForState = (service: string, expectedState: string) =>
@@ -127,8 +126,8 @@ describe('health check results in the catalog', () => {
 
   test('an instance goes UP, DOWN and UP again as its health check result changes', async () => {
     let isHealthy = true;
-    const options = { health: () => isHealthy, healthIntervalMs: 20 };
-    await stage.serve('checked', server(), options);
+    const options = { checks: [{ id: 'health', probe: () => isHealthy, intervalMs: 20 }] };
+    await stage.register('checked', server(), options);
     expect(await state('checked')).toBe('UP');
     isHealthy = false;
     await waitForState('checked', 'DOWN');
@@ -138,8 +137,17 @@ describe('health check results in the catalog', () => {
 
   test('a server whose health check has never passed registers as STARTING', async () => {
     let isHealthy = false;
-    const options = { health: async () => isHealthy, healthIntervalMs: 60, healthFailures: 1_000 };
-    await stage.serve('starting', server(), options);
+    const options = {
+      checks: [
+        {
+          id: 'health',
+          probe: async () => isHealthy,
+          intervalMs: 60,
+          failuresBeforeCritical: 1_000,
+        },
+      ],
+    };
+    await stage.register('starting', server(), options);
     expect(await state('starting')).toBe('STARTING');
     isHealthy = true;
     await waitForState('starting', 'UP');
@@ -151,19 +159,23 @@ describe('health check results in the catalog', () => {
     };
     const logger = { debug: fail, info: fail, warn: fail, error: async () => fail() };
     let runs = 0;
-    const options = { health: () => ++runs === 1 || fail(), healthIntervalMs: 20, logger };
-    const running = await stage.serve('throwing', server(), options);
+    const options = {
+      checks: [{ id: 'health', probe: () => ++runs === 1 || fail(), intervalMs: 20 }],
+    };
+    const registration = await stage.cluster
+      .connect({ logger })
+      .register('throwing', server().listen(0, '127.0.0.1'), options);
     await waitForState('throwing', 'DOWN');
     expect((await stage.find('throwing'))?.checks).toMatchObject([
       { id: 'health', kind: 'custom', status: 'critical', output: 'thrown' },
     ]);
-    await running.stop();
-    expect(running.registration?.state).toBe('CLOSED');
+    await registration.shutdown();
+    expect(registration.state).toBe('CLOSED');
   });
 
-  test('`serve` registers with the results of its probes and of reported checks', async () => {
+  test('a server registers with the results of its probes and of reported checks', async () => {
     const checks = [{ id: 'self', probe: '/' }, { id: 'cache', status: 'warning' } as const];
-    await stage.serve('probed', server(), { checks });
+    await stage.register('probed', server(), { checks });
     expect(await stage.find('probed')).toMatchObject({
       state: 'UP',
       checks: [
@@ -174,9 +186,9 @@ describe('health check results in the catalog', () => {
   });
 
   test('without a health check, an instance has the state that the application sets', async () => {
-    const running = await stage.serve('said', server(), { state: 'STARTING' });
+    const registration = await stage.register('said', server(), { state: 'STARTING' });
     expect(await state('said')).toBe('STARTING');
-    await running.registration!.setState('UP');
+    await registration.setState('UP');
     expect(await state('said')).toBe('UP');
   });
 });

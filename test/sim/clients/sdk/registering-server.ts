@@ -43,7 +43,7 @@ export class RegisteringServer implements Workload {
     else if (dice < 6)
       this.#runAction('state', () => registration.setState('DRAINING', CALL_OPTIONS));
     else if (dice < 8) this.#runAction('state', () => registration.setState('UP', CALL_OPTIONS));
-    else if (dice < 9) this.#runAction('drain', () => registration.drain({ waitMs: 50 }));
+    else if (dice < 9) this.#runAction('drain', () => registration.shutdown());
     else if (dice < 10) this.#runAction('close', () => registration.close());
   }
 
@@ -79,7 +79,13 @@ export class RegisteringServer implements Workload {
     const { client, random } = this.#machine;
     const target = { port: this.#port, address: '10.0.0.1' };
     const takeover = random.below(5) === 0;
-    const options = { id: this.#id, takeover, ...this.#sessionOptions, ...CALL_OPTIONS };
+    const options = {
+      id: this.#id,
+      takeover,
+      shutdownTimeoutMs: 0,
+      ...this.#sessionOptions,
+      ...CALL_OPTIONS,
+    };
     this.#runAction('register', async () => {
       const registration = await client.register(SERVICE, target, options);
       this.#registration = registration;

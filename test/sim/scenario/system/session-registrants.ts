@@ -72,6 +72,7 @@ export function createSdkRegistrant(system: System, server: Server): Registrant 
       ...fields,
       sessionTimeoutMs: TIMEOUT_MS,
       retry: 'always',
+      shutdownTimeoutMs: 0,
       checks: server.kind === 'session-check' ? [check] : [],
     });
     system.run.spawn(registration);
@@ -80,7 +81,7 @@ export function createSdkRegistrant(system: System, server: Server): Registrant 
       void registration.then(run).catch(() => {});
     return {
       retag: change((registered) => registered.set({ tags: getTags(server) })),
-      leave: change((registered) => registered.drain()),
+      leave: change((registered) => registered.shutdown()),
     };
   });
 }

@@ -1,36 +1,34 @@
 /**
- * Setup for tests of `serve`: a single-member in-process cluster shared by a whole test file, and
+ * Setup for tests of registered servers: a single-member cluster shared by a whole test file, and
  * helpers to inspect the registered instance.
  */
+
+import { once } from 'node:events';
+import { Server } from 'node:net';
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
-import type { Client, Instance } from '../../../../src/client/index.js';
 import type {
-  App,
-  RunningServer,
-  ServeOptions,
-} from '../../../../src/client/integrations/servers/index.js';
-import { serve } from '../../../../src/client/integrations/servers/index.js';
+  Client,
+  Instance,
+  RegisterOptions,
+  Registration,
+  RegistrationTarget,
+} from '../../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../clusters/in-process.js';
 
-/**
- * Default `serve` options for tests. Signal handling is off, because the test runner has its own.
- */
-export const TEST_SERVE_OPTIONS: ServeOptions = {
-  host: '127.0.0.1',
-  signals: false,
-  drainWaitMs: 50,
-};
-
-export interface ServeFixture {
+export interface ServerFixture {
   readonly cluster: TestCluster;
   readonly client: Client;
-  /** Serves an app, and stops it when the test ends. */
-  serve(service: string, app: App, options?: ServeOptions): Promise<RunningServer>;
+  /** Registers a target without signals, and shuts it down when the test ends. Starts a server. */
+  register(
+    service: string,
+    target: RegistrationTarget,
+    options?: RegisterOptions,
+  ): Promise<Registration>;
   /** Returns the service's only registered instance, or undefined if there is none. */
   find(service: string): Promise<Instance | undefined>;
 }
 
-export function useServeFixture(): ServeFixture {
+export function useServerFixture(): ServerFixture {
   let cluster: TestCluster;
   let client: Client;
   beforeAll(async () => {
@@ -45,13 +43,14 @@ export function useServeFixture(): ServeFixture {
     get client() {
       return client;
     },
-    async serve(service, app, options = {}) {
-      const runningServer = await serve(client, service, app, {
-        ...TEST_SERVE_OPTIONS,
-        ...options,
-      });
-      onTestFinished(() => runningServer.stop());
-      return runningServer;
+    async register(service, target, options = {}) {
+      if (target instanceof Server) {
+        if (!target.listening) await once(target.listen(0, '127.0.0.1'), 'listening');
+        onTestFinished(() => void target.close());
+      }
+      const registration = await client.register(service, target, { signals: false, ...options });
+      onTestFinished(() => registration.shutdown());
+      return registration;
     },
     async find(service) {
       return (await client.instances(service)).instances[0];

@@ -2,9 +2,10 @@
  * A registered gRPC server that responds with its instance ID, and shuts down gracefully on SIGTERM.
  * Arguments: endpoints, and the instance as JSON. With `isFailing`, every call fails.
  */
-import { Server, status } from '@grpc/grpc-js';
+import { promisify } from 'node:util';
+import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import { connect } from '../../../../dist/client/index.js';
-import { serve } from '../../../../dist/client/integrations/servers/index.js';
+import { createGrpcTarget } from '../../../../dist/client/integrations/grpc/index.js';
 
 const [endpoints, json] = process.argv.slice(2);
 const { isFailing, ...instance } = JSON.parse(json);
@@ -14,6 +15,13 @@ const getId = (_, respond) =>
     ? respond({ code: status.UNAVAILABLE, details: instance.id })
     : respond(null, instance.id);
 server.register('/test.Backend/GetId', getId, Buffer.from, Buffer.from, 'unary');
-const options = { ...instance, host: '127.0.0.1', address: '127.0.0.1', requireRegistration: true };
-await serve(connect(endpoints), 'web', server, options);
+const port = await promisify(server.bindAsync).call(
+  server,
+  '127.0.0.1:0',
+  ServerCredentials.createInsecure(),
+);
+await connect(endpoints).register('web', createGrpcTarget(server, port), {
+  ...instance,
+  address: '127.0.0.1',
+});
 console.log('registered');

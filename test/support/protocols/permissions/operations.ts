@@ -103,9 +103,12 @@ const CATALOG_OPERATIONS: Record<string, Operation> = {
   'register in another service': async ({ client, name }) =>
     (await client.register('db', INSTANCE_ADDRESS, { id: name })).close(),
   "change and end one's own": async ({ client, name }) => {
-    await using registration = await client.register('web', INSTANCE_ADDRESS, { id: name });
+    await using registration = await client.register('web', INSTANCE_ADDRESS, {
+      id: name,
+      shutdownTimeoutMs: 0,
+    });
     await registration.set({ weight: 50 });
-    await registration.drain();
+    await registration.shutdown();
   },
   "hear who ended one's own": async ({ client, admin, name }) => {
     await using registration = await client.register('web', INSTANCE_ADDRESS, {
