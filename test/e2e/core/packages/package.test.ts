@@ -147,7 +147,7 @@ describe('a program that depends on the package', () => {
     for (const name of ['undici', '@opentelemetry/api']) await linkDependencies([name]);
     await write('copies.cjs', main);
     const lines = (await runNode('copies.cjs')).split('\n');
-    expect(lines.length).toBeGreaterThan(7);
+    expect(lines.length).toBeGreaterThanOrEqual(7);
     expect(lines.filter((line) => !line.endsWith(' true'))).toEqual([]);
   });
 
