@@ -268,10 +268,7 @@ export class ServiceRegistration implements api.Registration {
       await this.setState('DRAINING', { timeoutMs });
     } catch (error) {
       if (!isRollcallError(error)) throw error;
-      // The cluster is unreachable, so skip the drain wait. The session expires on its own.
-      if (!this.#isEnded && error.code !== 'REPLACED') return;
-      // The instance was removed in the meantime. Clients still need time to be notified of
-      // that.
+      // The write may have been applied, or the instance removed. Clients need time to learn either.
     }
     await sleep(this.#deps.time, this.drainWaitMs);
   }

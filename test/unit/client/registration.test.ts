@@ -7,6 +7,7 @@ import { Connection } from '../../../src/client/core/connection.js';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { DetectedAddress } from '../../../src/client/registration/address/address-detector.js';
+import { DEREGISTER_TIMEOUT_MS } from '../../../src/client/registration/id-claim.js';
 import { WAITING_CALLS_MAX } from '../../../src/client/registration/limits.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registration-manager.js';
@@ -679,4 +680,13 @@ test('the state stream reports a lost connection before the session is suspended
   cluster.member(A).isDown = false;
   await time.advance(2_000);
   expect(statuses.at(-1)).toBe('REGISTERED');
+});
+
+test('a drain waits for callers even if its write times out, because it may have been applied', async () => {
+  const { cluster, time, registration } = await setUpRegistered();
+  cluster.member(A).isHung = true;
+  const startMs = time.nowMs();
+  const ended = registration.announceDrain().then(() => time.nowMs());
+  await time.advance(5_000);
+  expect((await ended) - startMs).toBe(DEREGISTER_TIMEOUT_MS + registration.drainWaitMs);
 });
