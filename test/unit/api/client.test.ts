@@ -26,10 +26,12 @@ type TypeCheckBody = (client: Client, session: Session) => unknown;
 const typeCheck = (_body: TypeCheckBody): void => undefined;
 
 describe('connect', () => {
-  test('connect() accepts a string, an array or no endpoints, and returns a Client', () => {
+  test('connect() accepts a string, an array, no endpoints or only options, and returns a Client', () => {
     expectTypeOf(connect).returns.toEqualTypeOf<Client>();
-    expectTypeOf(connect).parameter(0).toEqualTypeOf<string | readonly string[] | undefined>();
-    expectTypeOf(connect).parameter(1).toEqualTypeOf<ClientOptions | undefined>();
+    expectTypeOf(connect).parameters.toEqualTypeOf<
+      | [endpoints?: string | readonly string[] | undefined, options?: ClientOptions | undefined]
+      | [options?: ClientOptions | undefined]
+    >();
   });
 
   test('connect() rejects unknown options at compile time', () => {

@@ -1,3 +1,4 @@
+/** The options that the dispatcher and `createFetch` share. */
 import type { Dispatcher, Pool } from 'undici';
 import type { OptionSchemaFor } from '../../../common/model/check-options.js';
 import type { PickOptions } from '../../index.js';

@@ -1,3 +1,4 @@
+/** Decides for the dispatcher and `createFetch` whether, and where, a request is sent again. */
 import { Readable } from 'node:stream';
 import {
   findResourceLimitHint,

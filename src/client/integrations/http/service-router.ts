@@ -1,3 +1,4 @@
+/** Maps origins such as `http://web.rollcall` to services and their connection pools. */
 import type { Pool } from 'undici';
 import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import { DISPATCHER_SERVICES_MAX } from '../../../common/model/client-limits.js';
