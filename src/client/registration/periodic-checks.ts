@@ -8,7 +8,7 @@ import type { ResolvedTarget } from './resolve-target.js';
 
 export interface PeriodicChecks {
   readonly monitor: CheckMonitor;
-  /** Starts the checks unless they are running, and reports to a registered instance. */
+  /** Starts the checks unless they are running, and reports to the registration. */
   reportTo(registration: ServiceRegistration): void;
 }
 
@@ -28,8 +28,8 @@ export function preparePeriodicChecks(
       ...deps,
       checks,
       getEndpoint: () => {
-        const instance = registered?.instance ?? fields;
-        if (registered !== undefined && advertise === undefined) return instance;
+        const instance = registered?.revision ? registered.instance : fields;
+        if (instance !== fields && advertise === undefined) return instance;
         // The advertised address may be unreachable from this machine, or not detected yet.
         const isBound = boundAddress !== undefined && !isWildcard(boundAddress);
         return { ...instance, address: isBound ? boundAddress : 'localhost', port: boundPort };

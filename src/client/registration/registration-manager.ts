@@ -95,9 +95,9 @@ export class Registrations {
     const target = await resolveTarget(targetArgument, { options, zone, closeSignal });
     const periodicChecks = createChecks?.(service, target, options);
     const monitor = periodicChecks?.monitor;
+    const isOwnServer = (target.server ?? target.adapter ?? options.close) !== undefined;
     try {
-      if ((target.server ?? target.adapter ?? options.close) !== undefined)
-        await prepareServer(target, periodicChecks);
+      if (isOwnServer) await prepareServer(target, periodicChecks);
       checkOpen(options.signal);
       if (target.server?.listening === false)
         throw new RollcallError('CLOSED', 'the server was closed while it was being registered');
@@ -131,6 +131,8 @@ export class Registrations {
     } else {
       // A failure is reported by the registration's state and by `ready`.
       registration.start({ retry, timeoutMs }).then(onRegistered, () => undefined);
+      // The first results may be outdated by the time that the cluster responds.
+      if (isOwnServer) periodicChecks?.reportTo(registration);
     }
     return registration;
   }

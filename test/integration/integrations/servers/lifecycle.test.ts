@@ -8,7 +8,7 @@ import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
-import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import type { RegistrationFields } from '../../../../src/common/model/instance.js';
 import { errorWith } from '../../../support/assertions/errors.js';
@@ -55,6 +55,23 @@ describe('with an unreachable cluster', () => {
     const { url } = registration;
     expect((await registration.ready()).url).toBe(url);
     expect(await hasInstances(client, 'web')).toBe(true);
+  });
+
+  test('a server whose check fails during the outage registers as DOWN', async () => {
+    const { cluster, client } = await startUnreachableCluster();
+    let runs = 0;
+    const checks = [
+      { id: 'db', probe: () => runs++ === 0, intervalMs: 100, failuresBeforeCritical: 1 },
+    ];
+    const registration = await client.register('web', listen(), { ...RETRYING, checks });
+    onTestFinished(() => registration.shutdown());
+    const { mock } = vi.spyOn(registration, 'reportCheck');
+    await until(
+      () => mock.calls.some(([{ status }]) => status === 'critical'),
+      'the registration has the failure',
+    );
+    await cluster.restart('r1');
+    expect((await registration.ready()).instance.state).toBe('DOWN');
   });
 
   test('register without retry fails, and leaves the server to the application', async () => {
