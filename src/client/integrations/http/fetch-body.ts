@@ -17,6 +17,7 @@ export class StreamBody {
   #bytes = 0;
   #currentStream: ReadableStream | undefined;
   #isLastAttempt = false;
+  #isCancelled = false;
   /** True if the caller's stream has failed, which is not the fault of an instance. */
   hasFailed = false;
 
@@ -34,6 +35,8 @@ export class StreamBody {
     const pull = async (controller: ReadableStreamDefaultController): Promise<void> => {
       if (this.#currentStream !== stream) throw new Error('the request was sent again');
       const chunk = await this.#read(position++);
+      // A cancelled reader reports the end, and the server would accept the truncated body.
+      if (this.#isCancelled) throw new Error('the request was cancelled');
       if (chunk === undefined) controller.close();
       else controller.enqueue(chunk);
     };
@@ -54,6 +57,7 @@ export class StreamBody {
   }
 
   cancel(reason: unknown): void {
+    this.#isCancelled = true;
     // The rejection is that of a stream that has already failed.
     this.#reader.cancel(reason).catch(() => undefined);
   }
