@@ -137,6 +137,7 @@ const responseCases = (call, other) => [
     () => call(go(301, 'a')).then(describe),
     `200 ${ORIGIN}/a true null`,
   ],
+  ['a Location in UTF-8', () => call(go(302, 'caf\xc3\xa9')), 'GET /api/caf%C3%A9'],
   ['302 after POST', () => call(go(302, 'a'), post('b')), 'GET /api/a'],
   ['303 after PUT', () => call(go(303, 'a'), post('b', { method: 'PUT' })), 'GET /api/a'],
   [

@@ -148,7 +148,7 @@ function toRedirectedRequest(request: FetchRequest, status: number, url: URL): F
 
 async function sendToHost(request: FetchRequest): Promise<Hop> {
   const response = await sendOnce(request.url.href, request);
-  return { response, location: response.headers.get('location') };
+  return { response, location: getLocation(response) };
 }
 
 async function sendToService(
@@ -180,7 +180,7 @@ async function sendToService(
     const attempt: FetchAttempt = new FetchAttempt(service, options, pickHandle, request);
     try {
       const response = await attempt.send(instancePath);
-      const location = response.headers.get('location');
+      const location = getLocation(response);
       return { response, location: location && rewriteLocation(location, address, instancePath) };
     } catch (error) {
       const { failure } = attempt;
@@ -193,6 +193,12 @@ async function sendToService(
       if (pickHandle instanceof Error) throw error;
     }
   }
+}
+
+/** A header has one character per byte, which the URL parser would encode as UTF-8 again. */
+function getLocation({ headers }: Response): string | null {
+  const encode = (byte: string) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
+  return headers.get('location')?.replace(/[\x80-\xff]/g, encode) ?? null;
 }
 
 function canResend({ body }: FetchRequest): boolean {
