@@ -102,12 +102,15 @@ class SignalDispatcher {
     if (!isFromOs || !isOnlyHandler) return;
     // The IPC channel would keep a cluster worker alive until PM2 kills it, after 1.6 s.
     if (!this.#isNeeded) process.channel?.unref?.();
-    setTimeout(() => this.#exitIfIdle(), LINGER_MS_MAX).unref();
+    setTimeout(() => this.#terminate(), LINGER_MS_MAX).unref();
   }
 
-  /** Terminates the process, unless a new server or signal handler has appeared in the meantime. */
-  #exitIfIdle(): void {
-    if (!this.#isNeeded && this.#isOnlyHandler) this.#exitWithSignal();
+  /** Terminates the process, unless a signal handler has appeared in the meantime. */
+  #terminate(): void {
+    if (!this.#isOnlyHandler) return;
+    // An application that was still starting may have registered more servers since the signal.
+    if (this.#isNeeded) void this.#dispatch(true);
+    else this.#exitWithSignal();
   }
 
   /**

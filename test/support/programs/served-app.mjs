@@ -3,9 +3,11 @@
  * when a request arrives. Arguments: endpoints, service, the request duration in milliseconds, and
  * an optional behavior: `open` keeps a handle open forever, and `handles` also installs its own
  * signal handler. `ipc` listens to its parent. `port` and `port-close` register only the port.
+ * `late` registers a second server during the shutdown of the first.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 
 const [endpoints, service, slowMs, behavior] = process.argv.slice(2);
@@ -19,4 +21,10 @@ const server = createServer((_, response) => {
 await once(server.listen(0, '127.0.0.1'), 'listening');
 const target = behavior?.startsWith('port') ? server.address().port : server;
 const close = behavior === 'port-close' ? () => once(server.close(), 'close') : undefined;
-console.log((await connect(endpoints).register(service, target, { close })).url);
+const client = connect(endpoints);
+const registration = await client.register(service, target, { close });
+console.log(registration.url);
+if (behavior === 'late') {
+  while (registration.instance.state === 'UP') await sleep(5);
+  await client.register(service, createServer().listen(0, '127.0.0.1'));
+}

@@ -98,3 +98,10 @@ test('the IPC channel of a process manager does not keep an application alive af
   child.kill('SIGINT');
   expect(await ended).toEqual([0, null]);
 });
+
+test('a server that registers after SIGTERM shuts down too', async () => {
+  const { child, ended } = await start('late', 0, 'late');
+  child.kill('SIGTERM');
+  expect(await ended).toEqual([0, null]);
+  expect(await stage.find('late')).toBeUndefined();
+});
