@@ -41,6 +41,18 @@ export function createRepeatSignalDetector(): () => boolean {
   };
 }
 
+/**
+ * Counts the listeners of `signal-exit` 3 and 4, which many libraries load. It also leaves the exit
+ * to any other listener, so each would wait for the other.
+ */
+function countSignalExitListeners(): number {
+  const emitters: ({ readonly count?: number } | undefined)[] = [
+    Reflect.get(process, '__signal_exit_emitter__'),
+    Reflect.get(globalThis, Symbol.for('signal-exit emitter')),
+  ];
+  return emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);
+}
+
 class SignalDispatcher {
   readonly #signal: NodeJS.Signals;
   readonly #subscribers = new Set<SignalSubscriber>();
@@ -71,7 +83,8 @@ class SignalDispatcher {
    * when the process exits.
    */
   get #isOnlyHandler(): boolean {
-    return process.listeners(this.#signal).every((listener) => listener === this.#onSignal);
+    const others = process.listeners(this.#signal).filter((it) => it !== this.#onSignal);
+    return others.length <= countSignalExitListeners();
   }
 
   #removeListenerIfUnused(): void {
