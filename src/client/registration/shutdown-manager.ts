@@ -100,6 +100,8 @@ export class ShutdownManager {
 
   async #run(binding: Binding): Promise<void> {
     if (binding.shutdown === undefined && binding.server?.listening === false) return;
+    if (!this.#registrations.has(binding.registration))
+      binding.shutdown ??= this.#findShutdownByClose(binding);
     if (binding.shutdown?.hasBegun !== true) {
       const group = canClose(binding) ? this.#findGroup(binding) : [binding];
       const closeFunctions = new Set(group.flatMap(({ close }) => close ?? []));
@@ -109,6 +111,14 @@ export class ShutdownManager {
       for (const other of group) if (other.shutdown === undefined) join(other, shutdown);
     }
     await binding.shutdown!.end();
+  }
+
+  /** Returns the running shutdown that calls the binding's `close`, if any. */
+  #findShutdownByClose({ close }: Binding): GracefulShutdown | undefined {
+    if (close === undefined) return undefined;
+    return [...this.#registrations]
+      .map((registration) => this.#bindings.get(registration)!)
+      .find((other) => other.close === close && other.shutdown !== undefined)?.shutdown;
   }
 
   /** Returns the binding, and the port registrations that lose their server when it closes. */

@@ -59,3 +59,13 @@ test('a signal drains a port, but neither a static instance nor one with signals
   await registration.shutdown();
   expect(await getStates('kept', 'owned')).toEqual(['UP', 'UP']);
 });
+
+test('an ended registration waits for the shutdown that already has its close', async () => {
+  const close = vi.fn(() => getStates('live'));
+  const live = await stage.register('live', 80, { close });
+  const ended = await stage.register('ended', 80, { close });
+  await ended.close();
+  await Promise.all([live.shutdown(), ended.shutdown()]);
+  expect(close).toHaveBeenCalledOnce();
+  expect(close).toHaveResolvedWith(['DRAINING']);
+});
