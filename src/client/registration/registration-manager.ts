@@ -12,7 +12,7 @@ import { splitChecks } from '../../common/model/periodic-check.js';
 import { isRejection } from '../../common/model/registration-errors.js';
 import type { AnnounceHostOptions, PruneResumedOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
-import { createSharedDeadline } from '../core/deadline.js';
+import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
 import { checkName, checkTimeout } from '../core/validate-arguments.js';
@@ -97,7 +97,7 @@ export class Registrations {
     const monitor = periodicChecks?.monitor;
     const isOwnServer = (target.server ?? target.adapter ?? options.close) !== undefined;
     try {
-      if (isOwnServer) await prepareServer(target, periodicChecks);
+      if (isOwnServer) await this.#prepareServer(target, periodicChecks, options);
       checkOpen(options.signal);
       if (target.server?.listening === false)
         throw new RollcallError('CLOSED', 'the server was closed while it was being registered');
@@ -183,6 +183,27 @@ export class Registrations {
   /** Closes the remaining registration sessions. */
   async close(): Promise<void> {
     await this.#pool.close();
+  }
+
+  /**
+   * Runs each check of a server in this process once. A healthy server then registers as UP, and
+   * leaves no gap when it replaces the instance of its predecessor.
+   */
+  async #prepareServer(
+    { adapter }: ResolvedTarget,
+    checks: PeriodicChecks | undefined,
+    { timeoutMs, signal }: api.RegisterOptions,
+  ): Promise<void> {
+    await adapter?.prepare();
+    if (checks === undefined) return adapter?.setServing(true);
+    const { time, closeSignal, checkOpen } = this.#deps;
+    await withDeadline({ time, timeoutMs, signal, closeSignal }, async (deadline) => {
+      checks.monitor.stopOn(deadline);
+      await checks.monitor.start();
+      checkOpen(signal);
+      if (deadline.aborted)
+        throw new RollcallError('TIMEOUT', `a health check did not finish within ${timeoutMs} ms`);
+    });
   }
 
   /**
@@ -274,19 +295,6 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
   );
   check('close', close === undefined || typeof close === 'function', 'a function');
   checkInteger('shutdownTimeoutMs', options.shutdownTimeoutMs);
-}
-
-/**
- * Runs each check of a server in this process once. A healthy server then registers as UP, and
- * leaves no gap when it replaces the instance of its predecessor.
- */
-async function prepareServer(
-  { adapter }: ResolvedTarget,
-  checks: PeriodicChecks | undefined,
-): Promise<void> {
-  await adapter?.prepare();
-  if (checks === undefined) adapter?.setServing(true);
-  else await checks.monitor.start();
 }
 
 function checkTimeouts(options: PruneResumedOptions): void {

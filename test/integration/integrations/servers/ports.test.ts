@@ -69,3 +69,12 @@ test('an ended registration waits for the shutdown that already has its close', 
   expect(close).toHaveBeenCalledOnce();
   expect(close).toHaveResolvedWith(['DRAINING']);
 });
+
+test.each(['ABORTED', 'TIMEOUT'])('%s ends the wait for the first health check', async (code) => {
+  const checks = [{ id: 'hung', probe: () => new Promise<boolean>(() => {}), timeoutMs: 600_000 }];
+  const controller = new AbortController();
+  const limit = code === 'TIMEOUT' ? { timeoutMs: 50 } : { signal: controller.signal };
+  setTimeout(() => controller.abort(), 50);
+  const pending = stage.register('checked', 80, { close: () => undefined, checks, ...limit });
+  await expect(pending).rejects.toMatchObject({ code });
+});
