@@ -15,6 +15,8 @@ import { RetryState } from './retry-policy.js';
 import { isClient, parseServiceOrigin, ServiceRouter } from './service-router.js';
 
 const REDIRECTS_MAX = 20;
+/** `fetch` accepts higher statuses than the Response constructor does. */
+const CONSTRUCTIBLE_STATUS_MAX = 599;
 const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
 const BODY_HEADERS = ['encoding', 'language', 'length', 'location', 'type'].map(
   (it) => `content-${it}`,
@@ -208,7 +210,7 @@ function canResend({ body }: FetchRequest): boolean {
 /** Hides the instance's address and base path, as a reverse proxy does. */
 function toCallerResponse({ response, location }: Hop, url: string, redirected: boolean): Response {
   let callerResponse = response;
-  if (location !== null) {
+  if (location !== null && response.status <= CONSTRUCTIBLE_STATUS_MAX) {
     // The headers of a received response are immutable.
     const { status, statusText } = response;
     const headers = new Headers(response.headers);
