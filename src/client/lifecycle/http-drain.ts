@@ -3,6 +3,7 @@
  * carry "Connection: close". An idle connection is closed only after its caller has had time to see
  * the drain notice. A busy connection stays open until its response is sent or it is force-closed.
  */
+import cluster from 'node:cluster';
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
@@ -76,8 +77,11 @@ export class HttpDrain {
     this.begin();
     this.#isFinishing = true;
     this.#removeCloseGuards();
+    // On a shared port, a caller may hold the connection for another instance, and reuse it for as
+    // long as the Keep-Alive header allows.
+    const idleMs = Math.max(quietMs, cluster.isWorker ? this.#server.keepAliveTimeout : 0);
     const idleTimer = setInterval(
-      () => this.#closeIdleConnections(quietMs),
+      () => this.#closeIdleConnections(idleMs),
       IDLE_CHECK_INTERVAL_MS,
     ).unref();
     await this.#closeServer(close);

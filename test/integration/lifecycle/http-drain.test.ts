@@ -2,9 +2,11 @@
  * Tests draining an HTTP server: in-flight requests, requests still in transit, and idle
  * connections.
  */
+import cluster from 'node:cluster';
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { HttpDrain, isHttpServer } from '../../../src/client/lifecycle/http-drain.js';
 
@@ -208,4 +210,19 @@ test('during a drain, a request already in transit gets a response even if the a
     countResponses(await lateConnection.closed),
   ]).toEqual([2, 1]);
   await drain.finish(QUIET_MS);
+});
+
+test('a cluster worker serves an idle connection for its whole keep-alive timeout', async () => {
+  Reflect.set(cluster, 'isWorker', true);
+  onTestFinished(() => void Reflect.set(cluster, 'isWorker', false));
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  server.keepAliveTimeout = 60_000;
+  const connection = await openConnection(server);
+  connection.socket.write(GET);
+  await waitForResponses(connection, 1);
+  const finished = drain.finish(QUIET_MS);
+  await sleep(5 * QUIET_MS);
+  connection.socket.write(GET);
+  expect(countResponses(await connection.closed)).toBe(2);
+  await finished;
 });
