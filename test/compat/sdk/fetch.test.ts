@@ -35,7 +35,6 @@ const FILES = {
     console.log(JSON.stringify(await run()));`,
   'app/route.js': `import { run } from '../run.mjs';
     export const GET = async () => Response.json(await run());`,
-  'next.config.mjs': "export default { serverExternalPackages: ['rollcall'] };",
 };
 
 let cwd: string;

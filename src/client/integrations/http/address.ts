@@ -37,7 +37,8 @@ export function getOrigin({ isSecure, authority }: HttpAddress): string {
   return `${isSecure ? 'https' : 'http'}://${authority}`;
 }
 
-const DOT_SEGMENT = /^[^?]*[/\\](?:\.|%2e){2}(?:[/\\?#]|$)/i;
+/** Some servers decode slashes, or strip parameters such as ";a=b", before they resolve a path. */
+const DOT_SEGMENT = /^[^?]*(?:[/\\]|%2f|%5c)(?:\.|%2e){2}(?:[/\\?#;]|%2f|%5c|$)/i;
 
 /**
  * Prepends an instance's base path to a path that starts with "/". Dot segments are resolved first,
@@ -46,7 +47,10 @@ const DOT_SEGMENT = /^[^?]*[/\\](?:\.|%2e){2}(?:[/\\?#]|$)/i;
 export function prependBasePath({ base }: HttpAddress, path: string): string {
   if (!path.startsWith('/')) return path;
   if (base === '' || !DOT_SEGMENT.test(path)) return base + path;
-  const { pathname, search } = new URL(`http://service${path}`);
+  const plainPath = path.replace(/^[^?]*/, (it) =>
+    it.replace(/%2f|%5c/gi, '/').replace(/;[^/]*/g, ''),
+  );
+  const { pathname, search } = new URL(`http://service${plainPath}`);
   return base + pathname + search;
 }
 
