@@ -37,6 +37,7 @@ delete it at any time. The CLI runs without it on Windows, if \`NODE_DISABLE_COM
 | 2 | invalid usage |
 | 3 | the cluster has no quorum, or no member responds |
 | 4 | only \`serve\`: the data directory belongs to a member that was removed or replaced, or to another member or cluster. Do not restart the member |
+| 5 | only \`apply --dry-run\`: the cluster differs from the files |
 | 124 | timed out |
 
 \`register\` and \`lock\` exit with the exit code of the command that they run.

@@ -50,9 +50,10 @@ export function getExplicitEndpoints(command: Command): readonly string[] | unde
   return command.optsWithGlobals<GlobalOptions>().endpoints || undefined;
 }
 
-export async function openClient(command: Command): Promise<Client> {
+export async function openClient(command: Command, namespace?: string): Promise<Client> {
   const { timeout } = command.optsWithGlobals<GlobalOptions>();
   return getCommandDeps().connect(getExplicitEndpoints(command) ?? findEndpoints(note), {
+    namespace,
     failFast: true,
     timeoutMs: timeout,
     label: buildSessionLabel(command),

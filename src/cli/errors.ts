@@ -18,6 +18,8 @@ export const EXIT = {
   noQuorum: 3,
   /** `serve` only: this member must not run on this data directory. Restarting it does not help. */
   cannotRestart: 4,
+  /** `apply --dry-run` only: the cluster differs from the files. */
+  drift: 5,
   /**
    * `lock` only: the lock was lost while COMMAND ran. Few programs use this exit code themselves.
    */

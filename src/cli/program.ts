@@ -60,6 +60,8 @@ const COMMAND_GROUPS: Readonly<
     lock: async () => (await import('./commands/lock.js')).addLock,
   },
   'Operate:': {
+    apply: async () => (await import('./commands/apply/command.js')).addApply,
+    export: async () => (await import('./commands/apply/command.js')).addExport,
     split: async () => (await import('./commands/split.js')).addSplit,
     rollout: async () => (await import('./commands/rollout/command.js')).addRollout,
     drain: async () => (await import('./commands/deregister.js')).addDrain,

@@ -97,7 +97,7 @@ export const RULE_NAME: Field<string> = {
 };
 
 /** Returns an error message if the name is invalid for this kind of rule. */
-function validateRuleName(kind: RuleKind, name: string): string | undefined {
+export function validateRuleName(kind: RuleKind, name: string): string | undefined {
   switch (kind) {
     case 'mode':
       return name === '' ? undefined : 'the access mode rule must not have a name';
@@ -128,7 +128,7 @@ function validateBindingSubject(name: string): string | undefined {
   return validateText('the identity', name);
 }
 
-function validateRule(rule: Rule): string | undefined {
+export function validateRule(rule: Rule): string | undefined {
   switch (rule.kind) {
     case 'mode':
       return undefined;

@@ -173,6 +173,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   cli: { imports: CLI, packages: 'commander diff mustache yaml node:' },
   'cli/import': { imports: `${CLI} protocols/zookeeper/jute`, packages: 'commander valibot node:' },
   'cli/commands/agent': { imports: `${CLI} storage agent`, packages: 'commander node:' },
+  'cli/commands/apply': {
+    imports: `${CLI} state`,
+    packages: '@valibot/to-json-schema diff valibot yaml node:',
+  },
   'cli/commands/backup': { imports: `${CLI} backup`, packages: `commander ${GRPC}` },
   'cli/commands/cert': {
     imports: CLI,

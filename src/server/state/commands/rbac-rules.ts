@@ -118,7 +118,7 @@ function withResetRevision(name: string, rule: TokenRule, context: ApplyContext)
  * Returns the token name if the identity is a single token of this namespace. Returns undefined for
  * any other identity or a wildcard.
  */
-function parseLocalTokenName(identity: string, root: string): string | undefined {
+export function parseLocalTokenName(identity: string, root: string): string | undefined {
   const prefix =
     root === ROOT ? TOKEN_IDENTITY_PREFIX : `${TOKEN_IDENTITY_PREFIX}${toNamespaceName(root)}/`;
   const name = identity.startsWith(prefix) ? identity.slice(prefix.length) : '';

@@ -1,0 +1,185 @@
+/** Reads and writes resources through the client API, with one client for each namespace. */
+import type { AccessRuleView, Client, TreeNode } from '../../../client/index.js';
+import { readSettingsView } from '../../../common/catalog/service-view.js';
+import {
+  decodeInstance,
+  instancePath,
+  isInstancePath,
+  isServicePath,
+  SERVICES_ROOT,
+} from '../../../common/codec/instance.js';
+import { ignoreErrorCodes, RollcallError } from '../../../common/model/errors.js';
+import { DEFAULT_NAMESPACE, findTokenNamespace } from '../../../common/model/namespace.js';
+import { lastPathSegment, ROOT } from '../../../common/model/path.js';
+import { LOCAL_ONLY } from '../../../common/model/regions.js';
+import { NO_SETTINGS, type ServiceSettings, withFields } from '../../../common/model/settings.js';
+import { Failure } from '../../errors.js';
+import { changeSettings, readSettings } from '../../service-settings.js';
+import type { Change, ClusterState } from './plan.js';
+import {
+  compareResources,
+  isUnset,
+  type Resource,
+  type ResourceOf,
+  ROLLOUT_FIELDS,
+  toInstanceFields,
+  toRule,
+  toSettings,
+  validateBindingName,
+} from './resources.js';
+
+export type GetClient = (namespace: string) => Promise<Client>;
+
+export interface WriteOptions {
+  readonly reason: string | undefined;
+  readonly allowDeregistrations: boolean | undefined;
+}
+
+export async function readClusterState(
+  client: Client,
+  getClient: GetClient,
+): Promise<ClusterState> {
+  const author = await client.admin.access.explain({ verb: 'admin', path: ROOT });
+  const scope =
+    process.env.ROLLCALL_NAMESPACE || findTokenNamespace(author.identities) || DEFAULT_NAMESPACE;
+  const namespaces =
+    scope === DEFAULT_NAMESPACE ? await client.admin.namespaces() : [{ name: scope }];
+  const resources: Resource[] = [];
+  const rules = new Map<string, readonly AccessRuleView[]>();
+  for (const { name: namespace } of namespaces) {
+    if (namespace !== scope)
+      resources.push({ kind: 'Namespace', namespace: scope, name: namespace });
+    const namespaceClient = await getClient(namespace);
+    rules.set(namespace, await namespaceClient.admin.access.rules());
+    resources.push(...rules.get(namespace)!.flatMap((rule) => fromRule(namespace, rule) ?? []));
+    for (const {
+      path: name,
+      maxNodes: nodes,
+      maxBytes: bytes,
+    } of await namespaceClient.admin.quotas())
+      resources.push({ kind: 'Quota', namespace, name, nodes, bytes });
+    for await (const node of listCatalog(namespaceClient)) {
+      const resource = await fromNode(namespaceClient, namespace, node);
+      if (resource !== undefined && !isUnset(resource)) resources.push(resource);
+    }
+  }
+  return { scope, author, rules, resources: resources.sort(compareResources) };
+}
+
+function fromRule(namespace: string, rule: AccessRuleView): Resource | undefined {
+  const { kind, name, issuer, audience, keys } = rule;
+  if (kind === 'role') return { kind: 'Role', namespace, name, grants: [...rule.grants] };
+  if (kind === 'issuer') return { kind: 'Issuer', namespace, name, issuer, audience, keys };
+  if (kind !== 'holder' || validateBindingName(namespace, name) !== undefined) return undefined;
+  return { kind: 'RoleBinding', namespace, name, roles: [...rule.roles] };
+}
+
+async function* listCatalog(client: Client): AsyncIterable<TreeNode> {
+  let after: string | undefined;
+  do {
+    const page = await client
+      .list(SERVICES_ROOT, { recursive: true, withData: true, after })
+      .catch(ignoreErrorCodes('NO_NODE'));
+    yield* page?.nodes ?? [];
+    after = page?.next;
+  } while (after !== undefined);
+}
+
+async function fromNode(
+  client: Client,
+  namespace: string,
+  node: TreeNode,
+): Promise<Resource | undefined> {
+  if (isServicePath(node.path)) {
+    const { policy, minimumHealthy, fields } = withRolloutOf(NO_SETTINGS, readSettingsView(node));
+    const name = lastPathSegment(node.path);
+    return { kind: 'Service', namespace, name, policy, 'minimum-healthy': minimumHealthy, fields };
+  }
+  if (!isInstancePath(node.path) || node.stat.kind !== 'persistent') return undefined;
+  const instance = decodeInstance(node);
+  // The instances of Consul and Eureka clients have no session either.
+  if (instance === undefined || instance.suspect || (await client.getProtocolData(node.path)))
+    return undefined;
+  const { service, id, address, port, protocol, basePath, weight, zone, host, tags, ports } =
+    instance;
+  const fields = { address, port, protocol, 'base-path': basePath, weight, zone, host, tags };
+  return { kind: 'Instance', namespace, name: `${service}/${id}`, ...fields, 'named-ports': ports };
+}
+
+/** Returns `settings` with the split and the rollout of `source`. */
+function withRolloutOf(source: ServiceSettings, settings: ServiceSettings): ServiceSettings {
+  return withFields(
+    settings,
+    Object.fromEntries(ROLLOUT_FIELDS.map((name) => [name, source.fields[name]])),
+  );
+}
+
+export async function writeChange(
+  client: Client,
+  { action, resource }: Change,
+  options: WriteOptions,
+): Promise<unknown> {
+  const { admin } = client;
+  const { name } = resource;
+  const audit = { reason: options.reason };
+  const isDeletion = action === 'delete';
+  const rule = toRule(resource);
+  if (isDeletion && rule !== undefined) return admin.access.remove(rule.kind, name, options);
+  switch (resource.kind) {
+    case 'Namespace':
+      return isDeletion ? admin.removeNamespace(name, audit) : admin.createNamespace(name, audit);
+    case 'Issuer': {
+      const { issuer, audience, keys } = resource;
+      return admin.access.setIssuer(name, { issuer, audience, keys }, options);
+    }
+    case 'Role':
+      return admin.access.setRole(name, resource.grants, options);
+    case 'RoleBinding':
+      return admin.access.setRoles(name, resource.roles, options);
+    case 'Quota':
+      return admin.setQuota(
+        name,
+        isDeletion ? {} : { maxNodes: resource.nodes, maxBytes: resource.bytes },
+        audit,
+      );
+    case 'Service': {
+      const desired = isDeletion ? NO_SETTINGS : toSettings(resource);
+      const service = { service: name, settings: await readSettings(client, name) };
+      return changeSettings(client, service, {
+        ...audit,
+        change: (current) => withRolloutOf(current, desired),
+      });
+    }
+    case 'Instance':
+      return writeInstance(client, action, resource, audit);
+  }
+}
+
+async function writeInstance(
+  client: Client,
+  action: Change['action'],
+  resource: ResourceOf<'Instance'>,
+  audit: Pick<WriteOptions, 'reason'>,
+): Promise<unknown> {
+  const { service, id, ...fields } = toInstanceFields(resource);
+  const options = { id, static: true };
+  if (action === 'create') return client.register(service, fields, { ...options, ifFree: true });
+  // A server may have taken over the ID since the plan was made.
+  const node = await client.get(instancePath(service, id));
+  if (node?.stat.kind !== 'persistent')
+    throw new RollcallError('REPLACED', `${resource.name} is no longer a static instance`);
+  if (action === 'delete')
+    return client.deregister(service, id, { ...audit, incarnation: node.stat.incarnation });
+  // Registering it again would discard a failing check, and end the process that runs it.
+  const { instances } = await client.instances(service, LOCAL_ONLY);
+  if (instances.some((it) => it.id === id && (it.checks ?? it.maintenance) !== undefined))
+    throw new Failure(
+      `${resource.name} has health checks or is in maintenance`,
+      'change it where it was registered, or deregister it first',
+    );
+  return client.register(service, fields, {
+    ...options,
+    takeover: true,
+    state: decodeInstance(node)?.state,
+  });
+}

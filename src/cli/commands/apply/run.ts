@@ -1,0 +1,85 @@
+/** Runs `rollcall apply` and `rollcall export`. */
+import { diffLines } from 'diff';
+import type { Client } from '../../../client/index.js';
+import { count } from '../../../common/format/units.js';
+import { type Command, type Flags, openClient } from '../../command-helpers.js';
+import { EXIT, Exit, Failure } from '../../errors.js';
+import { note, printLine, printText } from '../../output.js';
+import { type GetClient, readClusterState, writeChange } from './cluster.js';
+import { formatResources, readDeclarations, writeResources } from './files.js';
+import { type Change, planChanges } from './plan.js';
+import { describeResource } from './resources.js';
+
+export interface ApplyFlags extends Flags {
+  readonly file: string;
+  readonly prune?: true;
+  readonly force?: true;
+}
+
+export function runApply(command: Command, client: Client, flags: ApplyFlags): Promise<void> {
+  const { file, prune = false, reason, force: allowDeregistrations } = flags;
+  return withNamespaceClients(command, async (getClient) => {
+    const state = await readClusterState(client, getClient);
+    const declarations = readDeclarations(file, state.scope);
+    if (prune && declarations.length === 0)
+      throw new Failure(`${file} has no resources, so --prune would delete all`, 'check the path');
+    const changes = planChanges(declarations, state, prune);
+    if (changes.length === 0) return printText('no changes');
+    if (flags.dryRun) {
+      for (const change of changes) printDiff(change);
+      throw new Exit(EXIT.drift);
+    }
+    for (const [index, change] of changes.entries()) {
+      const { action, resource } = change;
+      try {
+        await writeChange(await getClient(resource.namespace), change, {
+          reason,
+          allowDeregistrations,
+        });
+      } catch (error) {
+        note(
+          `failed to ${action} ${describeResource(resource)}, after ${index} of ${count(changes.length, 'change')}; the command can be repeated`,
+        );
+        throw error;
+      }
+      printText(`${action}d ${describeResource(resource)}`);
+    }
+  });
+}
+
+export function runExport(
+  command: Command,
+  client: Client,
+  directory: string | undefined,
+): Promise<void> {
+  return withNamespaceClients(command, async (getClient) => {
+    const { resources } = await readClusterState(client, getClient);
+    if (directory === undefined) return printLine(formatResources(resources).replace(/\n$/, ''));
+    writeResources(directory, resources);
+    printText(`exported ${count(resources.length, 'resource')} to ${directory}`);
+  });
+}
+
+function printDiff({ action, resource, previous }: Change): void {
+  printText(`${action} ${describeResource(resource)}`);
+  const before = formatResources(previous ? [previous] : []);
+  const after = formatResources(action === 'delete' ? [] : [resource]);
+  for (const { added, removed, value } of diffLines(before, after))
+    for (const line of value.trimEnd().split('\n'))
+      printText(`${added ? '+' : removed ? '-' : ' '} ${line}`);
+}
+
+/** Keeps only the latest client open, because a cluster may have hundreds of namespaces. */
+async function withNamespaceClients(
+  command: Command,
+  action: (getClient: GetClient) => Promise<void>,
+): Promise<void> {
+  let latest: { readonly namespace: string; readonly client: Client } | undefined;
+  await action(async (namespace) => {
+    if (latest?.namespace !== namespace) {
+      await latest?.client.close();
+      latest = { namespace, client: await openClient(command, namespace) };
+    }
+    return latest.client;
+  }).finally(() => latest?.client.close());
+}

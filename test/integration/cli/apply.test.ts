@@ -1,0 +1,167 @@
+/** Tests `rollcall apply` and `rollcall export` on real clusters, with the file of their document. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Ajv } from 'ajv';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { parseAllDocuments } from 'yaml';
+import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
+import { runInProcess } from '../../support/cli/run-in-process.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
+import { findShellBlock } from '../../support/docs/blocks.js';
+import { readCodeBlocks } from '../../support/system/languages.js';
+
+const BLOCKS = readCodeBlocks('docs/operations/apply.md');
+const EXAMPLE = BLOCKS.find(({ language }) => language === 'yaml')!.text;
+const role = (name: string, grant = 'read *') =>
+  `kind: Role\nname: ${name}\ngrants: [${grant}]\n---\n`;
+const binding = (name: string, roles: string) =>
+  `kind: RoleBinding\nname: ${name}\nroles: [${roles}]\n---\n`;
+
+async function setUp() {
+  const cluster = await startTestCluster({ members: 1 });
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-apply-'));
+  onTestFinished(async () => {
+    vi.unstubAllEnvs();
+    rmSync(dir, { recursive: true });
+    await cluster.close();
+  });
+  const client = cluster.connect();
+  const run = (line: string) => runInProcess(cluster.endpoints[0]!, line.trim());
+  const apply = (text: string, flags = '') => {
+    writeFileSync(join(dir, 'a.yaml'), text);
+    return run(`apply -f ${dir} ${flags}`);
+  };
+  return { client, admin: client.admin, dir, run, apply };
+}
+
+test('an export gives an empty cluster the same export, and a second apply writes nothing', async () => {
+  const [source, target] = [await setUp(), await setUp()];
+  await expect(source.apply(EXAMPLE, '--dry-run')).rejects.toMatchObject({ code: 5 });
+  expect((await source.apply(EXAMPLE)).match(/^created /gm)).toHaveLength(7);
+  expect(await source.apply(EXAMPLE, '--prune')).toBe('no changes\n');
+  for (const line of findShellBlock('docs/operations/apply.md', 'rollcall export')
+    .trim()
+    .split('\n'))
+    await source.run(line.replace('rollcall ', '').replace('config', target.dir));
+  await target.run(`apply -f ${target.dir}`);
+  const exported = await target.run('export');
+  expect(exported).toBe(await source.run('export'));
+  const toValues = (text: string) => parseAllDocuments(text).map((document) => document.toJS());
+  expect(toValues(exported)).toEqual(toValues(EXAMPLE));
+  const { revision } = await target.client.list('/');
+  expect(await target.run(`apply -f ${target.dir} --prune`)).toBe('no changes\n');
+  expect((await target.client.list('/')).revision).toBe(revision);
+  const isValid = new Ajv().compile(
+    JSON.parse(readFileSync(join(target.dir, 'rollcall.schema.json'), 'utf8')),
+  );
+  for (const value of toValues(EXAMPLE))
+    expect([isValid(value), isValid({ ...value, other: 1 })]).toEqual([true, false]);
+  await expect(source.run(`export ${target.dir}`)).rejects.toThrow('is not empty');
+});
+
+test('an invalid file changes nothing, and the error has its line', async () => {
+  const { apply, run } = await setUp();
+  const instance = 'kind: Instance\nname: a/b\naddress: db\n';
+  for (const [text, error] of [
+    ['kind: Role\nname: b\ngrant: [read *]', ':7: unknown key "grant"'],
+    ['kind: Role\nname: b', ':5: the key "grants" is missing'],
+    ['kind: Role\nname: b\nname: c', ':7: Map keys must be unique'],
+    ['kind: Token\nname: b', ':5: kind'],
+    ['text', ':5: a document must be a map'],
+    ['kind: Role\nname: *b', ':6: unknown alias'],
+    [role('a'), ':5: Role a is already defined at'],
+    [role('b', 'fly *'), ':5: Role: "fly *"'],
+    [`namespace: none\n${role('b')}`, ':5: the namespace "none" is not defined'],
+    [binding('cert:ann', 'b'), ':5: the role "b" is not defined'],
+    [binding('token:ci', 'a'), ':5: RoleBinding: the roles of a token'],
+    ['kind: Service\nname: web\nfields: { rollout: x }', ':5: Service: splits and rollouts'],
+    [`${instance}port: 70000`, ':5: Instance: '],
+    [`${instance}port: 1\ntags: { version: 1.10 }`, ':9: tags.version: must be text'],
+    [`${instance}port: 1\ntags: [a]`, ':9: tags must be a map'],
+    [`${instance}port: 1\ntags: { constructor: a }`, ':9: "constructor" cannot be a key'],
+  ])
+    await expect(apply(role('a') + text), text).rejects.toThrow(`a.yaml${error}`);
+  await expect(apply('# nothing', '--prune')).rejects.toThrow('has no resources');
+  expect((await run('export')).trim()).toBe('');
+});
+
+test('only --prune deletes, and it leaves secrets, splits, drains and live instances', async () => {
+  const { client, admin, apply, run } = await setUp();
+  await apply(EXAMPLE);
+  await client.register('web', { address: '10.0.0.1', port: 80 }, { id: 'live' });
+  const protocolData = { protocol: 'consul', json: '{}' } as const;
+  await client.register(
+    'web',
+    { address: '10.0.0.2', port: 80 },
+    { static: true, protocolData, tags: { 'mirrored-from': 'consul' } },
+  );
+  await admin.access.createToken('ci', { roles: ['caller'] });
+  await admin.access.setRoles('digest:ann:YWJj', ['caller']);
+  await admin.drain('db', 'db-1', { force: true });
+  const fields = toSplitFields({
+    tag: 'v',
+    value: '2',
+    weight: 0,
+    seed: 's',
+    oldValues: [''],
+  }) as Record<string, string>;
+  await admin.setService('web', { fields: { ...fields, expected: '9' } });
+  expect(await apply(EXAMPLE.replace('5432', '5433'))).toBe(
+    'updated Service web\nupdated Instance db/db-1\n',
+  );
+  expect((await client.instances('db')).instances).toMatchObject([
+    { port: 5433, state: 'DRAINING' },
+  ]);
+  await admin.undrain('db', 'db-1');
+  expect((await client.instances('db')).instances).toMatchObject([{ state: 'UP' }]);
+  expect(await apply(role('a'))).toBe('created Role a\n');
+  await apply(role('a'), '--prune');
+  expect(await run('export')).toBe('kind: Role\nname: a\ngrants:\n  - read *\n');
+  expect((await admin.service('web')).settings.fields).toEqual(fields);
+  expect((await client.instances('web')).instances).toHaveLength(2);
+  expect((await admin.access.rules()).map(({ name }) => name)).toEqual([
+    'digest:ann:YWJj',
+    'a',
+    'ci',
+  ]);
+  await admin.access.createToken('ci', { roles: ['a'] });
+  await expect(apply(role('b'), '--prune')).rejects.toThrow('the token ci has it');
+});
+
+test('apply does not displace a live instance, and continues when it is repeated', async () => {
+  const { client, apply } = await setUp();
+  const live = await client.register('db', { address: '10.0.0.9', port: 5432 }, { id: 'db-1' });
+  await expect(apply(EXAMPLE)).rejects.toMatchObject({ code: 'ID_IN_USE' });
+  await live.close();
+  expect(await apply(EXAMPLE)).toBe('created Instance db/db-1\n');
+  const checks = [{ id: 'tcp', status: 'critical' }] as const;
+  await client.register(
+    'db',
+    { address: '10.0.0.9', port: 1 },
+    { id: 'db-1', static: true, takeover: true, checks },
+  );
+  await expect(apply(EXAMPLE)).rejects.toThrow('has health checks');
+});
+
+test('a change that would lock out its author is refused, but admin may move to another role', async () => {
+  const { admin, apply } = await setUp();
+  const [other, self] = [binding('cert:ann', 'admin'), 'ip:127.0.0.0/8'];
+  await apply(other + role('a', 'admin /') + binding(self, 'a'));
+  await admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  for (const text of ['', binding(self, 'operator'), role('a') + binding(self, 'a')])
+    await expect(apply(other + text, '--prune')).rejects.toThrow('could lock out');
+  expect(await apply(role('a') + role('b', 'admin /') + binding(self, 'b'))).toBe(
+    `created Role b\nupdated RoleBinding ${self}\nupdated Role a\n`,
+  );
+});
+
+test('in a namespace, apply changes and prunes only that namespace', async () => {
+  const { apply } = await setUp();
+  await apply(EXAMPLE);
+  vi.stubEnv('ROLLCALL_NAMESPACE', 'staging');
+  await expect(apply(`namespace: default\n${role('a')}`)).rejects.toThrow(
+    'limited to the namespace',
+  );
+  expect(await apply(role('a'), '--prune')).toMatch(/^(.* in staging\n){4}$/);
+});
