@@ -36,7 +36,7 @@ const INSTANCE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]*/[^/]*$`);
  * Maximum weight: the range of the API's `uint32`. A larger weight written directly to a node could
  * overflow the sum of a service's weights.
  */
-const WEIGHT_MAX = 2 ** 32 - 1;
+export const WEIGHT_MAX = 2 ** 32 - 1;
 
 const UTF8_ENCODER = new TextEncoder();
 const UTF8_DECODER = new TextDecoder();

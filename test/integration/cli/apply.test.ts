@@ -76,6 +76,8 @@ test('an invalid file changes nothing, and the error has its line', async () => 
     [binding('cert:ann', 'b'), ':5: the role "b" is not defined'],
     [binding('token:ci', 'a'), ':5: RoleBinding: the roles of a token'],
     ['kind: Service\nname: web\nfields: { rollout: x }', ':5: Service: splits and rollouts'],
+    ...[-1, 1.5, 2 ** 32].map((it) => [`${instance}port: 1\nweight: ${it}`, ':9: weight']),
+    [`${instance.replace('a/b', 'a/@east:b')}port: 1`, ':5: Instance: '],
     [`${instance}port: 70000`, ':5: Instance: '],
     [`${instance}port: 1\ntags: { version: 1.10 }`, ':9: tags.version: must be text'],
     [`${instance}port: 1\ntags: [a]`, ':9: tags must be a map'],
@@ -158,10 +160,28 @@ test('a change that would lock out its author is refused, but admin may move to 
 
 test('in a namespace, apply changes and prunes only that namespace', async () => {
   const { apply } = await setUp();
-  await apply(EXAMPLE);
+  await apply(`${EXAMPLE}\n---\n{ kind: Quota, namespace: staging, name: /a, nodes: 1 }`);
   vi.stubEnv('ROLLCALL_NAMESPACE', 'staging');
   await expect(apply(`namespace: default\n${role('a')}`)).rejects.toThrow(
     'limited to the namespace',
   );
-  expect(await apply(role('a'), '--prune')).toMatch(/^(.* in staging\n){4}$/);
+  const output = await apply(role('a'), '--prune');
+  expect(output).not.toContain('Quota / in');
+  expect(output).toMatch(/^(.* in staging\n){4}$/);
+});
+
+test('an export applies although the cluster has what a file cannot hold', async () => {
+  const [{ client, admin, apply, run }, target] = [await setUp(), await setUp()];
+  await apply(role('a') + role('b') + binding('cert:ann', 'a, b') + binding('cert:bob', 'b'));
+  await admin.access.remove('role', 'b');
+  const tags = { prototype: 'yes' };
+  await client.register('db', { address: 'db', port: 1 }, { static: true, tags });
+  await client.create('/services/db/curator', '{"address":"db","port":0}');
+  expect((await run(`export ${target.dir}`)).match(/skipped /g)).toHaveLength(4);
+  expect(await target.run(`apply -f ${target.dir}`)).toBe(
+    'created Role a\ncreated RoleBinding cert:ann\n',
+  );
+  await run(`apply -f ${target.dir} --prune`);
+  expect(await run(`apply -f ${target.dir} --prune`)).toContain('no changes');
+  expect((await client.instances('db')).instances).toHaveLength(2);
 });

@@ -14,10 +14,13 @@ import { lastPathSegment, ROOT } from '../../../common/model/path.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
 import { NO_SETTINGS, type ServiceSettings, withFields } from '../../../common/model/settings.js';
 import { Failure } from '../../errors.js';
+import { note } from '../../output.js';
 import { changeSettings, readSettings } from '../../service-settings.js';
+import { validateExport } from './files.js';
 import type { Change, ClusterState } from './plan.js';
 import {
   compareResources,
+  describeResource,
   isUnset,
   type Resource,
   type ResourceOf,
@@ -60,7 +63,11 @@ export async function readClusterState(
       resources.push({ kind: 'Quota', namespace, name, nodes, bytes });
     for await (const node of listCatalog(namespaceClient)) {
       const resource = await fromNode(namespaceClient, namespace, node);
-      if (resource !== undefined && !isUnset(resource)) resources.push(resource);
+      if (resource === undefined || isUnset(resource)) continue;
+      // Clients can write catalog nodes directly, without validation.
+      const error = validateExport(resource);
+      if (error === undefined) resources.push(resource);
+      else note(`skipped ${describeResource(resource)}: ${error}`);
     }
   }
   return { scope, author, rules, resources: resources.sort(compareResources) };

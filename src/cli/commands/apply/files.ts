@@ -92,6 +92,16 @@ function checkSyntax(document: Document, locate: (offset: number) => string): vo
   });
 }
 
+/** Returns why `apply` would reject a resource of the cluster in a file, if so. */
+export function validateExport(resource: Resource): string | undefined {
+  const key = MAP_KEYS.flatMap((name) => Object.keys(Reflect.get(resource, name) ?? {})).find(
+    (name) => RESERVED_KEYS.includes(name),
+  );
+  if (key !== undefined) return `"${key}" cannot be a key`;
+  const { issues } = v.safeParse(RESOURCE, resource);
+  return issues ? describeIssue(issues[0]) : validateResource(resource);
+}
+
 function describeIssue(issue: v.GenericIssue): string {
   const key = v.getDotPath(issue);
   if (key === null) return 'a document must be a map with the keys kind and name';

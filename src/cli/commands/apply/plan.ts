@@ -6,6 +6,7 @@ import {
   qualifyName,
   toNamespaceRoot,
 } from '../../../common/model/namespace.js';
+import { ROOT } from '../../../common/model/path.js';
 import { DirtyTracker } from '../../../server/state/dirty-tracking.js';
 import { RbacPolicy } from '../../../server/state/rbac/policy.js';
 import { Failure } from '../../errors.js';
@@ -62,6 +63,9 @@ export function planChanges(
   for (const [key, resource] of [...current].reverse()) {
     // A namespace is removed as a whole, which the cluster refuses while it is in use.
     if (result.has(key) || !hasNamespace(result, resource.namespace, state.scope)) continue;
+    // The quota of a whole namespace belongs to the cluster's operators, not to its own admins.
+    if (state.scope !== DEFAULT_NAMESPACE && resource.kind === 'Quota' && resource.name === ROOT)
+      continue;
     if (resource.kind === 'Role') checkRoleUnused(resource, current, state);
     changes.push({ action: 'delete', resource, previous: resource });
   }

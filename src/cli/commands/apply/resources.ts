@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { validateSpec } from '../../../common/catalog/registration-spec.js';
 import { SPLIT_FIELD_NAMES, SPLIT_ROUND_FIELD } from '../../../common/codec/balancing-fields.js';
+import { WEIGHT_MAX } from '../../../common/codec/instance.js';
 import { validateInstanceUrl } from '../../../common/codec/instance-address.js';
 import { validateRule, validateRuleName } from '../../../common/codec/rbac-rule.js';
 import { validateSettings } from '../../../common/codec/service-settings.js';
@@ -18,6 +19,7 @@ import {
   validateNamespaceName,
 } from '../../../common/model/namespace.js';
 import { compareNames, validateName, validatePath } from '../../../common/model/path.js';
+import { getCopyRegion } from '../../../common/model/regions.js';
 import type { ServiceSettings } from '../../../common/model/settings.js';
 import { parseLocalTokenName } from '../../../server/state/commands/rbac-rules.js';
 
@@ -59,7 +61,7 @@ export const RESOURCE = v.variant('kind', [
     port: COUNT,
     protocol: v.optional(v.pipe(TEXT, v.nonEmpty()), FIELD_DEFAULTS.protocol),
     'base-path': v.optional(TEXT, ''),
-    weight: v.optional(v.number(), FIELD_DEFAULTS.weight),
+    weight: v.optional(v.pipe(COUNT, v.maxValue(WEIGHT_MAX)), FIELD_DEFAULTS.weight),
     zone: v.optional(TEXT, ''),
     host: v.optional(TEXT, ''),
     tags: v.optional(v.record(v.string(), TEXT), {}),
@@ -174,6 +176,8 @@ export function validateResource(item: Resource): string | undefined {
   if (kind === 'Instance') {
     if (name.split('/').length !== 2) return 'the name must be SERVICE/ID';
     const spec = { ...toInstanceFields(item), state: 'UP', registeredAt: 0 } as const;
+    if (getCopyRegion(spec.id) !== undefined)
+      return 'IDs of the form @REGION:ID are reserved for copies from other regions';
     return (
       validateName(spec.service) ??
       validateName(spec.id) ??

@@ -2,13 +2,14 @@
 import { diffLines } from 'diff';
 import type { Client } from '../../../client/index.js';
 import { count } from '../../../common/format/units.js';
+import { builtInGrants } from '../../../common/model/access.js';
 import { type Command, type Flags, openClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { note, printLine, printText } from '../../output.js';
 import { type GetClient, readClusterState, writeChange } from './cluster.js';
 import { formatResources, readDeclarations, writeResources } from './files.js';
 import { type Change, planChanges } from './plan.js';
-import { describeResource } from './resources.js';
+import { describeResource, getResourceKey, type Resource } from './resources.js';
 
 export interface ApplyFlags extends Flags {
   readonly file: string;
@@ -53,10 +54,27 @@ export function runExport(
   directory: string | undefined,
 ): Promise<void> {
   return withNamespaceClients(command, async (getClient) => {
-    const { resources } = await readClusterState(client, getClient);
+    const resources = omitRemovedRoles((await readClusterState(client, getClient)).resources);
     if (directory === undefined) return printLine(formatResources(resources).replace(/\n$/, ''));
     writeResources(directory, resources);
     printText(`exported ${count(resources.length, 'resource')} to ${directory}`);
+  });
+}
+
+/** A binding keeps the name of a removed role, which grants nothing and which `apply` rejects. */
+function omitRemovedRoles(resources: readonly Resource[]): Resource[] {
+  const keys = new Set(resources.map(getResourceKey));
+  return resources.flatMap((item): Resource[] => {
+    if (item.kind !== 'RoleBinding') return [item];
+    const roles = item.roles.filter((name) => {
+      const exists =
+        builtInGrants(name) !== undefined ||
+        keys.has(getResourceKey({ ...item, kind: 'Role', name }));
+      if (!exists)
+        note(`skipped the role "${name}" of ${describeResource(item)}: it does not exist`);
+      return exists;
+    });
+    return roles.length === 0 ? [] : [{ ...item, roles }];
   });
 }
 
