@@ -151,7 +151,8 @@ const responseCases = (call, other) => [
   ['a redirect out of the base path', () => call(go(302, '/a'), secret), 'GET /a'],
   ['a redirect to another host', () => call(go(302, `//${other}/`), secret), 'other GET /'],
   ['a redirect to another scheme', () => call(go(302, 'data:,a')), 'error TypeError'],
-  ['a status above 599', async () => `${(await call(go(999, 'a'))).status}`, '999'],
+  // The `fetch` of Next.js copies the response to a GET, and itself throws for this status.
+  ['a status above 599', async () => `${(await call(go(999, 'a'), post('b'))).status}`, '999'],
   ['a redirect loop', () => call(go(302, '#a')), 'error TypeError'],
   ['redirect: error', () => call(go(302, 'a'), { redirect: 'error' }), 'error TypeError'],
   ...[302, 201, 204].map((status) => [
