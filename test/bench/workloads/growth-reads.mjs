@@ -50,7 +50,7 @@ const VIEW_CASES = {
 
 const PLAIN_COMMANDS = `status, doctor, traffic, members list, services list, services subscribers,
   hosts list, regions list, events list, events audit, events slow, quota list, namespace list,
-  access list, access mode, tree du, tree quota list`;
+  access list, access mode, tree du, tree quota list, export`;
 
 /** The arguments of each command. */
 const COMMAND_CASES = {
@@ -77,7 +77,7 @@ const COMMAND_CASES = {
 
 /** The commands without a case, by reason. */
 const EXEMPTIONS = {
-  'is a write': `members add, members promote, members remove, members transfer-leader,
+  'is a write': `apply, members add, members promote, members remove, members transfer-leader,
     members voters, services set, hosts remove, regions add, regions remove, register, lock,
     rollout start, rollout pause, rollout resume, rollout undo, undrain, promote, upgrade,
     deregister, sessions remove, quota set, quota remove, namespace create, namespace remove,

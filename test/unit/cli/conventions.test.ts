@@ -48,13 +48,13 @@ const WITHOUT_DATA = {
     'rollout start|wait|resume',
   ],
   'prints a file or a response body, in the format of its consumer': [
-    'call|render|completion|__complete',
+    'call|render|export|completion|__complete',
     'backup save',
     'tree export',
     'xds bootstrap',
   ],
   'only reports what it has done': [
-    'drain|undrain|deregister|promote|upgrade',
+    'apply|drain|undrain|deregister|promote|upgrade',
     'access grant|revoke',
     'access issuer set|remove',
     'access role set|remove',
