@@ -18,7 +18,6 @@ import {
   startServer,
 } from '../../../support/integrations/grpc/support.js';
 
-const DEADLINE_EXCEEDED = 4;
 const UNAVAILABLE = 14;
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
@@ -211,14 +210,12 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('a channel’s methodConfig applies while calls are still balanced across instances', async () => {
     const { server } = await serve('a');
     const name = [{ service: 'test.Names' }];
-    const config = { methodConfig: [{ name, timeout: '0.2s' }] };
+    const config = { methodConfig: [{ name, timeout: '100s' }] };
     const caller = openChannel('rollcall:///web', {
       'grpc.service_config': JSON.stringify(config),
     });
-    await caller.fetchServerName();
-    server.holdResponses();
-    await expect(caller.fetchServerName()).rejects.toMatchObject({ code: DEADLINE_EXCEEDED });
-    server.releaseResponses();
+    await caller.fetchServerName({ timeoutMs: 1_000_000 });
+    expect(server.lastTimeoutMs).toBeLessThanOrEqual(100_000);
     await serve('b');
     await waitForSpread(caller, (names) => names.length === 2);
   });

@@ -34,6 +34,8 @@ export interface NamedServer extends AsyncDisposable {
   readonly name: string;
   readonly port: number;
   readonly responseCount: number;
+  /** The time that the latest call had left when it arrived, in milliseconds. */
+  readonly lastTimeoutMs: number;
   setHealth(status: ServingStatus): void;
   /** Holds all responses until `releaseResponses` is called. */
   holdResponses(): void;
@@ -51,12 +53,17 @@ export async function startServer(
 ): Promise<NamedServer> {
   const server = new current.Server();
   let responseCount = 0;
+  let lastTimeoutMs = Number.NaN;
   let failureCode = 0;
   let heldReplies: (() => void)[] | undefined;
   server.addService(
     { who: METHOD },
     {
-      who: (_call: unknown, callback: current.sendUnaryData<Buffer>) => {
+      who: (
+        call: current.ServerUnaryCall<Buffer, Buffer>,
+        callback: current.sendUnaryData<Buffer>,
+      ) => {
+        lastTimeoutMs = Number(call.getDeadline()) - Date.now();
         const reply = () => {
           responseCount++;
           if (failureCode === 0) callback(null, Buffer.from(name));
@@ -80,6 +87,9 @@ export async function startServer(
     port,
     get responseCount() {
       return responseCount;
+    },
+    get lastTimeoutMs() {
+      return lastTimeoutMs;
     },
     get heldCount() {
       return heldReplies?.length ?? 0;
