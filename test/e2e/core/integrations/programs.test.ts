@@ -52,8 +52,11 @@ test.each([
     const loaded = output().split('\n');
     expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
     const serverModulePattern = /\/dist\/(client(?!\/integrations)|server|cli)\//;
-    expect(
-      loaded.filter((url) => unneededPattern.test(url) || serverModulePattern.test(url)),
-    ).toEqual([]);
+    // `createGrpcTarget` takes part in the shutdown sequence, which does not load the client.
+    const needed = entry.endsWith('/grpc') ? ['graceful-shutdown.js', 'server-adapter.js'] : [];
+    const found = loaded.filter(
+      (url) => unneededPattern.test(url) || serverModulePattern.test(url),
+    );
+    expect(found.map((url) => url.split('/client/lifecycle/').at(-1)).sort()).toEqual(needed);
   },
 );
