@@ -1,7 +1,10 @@
 /** The entry point of the web UI. */
 import { render } from 'preact';
 import { App } from './app.js';
+import { finishSignIn } from './data/sign-in.js';
 import { startFeed } from './data/view-feed.js';
 
-startFeed();
-render(<App />, document.body);
+void finishSignIn().then(() => {
+  startFeed();
+  render(<App />, document.body);
+});

@@ -76,7 +76,7 @@ function createBackend(
     isAccessEnforced: async () =>
       (await getClusterInfo(context, catalog).getAccessMode()) === 'enforce',
     authenticate: async (authorization) => ({
-      identity: identities.identify(parseBearerToken(authorization)),
+      identities: [identities.identify(parseBearerToken(authorization))],
     }),
     // The catalog, the registry and the members authorize each operation.
     authorize: async () => {},

@@ -4,7 +4,7 @@
  */
 
 import { Argument } from 'commander';
-import type { AccessRuleView, Client, RuleChange } from '../../client/index.js';
+import type { AccessRuleView, Client, IssuerOptions, RuleChange } from '../../client/index.js';
 import { parseToken } from '../../common/codec/api-token.js';
 import { isInlineKeySet } from '../../common/codec/jwt-issuer.js';
 import { parseGrant } from '../../common/codec/rbac-grant.js';
@@ -40,7 +40,7 @@ import {
 import { readPayload } from '../values/node-data.js';
 
 const IDENTITY_HELP =
-  'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, digest:USER:HASH, ip:RANGE, or anonymous for all clients';
+  'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, group:ISSUER:GROUP, digest:USER:HASH, ip:RANGE, or anonymous for all clients';
 const REASON_OPTION = ['--reason <text>', REASON_HELP] as const;
 const FORCE_OPTION = [
   '--force',
@@ -182,6 +182,12 @@ function addIssuer(access: Command): void {
     .option(
       '--keys <keys>',
       'its public keys (JWKS): a URL, @FILE, or - for standard input; default: OpenID Connect discovery',
+    )
+    .option('--username-claim <claim>', 'claim that supplies SUBJECT, such as email (default: sub)')
+    .option('--groups-claim <claim>', 'claim that lists groups; each becomes "group:NAME:GROUP"')
+    .option(
+      '--sign-in-scopes <scopes>',
+      'let people sign in, with these space-separated scopes and the audience as client ID',
     )
     .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
@@ -339,8 +345,7 @@ export async function revokeRoles(
   printText(`revoked all roles of ${identity}, revision ${revision}`);
 }
 
-interface IssuerFlags extends ChangeFlags {
-  readonly audience: string;
+interface IssuerFlags extends ChangeFlags, Omit<IssuerOptions, 'issuer'> {
   /** A URL, "@FILE", or "-" for standard input. */
   readonly keys?: string;
 }
@@ -359,12 +364,12 @@ async function setIssuer(
   url: string,
   options: IssuerFlags,
 ): Promise<void> {
-  const { audience } = options;
+  const { audience, usernameClaim, groupsClaim, signInScopes } = options;
   const { access } = client.admin;
   const keys = await resolveKeys(options.keys);
   const revision = await access.setIssuer(
     name,
-    { issuer: url, audience, keys },
+    { issuer: url, audience, keys, usernameClaim, groupsClaim, signInScopes },
     toChangeOptions(options),
   );
   printText(`JWTs issued by ${url} authenticate as jwt:${name}:SUBJECT, revision ${revision}`);
@@ -403,7 +408,12 @@ function toRuleRow(rule: AccessRuleView): RuleRow {
     return {
       kind,
       name,
-      permissions: [`authenticates audience ${audience}: ${issuer}`],
+      permissions: [
+        `authenticates audience ${audience}: ${issuer}`,
+        rule.usernameClaim && `username claim ${rule.usernameClaim}`,
+        rule.groupsClaim && `groups claim ${rule.groupsClaim}`,
+        rule.signInScopes && `sign-in scopes "${rule.signInScopes}"`,
+      ].filter(Boolean),
       expiresAt,
     };
   return { kind, name, permissions: kind === 'role' ? grants : roles, expiresAt };

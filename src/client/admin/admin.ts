@@ -529,8 +529,12 @@ function resolveTokenRoles({ service, roles = [] }: api.TokenOptions): readonly 
 
 function createAccessQueries(
   rpc: AdminRpc,
-): Pick<api.AccessAdmin, 'rules' | 'preview' | 'explain'> {
+): Pick<api.AccessAdmin, 'rules' | 'preview' | 'explain' | 'signInInfo'> {
   return {
+    async signInInfo(options = {}) {
+      checkOptions('admin read', options);
+      return rpc.read(services.Access.SignInInfo, {}, options);
+    },
     async rules(options = {}) {
       checkOptions('admin read', options);
       return (await rpc.read(services.Access.Rules, {}, options)).rules.map(toRuleView);

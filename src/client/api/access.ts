@@ -1,5 +1,9 @@
 /** Public types for managing role-based access control (RBAC). */
-import type { AccessRule, ServiceLoss as WireServiceLoss } from '../../common/gen/index.js';
+import type {
+  AccessRule,
+  SignInInfoResponse,
+  ServiceLoss as WireServiceLoss,
+} from '../../common/gen/index.js';
 import type { AccessMode, RuleKind, Verb } from '../../common/model/access.js';
 import type { AuditInfo, CallOptions, RevisionNumber } from './tree.js';
 
@@ -10,6 +14,9 @@ export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'previousExpir
   readonly kind: RuleKind;
   readonly mode: AccessMode | '';
 }
+
+/** Result of `AccessAdmin.signInInfo`. */
+export interface SignInInfo extends SignInInfoResponse {}
 
 /** Result of a permission check by `AccessAdmin.explain`. */
 export interface AccessDecision {
@@ -65,6 +72,8 @@ export interface AccessModeOptions extends RuleOptions {
 export interface AccessAdmin {
   /** Lists all access rules, sorted by kind and name. */
   rules(options?: CallOptions): Promise<readonly AccessRuleView[]>;
+  /** Lists the sign-in providers and this client's identities. It requires no role. */
+  signInInfo(options?: CallOptions): Promise<SignInInfo>;
   /**
    * Sets the access control mode. Switching to `enforce` fails with DENIED if it would lock out the
    * caller.
@@ -152,4 +161,13 @@ export interface IssuerOptions {
    * Connect discovery.
    */
   readonly keys?: string | undefined;
+  /** The claim that supplies SUBJECT in "jwt:NAME:SUBJECT", such as `email`. Default: `sub`. */
+  readonly usernameClaim?: string | undefined;
+  /** The claim that lists groups. Each is an identity "group:NAME:GROUP". Default: none. */
+  readonly groupsClaim?: string | undefined;
+  /**
+   * Offers the issuer for sign-in: the space-separated scopes that the web UI and `rollcall login`
+   * request, as the public OAuth client whose ID is `audience`. Must include `openid`.
+   */
+  readonly signInScopes?: string | undefined;
 }

@@ -412,7 +412,14 @@ const OPTIONS_BY_CALL = {
     roles: true,
     removed: true,
   } satisfies OptionSchemaFor<api.RuleChange>,
-  issuer: { issuer: true, audience: true, keys: true } satisfies OptionSchemaFor<api.IssuerOptions>,
+  issuer: {
+    issuer: true,
+    audience: true,
+    keys: true,
+    usernameClaim: true,
+    groupsClaim: true,
+    signInScopes: true,
+  } satisfies OptionSchemaFor<api.IssuerOptions>,
   explain: { verb: true, path: true, identities: true },
 } as const;
 

@@ -42,7 +42,7 @@ import {
   validateVersion,
 } from './command-field-codecs.js';
 import { COMMAND_KINDS, readFields, validateFields, writeFields } from './command-schemas.js';
-import { IDENTITIES_MAX } from './limits.js';
+import { IDENTITIES_BYTES_MAX, IDENTITIES_MAX } from './limits.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './node-operations.js';
 import { formatTooLarge, toValidationError } from './validation-error.js';
 
@@ -310,7 +310,7 @@ export function validateIdentities(identities: readonly string[]): string | unde
     const validationError = validateText('identity', identity);
     if (validationError !== undefined) return validationError;
   }
-  return undefined;
+  return validateText('the list of identities', identities.join(''), IDENTITIES_BYTES_MAX);
 }
 
 /** Returns an error message if the command body is invalid and must not be applied. */

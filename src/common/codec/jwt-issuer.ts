@@ -11,17 +11,38 @@ import { validateText } from './command-field-codecs.js';
 /** The asymmetric JWK key types, whose public keys can verify signatures but not create them. */
 const ASYMMETRIC_KEY_TYPES: readonly unknown[] = ['RSA', 'EC', 'OKP'];
 
-export function validateIssuer({ issuer, audience, keys }: IssuerRule): string | undefined {
+export function validateIssuer(rule: IssuerRule): string | undefined {
+  const { issuer, audience, keys } = rule;
   if (issuer === '') return 'the issuer is required and must match the iss claim of its tokens';
   if (audience === '')
     return 'the audience (aud) is required: without it, tokens issued for other applications would be accepted';
   const validationError =
-    validateText('the issuer', issuer) ?? validateText('the audience', audience);
+    validateText('the issuer', issuer) ??
+    validateText('the audience', audience) ??
+    validateText('the username claim', rule.usernameClaim) ??
+    validateText('the groups claim', rule.groupsClaim) ??
+    validateSignIn(rule);
   if (validationError !== undefined) return validationError;
   if (isInlineKeySet(keys)) return validateKeySet(keys);
   const urlError = validateKeysUrl(keys === '' ? issuer : keys);
   if (urlError === undefined || keys !== '') return urlError;
   return `${urlError}; or specify the issuer's keys explicitly`;
+}
+
+function validateSignIn({ issuer, signInScopes }: IssuerRule): string | undefined {
+  if (signInScopes === '') return undefined;
+  if (!isSecureUrl(issuer))
+    return `sign-in requires an issuer with an https:// URL, got "${issuer}"`;
+  if (!signInScopes.split(' ').includes('openid'))
+    return `the sign-in scopes must include openid and be separated by spaces, got "${signInScopes}"`;
+  return validateText('the sign-in scopes', signInScopes);
+}
+
+/** Returns whether the URL uses HTTPS, or HTTP on loopback. */
+export function isSecureUrl(url: string): boolean {
+  if (!URL.canParse(url)) return false;
+  const { protocol, hostname } = new URL(url);
+  return protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname));
 }
 
 /** Returns whether the value is an inline JWKS document rather than a URL. */
@@ -34,11 +55,7 @@ export function isInlineKeySet(keys: string): boolean {
  * transit could forge tokens for any identity.
  */
 export function validateKeysUrl(url: string): string | undefined {
-  const parsedUrl = URL.canParse(url) ? new URL(url) : undefined;
-  const isSafe =
-    parsedUrl?.protocol === 'https:' ||
-    (parsedUrl?.protocol === 'http:' && isLoopback(parsedUrl.hostname));
-  return isSafe
+  return isSecureUrl(url)
     ? validateText('the URL', url)
     : `keys must be fetched from an https:// URL, got "${url}"`;
 }

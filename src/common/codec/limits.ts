@@ -1,10 +1,12 @@
 /** Limits of the codecs, each with the reason for its value. */
 
 /**
- * Maximum number of identities per request: enough for a certificate, a token and a few digest
- * logins.
+ * Maximum number of identities per request: enough for a certificate, and a JWT with the 200 groups
+ * that Microsoft Entra ID lists at most.
  */
-export const IDENTITIES_MAX = 16;
+export const IDENTITIES_MAX = 256;
+/** Maximum total size of those identities, which every write of the client adds to the log. */
+export const IDENTITIES_BYTES_MAX = 16 * 1024;
 /**
  * Maximum number of grants per role, and of roles per subject. Maintainable policies stay far below
  * this.

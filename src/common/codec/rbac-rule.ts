@@ -82,7 +82,14 @@ export const RULE: Field<Rule> = {
     role: { grants: TEXTS },
     holder: { roles: TEXTS },
     token: TOKEN,
-    issuer: { issuer: ANY_TEXT, audience: ANY_TEXT, keys: text(JWKS_BYTES_MAX) },
+    issuer: {
+      issuer: ANY_TEXT,
+      audience: ANY_TEXT,
+      keys: text(JWKS_BYTES_MAX),
+      usernameClaim: ANY_TEXT,
+      groupsClaim: ANY_TEXT,
+      signInScopes: ANY_TEXT,
+    },
   }),
   validate: validateRule,
 };

@@ -16,6 +16,11 @@ export type Access = {
    * it.
    */
   readonly Explain: Method<ExplainRequest, ExplainResponse>;
+  /**
+   * Lists the providers with which people can sign in, and the caller's identities. It requires no
+   * role.
+   */
+  readonly SignInInfo: Method<SignInInfoRequest, SignInInfoResponse>;
 };
 
 /** An access rule. Fields that do not apply to its kind are empty. */
@@ -62,6 +67,18 @@ export interface AccessRule {
    * 0 if the token never expires or its lifetime is unknown.
    */
   readonly ttlMs: number;
+  /**
+   * Issuer rules only. The claim that supplies SUBJECT in the identity jwt:NAME:SUBJECT. If empty,
+   * `sub`.
+   */
+  readonly usernameClaim: string;
+  /** Issuer rules only. The claim that lists groups. Each is an identity group:NAME:GROUP. */
+  readonly groupsClaim: string;
+  /**
+   * Issuer rules only. The space-separated scopes to request at sign-in, as the public OAuth client
+   * whose ID is `audience`. If empty, the issuer is not offered for sign-in.
+   */
+  readonly signInScopes: string;
 }
 
 export type RulesRequest = Readonly<Record<never, never>>;
@@ -140,4 +157,25 @@ export interface ExplainResponse {
   /** The current access mode. Requests are rejected only in enforce mode. */
   readonly mode: string;
   readonly identities: readonly string[];
+}
+
+export type SignInInfoRequest = Readonly<Record<never, never>>;
+
+export interface SignInInfoResponse {
+  readonly providers: readonly SignInProvider[];
+  /** The caller's identities. */
+  readonly identities: readonly string[];
+  /** False if access control is enforced and the caller has no role in any namespace. */
+  readonly hasAccess: boolean;
+}
+
+/** An OpenID Connect provider. */
+export interface SignInProvider {
+  /** Name of the issuer rule. */
+  readonly name: string;
+  /** Issuer URL. */
+  readonly issuer: string;
+  readonly clientId: string;
+  /** Space-separated scopes. */
+  readonly scopes: string;
 }

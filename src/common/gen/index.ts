@@ -209,6 +209,9 @@ export interface Messages {
   SetStateResponse: catalog.SetStateResponse;
   SetStorageQuotaRequest: tree.SetStorageQuotaRequest;
   SetStorageQuotaResponse: tree.SetStorageQuotaResponse;
+  SignInInfoRequest: access.SignInInfoRequest;
+  SignInInfoResponse: access.SignInInfoResponse;
+  SignInProvider: access.SignInProvider;
   SlowRequest: cluster.SlowRequest;
   SlowRequestsRequest: cluster.SlowRequestsRequest;
   SlowRequestsResponse: cluster.SlowRequestsResponse;

@@ -123,6 +123,57 @@ export interface IssuerRule {
    * through OpenID Connect discovery.
    */
   readonly keys: string;
+  /** The claim that supplies SUBJECT, such as `email`. If empty, `sub`. */
+  readonly usernameClaim: string;
+  /** The claim that lists groups. Each is an identity "group:NAME:GROUP". If empty, none. */
+  readonly groupsClaim: string;
+  /**
+   * The space-separated scopes that the web UI and `rollcall login` request, as the public OAuth
+   * client whose ID is `audience`. If empty, the issuer is not offered for sign-in.
+   */
+  readonly signInScopes: string;
+}
+
+export type IssuerFields = Omit<IssuerRule, 'kind'>;
+
+/** Copies the fields of an issuer out of an object that has others too. */
+export function pickIssuerFields(source: IssuerFields): IssuerFields {
+  const { issuer, audience, keys, usernameClaim, groupsClaim, signInScopes } = source;
+  return { issuer, audience, keys, usernameClaim, groupsClaim, signInScopes };
+}
+
+/** An OpenID Connect provider with which people can sign in. None of this is secret. */
+export interface SignInProvider {
+  /** The name of the issuer rule. */
+  readonly name: string;
+  readonly issuer: string;
+  readonly clientId: string;
+  readonly scopes: string;
+}
+
+export function listSignInProviders(issuers: ReadonlyMap<string, IssuerRule>): SignInProvider[] {
+  return [...issuers].flatMap(([name, { issuer, audience: clientId, signInScopes: scopes }]) =>
+    scopes === '' ? [] : [{ name, issuer, clientId, scopes }],
+  );
+}
+
+/** Returns the name of the issuer of a "jwt:" or "group:" identity, and undefined for any other. */
+export function findIssuerName(identity: string): string | undefined {
+  const [scheme, issuer = ''] = identity.split(':', 2);
+  return scheme === 'jwt' || scheme === 'group' ? issuer : undefined;
+}
+
+const isGroupIdentity = (identity: string): boolean => identity.startsWith('group:');
+
+/** Whether an identity names the client itself, as opposed to its address or one of its groups. */
+export function isOwnIdentity(identity: string): boolean {
+  return !identity.startsWith('ip:') && !isGroupIdentity(identity);
+}
+
+/** Formats the error for a person who has signed in, but has no role. */
+export function describeMissingRole(identities: readonly string[]): string {
+  const groups = identities.filter(isGroupIdentity).join(', ') || 'none';
+  return `${identities.at(-1)} has no role in this cluster (groups: ${groups}): ask an administrator to run \`rollcall access grant\` for you or for one of your groups`;
 }
 
 export type Rule = ModeRule | RoleRule | RoleBindingRule | TokenRule | IssuerRule;
@@ -132,10 +183,10 @@ export interface NamedRule {
   readonly rule: Rule;
 }
 
-/** The identity that a bearer token or JWT authenticates, and when that credential expires. */
+/** The identities that a bearer token or JWT authenticates, and when that credential expires. */
 export interface TokenIdentity {
-  /** "token:NAME", "jwt:ISSUER:SUBJECT". */
-  readonly identity: string;
+  /** Any "group:ISSUER:GROUP", and last "token:NAME" or "jwt:ISSUER:SUBJECT". */
+  readonly identities: readonly string[];
   /** Expiry time in Unix milliseconds, or 0 for never. */
   readonly expiresAt: number;
 }
@@ -169,8 +220,7 @@ const ACTOR_SEPARATOR = ' as ';
  * authenticated identity or, if it has none, its IP address.
  */
 export function formatActor(declaredName: string, identities: readonly string[]): string {
-  const authenticatedIdentity =
-    identities.find((identity) => !identity.startsWith('ip:')) ?? identities[0];
+  const authenticatedIdentity = identities.find(isOwnIdentity) ?? identities[0];
   if (authenticatedIdentity === undefined) return declaredName;
   // Escape the separator, so that a subject name issued by a CA or JWT issuer cannot impersonate
   // another identity.

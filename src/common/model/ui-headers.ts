@@ -7,6 +7,9 @@
 /** HTTP header with the secret key that must accompany the login cookie of a web UI session. */
 export const UI_SESSION_HEADER = 'rollcall-session-key';
 
+/** Prefix of the session key after an OpenID Connect sign-in. Such a session can be renewed. */
+export const OIDC_KEY_PREFIX = 'oidc.';
+
 /**
  * HTTP header with the secret key that authenticates the browser to the local proxy started by
  * `rollcall ui`.

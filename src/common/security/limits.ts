@@ -25,6 +25,10 @@ export const JWT_CHECKS_MAX = 4_096;
  * threads with disk I/O.
  */
 export const JWTS_VERIFIED_AT_ONCE = 2;
+/** Number of recent identity lists (at most 16 KiB each) that cached JWTs share. */
+export const JWT_IDENTITY_LISTS_MAX = 500;
+/** Timeout of a request to a sign-in provider. Two fit into the web UI's timeout of 10 s. */
+export const OIDC_REQUEST_MS_MAX = 4_000;
 /** Allowed clock skew between JWT issuers and members. */
 export const JWT_LEEWAY_MS = 30_000;
 /** Maximum size of a certificate or key file: four times the CA bundle of a Linux distribution. */

@@ -4,6 +4,7 @@ import { unreachable } from '../../common/lib/assert.js';
 import {
   ACCESS_MODES,
   type NamedRule,
+  pickIssuerFields,
   RULE_KINDS,
   type Rule,
   type TokenRule,
@@ -23,7 +24,7 @@ import {
   toWriteRequest,
 } from './operation.js';
 
-export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access']> = {
+export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access'], 'SignInInfo'> = {
   Rules: readOperation(
     'rules',
     () => ({ type: 'rules' }),
@@ -113,7 +114,7 @@ function toRemoveRuleCommand(
 function parseRule(message: wire.AccessRule | undefined): Rule | RollcallError {
   const kind = RULE_KINDS.find((candidate) => candidate === message?.kind);
   if (message === undefined || kind === undefined) return unknownKindError(message?.kind ?? '');
-  const { grants, roles, hash, expiresAt, ttlMs, issuer, audience, keys } = message;
+  const { grants, roles, hash, expiresAt, ttlMs } = message;
   switch (kind) {
     case 'mode': {
       const mode = ACCESS_MODES.find((candidate) => candidate === message.mode);
@@ -126,7 +127,7 @@ function parseRule(message: wire.AccessRule | undefined): Rule | RollcallError {
     case 'holder':
       return { kind, roles };
     case 'issuer':
-      return { kind, issuer, audience, keys };
+      return { kind, ...pickIssuerFields(message) };
     case 'token':
       return {
         kind,

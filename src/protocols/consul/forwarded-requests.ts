@@ -51,7 +51,7 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
     const token = (await needsAuthentication(message.authorization, CONSUL_PROTOCOL, backend))
       ? await backend.authenticateClient(message.authorization, agent)
       : undefined;
-    const identities = [...agent.addressIdentities, ...(token ? [token.identity] : [])];
+    const identities = [...agent.addressIdentities, ...(token?.identities ?? [])];
     const longPoll: CompatRequest['longPoll'] = async (task) => {
       const release = waiters.acquire({ setTimeout: () => {} }, identities, () => {});
       const result = await task(agent.signal).finally(release);

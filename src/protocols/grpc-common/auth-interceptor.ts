@@ -66,7 +66,7 @@ export function withAuthentication(
     reply?: AnyReply,
   ): unknown => {
     if (authResult instanceof RollcallError) return rejectCall(authResult, call, reply);
-    call.addIdentity(authResult.identity);
+    call.addIdentities(authResult.identities);
     if (reply === undefined) {
       const header = getAuthorization(call)!;
       const validate = tokenAuthenticator.createValidator(header, authResult, toRemoteClient(call));

@@ -22,7 +22,7 @@ export type AnyCall = Pick<
   | 'isAuthorized'
   | 'markAuthorized'
   | 'authenticatedIdentities'
-  | 'addIdentity'
+  | 'addIdentities'
   | 'setWriteGuard'
   | 'pause'
   | 'resume'

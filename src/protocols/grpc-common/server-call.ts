@@ -200,8 +200,8 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   }
 
   /** Adds an authenticated identity to this call only, not to its connection. */
-  addIdentity(identity: string): void {
-    this.#authenticatedIdentities = [...this.#authenticatedIdentities, identity];
+  addIdentities(identities: readonly string[]): void {
+    this.#authenticatedIdentities = [...this.#authenticatedIdentities, ...identities];
   }
 
   /** Discards each message for which `mayWrite` returns false. The caller must then end the call. */

@@ -3,6 +3,7 @@
  * in production, virtual time in the simulator.
  */
 
+import { listSignInProviders } from '../../common/model/access.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { services } from '../../common/rpc/service-definitions.js';
 import { CATALOG_OPERATIONS } from '../api/catalog-operations.js';
@@ -81,13 +82,25 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
     bindService('Tree', tree),
     bindService('Sessions', sessions),
     bindService('Catalog', catalog),
-    bindService('Access', unaryHandlers(context, 'Access', ACCESS_OPERATIONS)),
+    bindService('Access', {
+      ...unaryHandlers(context, 'Access', ACCESS_OPERATIONS),
+      SignInInfo: createSignInInfoHandler(context),
+    }),
     bindService('Cluster', {
       ...clusterHandlers(context),
       Backup: toStreamHandler(backup),
       ForwardConsul: createConsulHandler(context),
     }),
   ];
+}
+
+/** Creates the only handler that requires no role, because its caller has yet to sign in. */
+function createSignInInfoHandler({ service: { access } }: GrpcContext): AnyHandler {
+  return (call, reply) => {
+    const { identities } = getPrincipal(call);
+    const providers = listSignInProviders(access.issuers);
+    reply!(null, { providers, identities, hasAccess: !access.hasNoRole(identities) });
+  };
 }
 
 /**

@@ -45,7 +45,7 @@ export interface CompatBackend<Deps> extends ListenerDeps {
 }
 
 export interface Authentication {
-  readonly identity: string;
+  readonly identities: readonly string[];
   /** Absent on an agent, which receives nothing from the cluster for an invalid token. */
   readonly validate?: TokenValidator | undefined;
 }
@@ -218,11 +218,7 @@ class CompatDispatcher<Deps> {
     const token = (await needsAuthentication(authorization, this.#api, this.#context))
       ? await this.#context.authenticate(authorization, socket)
       : undefined;
-    const identities = [
-      `ip:${address}`,
-      ...authenticatedIdentities,
-      ...(token ? [token.identity] : []),
-    ];
+    const identities = [`ip:${address}`, ...authenticatedIdentities, ...(token?.identities ?? [])];
     if (keep(identities)) return { identities, address, validate: token?.validate };
     throw connectionLimitError();
   }

@@ -36,7 +36,7 @@ export function createMemberBackend(context: ProtocolContext): MemberBackend {
     const bearer = await tokenAuthenticator.identify(authorization, client);
     if (bearer instanceof RollcallError) throw bearer;
     const validate = tokenAuthenticator.createValidator(authorization, bearer, client);
-    return { identity: bearer.identity, validate };
+    return { identities: bearer.identities, validate };
   };
   return {
     ...context,

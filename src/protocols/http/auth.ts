@@ -9,6 +9,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
 import type { SharedBudget } from '../../common/admission/fair-share.js';
+import type { Time } from '../../common/lib/environment.js';
 import {
   formatHostPort,
   isLoopback,
@@ -26,7 +27,8 @@ import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { isFromThisMachine } from '../client-listener.js';
 import type { ResponseScheduler } from '../http-common/request-limits.js';
 import type { RequestTimer } from '../http-common/request-timer.js';
-import { type UiSession, UiSessions } from './ui-sessions.js';
+import { decryptSession, type OidcSession } from './oidc-session.js';
+import { type SessionSecrets, type UiSession, UiSessions } from './ui-sessions.js';
 
 export interface HttpClient {
   readonly identities: readonly string[];
@@ -66,9 +68,11 @@ export class HttpAuthenticator {
   readonly sessions: UiSessions;
   readonly #tokenAuthenticator: TokenAuthenticator;
   readonly #service: MemberApi;
+  readonly #time: Time;
 
   constructor({ service, api, time }: Pick<ProtocolContext, 'service' | 'api' | 'time'>) {
     this.#service = service;
+    this.#time = time;
     this.sessions = new UiSessions(time);
     this.#tokenAuthenticator = api.tokenAuthenticator;
   }
@@ -79,6 +83,13 @@ export class HttpAuthenticator {
     certificateIdentities: readonly string[],
   ): Promise<HttpClient | RollcallError> {
     const { authorization } = request.headers;
+    const signIn = authorization === undefined ? this.findOidcSession(request) : undefined;
+    if (signIn !== undefined) {
+      // An ordinary expiry makes the UI renew the session, and must not count as a failed login.
+      if (signIn.expiresAt <= this.#time.wallMs())
+        return new RollcallError('UNAUTHENTICATED', 'the session has expired: sign in again');
+      return this.authenticate(request, certificateIdentities, `Bearer ${signIn.idToken}`);
+    }
     const session = authorization === undefined ? this.findSession(request) : undefined;
     if (session === undefined)
       return this.authenticate(request, certificateIdentities, authorization);
@@ -92,29 +103,27 @@ export class HttpAuthenticator {
     return authResult;
   }
 
-  /**
-   * Returns the web UI session identified by the request's cookie and session key, but only for
-   * same-origin requests.
-   */
+  /** Returns the session that was opened with a token at this member, if the request has one. */
   findSession(request: RequestHead): UiSession | undefined {
-    const { cookie: cookies = '', [UI_SESSION_HEADER]: key } = request.headers;
-    if (typeof key !== 'string' || !isSameOrigin(request)) return undefined;
-    const prefix = `${this.cookieName(request)}=`;
-    // A browser sends one cookie of this name for each path that matches.
-    return cookies
-      .split('; ')
-      .filter((pair) => pair.startsWith(prefix))
-      .map((pair) => this.sessions.find({ cookie: pair.slice(prefix.length), key }))
+    return listSessionSecrets(request, () => this.cookieName(request, 'member'))
+      .map((secrets) => this.sessions.find(secrets))
       .find((session) => session !== undefined);
   }
 
+  /** Returns the session of an OpenID Connect sign-in at any member, if the request has one. */
+  findOidcSession(request: RequestHead): OidcSession | undefined {
+    const [secrets] = listSessionSecrets(request, () => this.cookieName(request, 'cluster'));
+    return secrets && decryptSession(secrets);
+  }
+
   /**
-   * Returns the name of the web UI's session cookie. It differs for each member and each HOST:PORT,
-   * because browsers do not scope cookies by port.
+   * Returns the name of a session cookie that is valid at this member, or in the whole cluster. It
+   * differs for each HOST:PORT, because browsers do not scope cookies by port.
    */
-  cookieName({ headers }: RequestHead): string {
+  cookieName({ headers }: RequestHead, validity: 'member' | 'cluster'): string {
     const { clusterEpoch, self } = this.#service.status();
-    const scope = JSON.stringify([clusterEpoch.clusterId, self.name, headers.host]);
+    const member = validity === 'member' ? self.name : '';
+    const scope = JSON.stringify([clusterEpoch.clusterId, member, headers.host]);
     return `rollcall_${createHash('sha256').update(scope).digest('hex').slice(0, 16)}`;
   }
 
@@ -139,7 +148,7 @@ export class HttpAuthenticator {
     const authResult = await this.#tokenAuthenticator.identify(authorization, { address, isLocal });
     if (authResult instanceof RollcallError) return authResult;
     return {
-      identities: [...baseIdentities, authResult.identity],
+      identities: [...baseIdentities, ...authResult.identities],
       address,
       isLocalClient,
       hasCredential: true,
@@ -149,6 +158,18 @@ export class HttpAuthenticator {
       }),
     };
   }
+}
+
+/** Pairs the session key of a same-origin request with each of its cookies that has the name. */
+function listSessionSecrets(request: RequestHead, getCookieName: () => string): SessionSecrets[] {
+  const { cookie: cookies = '', [UI_SESSION_HEADER]: key } = request.headers;
+  if (typeof key !== 'string' || !isSameOrigin(request)) return [];
+  const prefix = `${getCookieName()}=`;
+  // A browser sends one cookie of this name for each path that matches, the longest path first.
+  return cookies
+    .split('; ')
+    .filter((pair) => pair.startsWith(prefix))
+    .map((pair) => ({ cookie: pair.slice(prefix.length), key }));
 }
 
 /**
@@ -217,4 +238,17 @@ function isLocalHostHeader(
 export function getDisplayAddress(url: string): string {
   const { protocol, host } = new URL(url);
   return `${protocol === 'https:' ? 'https://' : ''}${host}`;
+}
+
+/**
+ * Returns whether the client has no role. Before answering true, it waits until this member's
+ * access rules are current, because the role may just have been granted through another member.
+ */
+export async function hasNoRole(
+  { access }: MemberApi,
+  { identities }: HttpClient,
+): Promise<boolean> {
+  if (access.hasNoRole(identities))
+    await new Promise<void>((resolve) => access.whenRulesCurrent(resolve));
+  return access.hasNoRole(identities);
 }

@@ -25,13 +25,20 @@ import { ResponseScheduler, serializePipelined } from '../http-common/request-li
 import { RequestTimer } from '../http-common/request-timer.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { type AcceptedConnection, TlsMux } from '../tls-mux.js';
-import { getDisplayAddress, HttpAuthenticator, type HttpClient, type HttpEnv } from './auth.js';
+import {
+  getDisplayAddress,
+  HttpAuthenticator,
+  type HttpClient,
+  type HttpEnv,
+  hasNoRole,
+} from './auth.js';
 import { HttpConnectionAdmission } from './connection-admission.js';
 import { Http2Adapter } from './http2.js';
 import { HTTP_REQUEST_MS_MAX } from './limits.js';
 import { problemResponse } from './problem-details.js';
 import { createApi } from './rest-api.js';
 import { serveLogin } from './ui/login.js';
+import { serveOidcLogin } from './ui/oidc-login.js';
 import { serveViews } from './ui/routes.js';
 import { serveUiFiles } from './ui/static-files.js';
 
@@ -184,6 +191,7 @@ export function createRoutes(
   app.get('/ui/', redirectToHttps);
   serveUiFiles(app);
   serveLogin(app, authenticator);
+  serveOidcLogin(app, authenticator, context);
   app.use(createAuthMiddleware(context, authenticator, admission));
   app.get('/metrics', async (c) => {
     const text = await registry.metrics();
@@ -277,16 +285,6 @@ function createAuthMiddleware(
       ? problemResponse(c, connectionLimitError())
       : next();
   };
-}
-
-/**
- * Returns whether the client has no role. Before answering true, it waits until this member's
- * access rules are current, because the role may just have been granted through another member.
- */
-async function hasNoRole({ access }: MemberApi, { identities }: HttpClient): Promise<boolean> {
-  if (access.hasNoRole(identities))
-    await new Promise<void>((resolve) => access.whenRulesCurrent(resolve));
-  return access.hasNoRole(identities);
 }
 
 /** Responds with a plain-text error, which Prometheus displays to its users as it is. */

@@ -6,6 +6,7 @@
  * identities exactly.
  */
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../common/lib/net/address.js';
+import { isOwnIdentity } from '../../common/model/access.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { Revision } from '../../common/model/id-types.js';
 import { ACL_ENTRIES_MAX } from '../../common/model/limits.js';
@@ -179,7 +180,7 @@ export function getVisibleAcl(
 
 /**
  * Returns the ACL to store. Each `auth` entry is expanded to all of the sender's identities except
- * its IP address, which may later be reassigned to another client.
+ * its groups and its IP address, which may later be reassigned to another client.
  */
 export function resolveAcl(
   acl: readonly AclEntry[],
@@ -187,7 +188,7 @@ export function resolveAcl(
 ): readonly AclEntry[] | RejectedOutcome {
   if (acl.length === 0 || !acl.some((entry) => entry.scheme === 'auth')) return acl;
   const authenticatedIdentities = identities.filter(
-    (text) => text.indexOf(':') > 0 && !text.startsWith(IP_PREFIX),
+    (text) => text.indexOf(':') > 0 && isOwnIdentity(text),
   );
   if (authenticatedIdentities.length === 0) {
     return aclRejection('INVALID_ARGUMENT', 'the auth scheme requires an authenticated client');

@@ -3,7 +3,7 @@
  * URLs, and reports errors with the member's own messages.
  */
 import { currentRoute, type Query, withQuery } from '../router.js';
-import { keyHeaders } from './session-keys.js';
+import { getSessionKey, hasOidcSession, keyHeaders, storeSessionKey } from './session-keys.js';
 
 /** A failed request: either a problem document from the member, or no response at all. */
 export class ApiError extends Error {
@@ -27,8 +27,46 @@ export interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Sends a request, and throws an `ApiError` unless it succeeds. Writes are never retried. */
+/**
+ * Sends a request, and throws an `ApiError` unless it succeeds. It is retried only if the member
+ * rejected an expired session that could then be renewed.
+ */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
+  const key = getSessionKey();
+  try {
+    return await send(path, options);
+  } catch (error) {
+    if (!isUnauthenticated(error) || !hasOidcSession()) throw error;
+    // A provider revokes a refresh token that is used twice, so all tabs share one lock.
+    await navigator.locks.request('rollcall.session', () => renewSession(key));
+    if (getSessionKey() === key) throw error;
+    return send(path, options);
+  }
+}
+
+const isUnauthenticated = (error: unknown): boolean =>
+  error instanceof ApiError && error.code === 'UNAUTHENTICATED';
+
+/** Replaces the session key, or removes it if the provider refuses. An outage leaves it in place. */
+async function renewSession(expiredKey: string): Promise<void> {
+  if (getSessionKey() !== expiredKey) return;
+  const key = await postOidc<{ key: string }>('renew', {}).then(
+    (session) => session.key,
+    (error) => (isUnauthenticated(error) ? '' : expiredKey),
+  );
+  // The user may have signed out in the meantime.
+  if (getSessionKey() === expiredKey) storeSessionKey(key);
+}
+
+/** Calls a step of the member's OpenID Connect flow. */
+export async function postOidc<Result>(step: string, body: object): Promise<Result> {
+  const headers = { 'content-type': 'application/json' };
+  return (
+    await send(`oidc/${step}`, { method: 'POST', headers, body: JSON.stringify(body) })
+  ).json();
+}
+
+async function send(path: string, options: RequestOptions): Promise<Response> {
   const isWrite = (options.method ?? 'GET') !== 'GET';
   const namespace = currentRoute.peek().query.namespace;
   // The timeout applies only until the response starts, because an event stream never ends.

@@ -3,6 +3,7 @@
  * if it has both the cookie and the matching key (see `model/ui-headers.ts`).
  */
 import {
+  OIDC_KEY_PREFIX,
   UI_RELAY_ENTRY,
   UI_RELAY_HEADER,
   UI_SESSION_HEADER,
@@ -22,13 +23,18 @@ let unstoredKey = '';
  * read for each request, because another tab may have signed in or out.
  */
 export function keyHeaders(): Record<string, string> {
-  const sessionKey = unstoredKey || readEntry(SESSION_ENTRY);
+  const sessionKey = getSessionKey();
   const relayKey = readEntry(UI_RELAY_ENTRY);
   return {
     ...(sessionKey !== '' && { [UI_SESSION_HEADER]: sessionKey }),
     ...(relayKey !== '' && { [UI_RELAY_HEADER]: relayKey }),
   };
 }
+
+/** Returns the session key, or an empty string. */
+export const getSessionKey = (): string => unstoredKey || readEntry(SESSION_ENTRY);
+
+export const hasOidcSession = (): boolean => getSessionKey().startsWith(OIDC_KEY_PREFIX);
 
 /** Stores the session key. An empty key removes the stored one. */
 export function storeSessionKey(key: string): void {

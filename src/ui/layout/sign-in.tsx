@@ -1,16 +1,17 @@
 /** The sign-in form. The URL does not change, so the requested page opens after sign-in. */
 import { useSignal } from '@preact/signals';
+import { useLayoutEffect } from 'preact/hooks';
 import { Command } from '../components/cli-command.js';
 import { request } from '../data/api-client.js';
 import { storeSessionKey } from '../data/session-keys.js';
+import { signInError, startSignIn } from '../data/sign-in.js';
 import { frame, retryNow, viewError } from '../data/view-feed.js';
 
 export function SignIn() {
   const token = useSignal('');
-  const errorMessage = useSignal('');
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
-    errorMessage.value = '';
+    signInError.value = '';
     try {
       const response = await request('session', {
         method: 'POST',
@@ -21,12 +22,13 @@ export function SignIn() {
       viewError.value = undefined;
       retryNow();
     } catch (error) {
-      errorMessage.value = (error as Error).message;
+      signInError.value = (error as Error).message;
     }
   };
   return (
     <form class="card sign-in" onSubmit={submit}>
       <h1>Sign in{frame.value && ` to ${frame.value.cluster}`}</h1>
+      <ProviderButtons />
       <label>
         Token
         <input
@@ -40,9 +42,9 @@ export function SignIn() {
           }}
         />
       </label>
-      {errorMessage.value !== '' && (
+      {signInError.value !== '' && (
         <p class="error" role="alert">
-          {errorMessage}
+          {signInError}
         </p>
       )}
       <button type="submit" class="main">
@@ -54,4 +56,21 @@ export function SignIn() {
       <Command text="rollcall ui" />
     </form>
   );
+}
+
+function ProviderButtons() {
+  const names = useSignal<readonly string[]>([]);
+  // The feed's retries replace `viewError`, so a failed request for the list is repeated too.
+  useLayoutEffect(() => {
+    fetch('oidc/providers')
+      .then(async (response) => {
+        names.value = (await response.json()).providers ?? [];
+      })
+      .catch(() => {});
+  }, [viewError.value]);
+  return names.value.map((name) => (
+    <button key={name} type="button" class="main" onClick={() => startSignIn(name)}>
+      Sign in with {name}
+    </button>
+  ));
 }

@@ -6,10 +6,9 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { SelectProps } from '../components/form-controls.js';
 import { Icon } from '../components/status-icons.js';
 import { formatActor } from '../data/actor-name.js';
-import { request } from '../data/api-client.js';
 import { loadPreference, savePreference } from '../data/local-storage.js';
-import { storeSessionKey } from '../data/session-keys.js';
-import { frame, isLive, lastContactTime, retryNow, viewError } from '../data/view-feed.js';
+import { signOut } from '../data/sign-in.js';
+import { frame, isLive, lastContactTime, viewError } from '../data/view-feed.js';
 import { formatTimeOfDay, localZone, setZone, type Zone, zone } from '../format/time-format.js';
 import { buildHref, currentRoute, navigate, type Page, updateQuery } from '../router.js';
 
@@ -138,12 +137,6 @@ function Menu() {
     return () => removeEventListener('pointerdown', closeOnOutsideClick);
   }, []);
   const { actor = '', may } = frame.value ?? {};
-  const signOut = async () => {
-    // Clear the session key even if the member is unreachable, since the session is unusable
-    // without it.
-    await request('session', { method: 'DELETE' }).finally(() => storeSessionKey(''));
-    retryNow();
-  };
   return (
     <details
       class="menu"

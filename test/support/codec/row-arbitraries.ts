@@ -44,6 +44,9 @@ export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
     issuer: fc.string(),
     audience: fc.string(),
     keys: fc.string(),
+    usernameClaim: fc.string(),
+    groupsClaim: fc.string(),
+    signInScopes: fc.string(),
   }),
 );
 

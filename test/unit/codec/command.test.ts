@@ -180,7 +180,15 @@ describe('validation of a command body before it is proposed', () => {
   const rule = { kind: 'setRule', name: 'dev', rule: role, actor: '', reason: '' } as const;
   const holder = { kind: 'holder', roles: ['caller'] } as const;
   const token = { kind: 'token', roles: ['caller'], hash: 'ab'.repeat(32), expiresAt: 0 } as const;
-  const issuer = { kind: 'issuer', issuer: 'https://a.b', audience: 'r', keys: '' } as const;
+  const issuer = {
+    kind: 'issuer',
+    issuer: 'https://a.b',
+    audience: 'r',
+    keys: '',
+    usernameClaim: '',
+    groupsClaim: '',
+    signInScopes: '',
+  } as const;
   const keySet = (key: object) => JSON.stringify({ keys: [key] });
   const oversizedData = new Uint8Array(1024 * 1024 + 1);
   const set = { kind: 'set', path: '/a', data: new Uint8Array(), version: -1 } as const;

@@ -109,6 +109,9 @@ const ISSUER = {
   issuer: 'https://kubernetes.default.svc',
   audience: 'rollcall',
   keys: '{"keys":[]}',
+  usernameClaim: 'email',
+  groupsClaim: 'groups',
+  signInScopes: 'openid email',
 } as const;
 
 const PROBE_TIMES = {

@@ -60,7 +60,7 @@ test('invalid tokens are rejected after a delay and counted in the login failure
 test("the owner token stored in a member's data directory authenticates as that member, and only from the member's own machine", async () => {
   const { authenticator } = setUpAuthenticator();
   expect(authenticator.identify(ownerHeader, { ...CLIENT_SOURCE, isLocal: true })).toEqual({
-    identity: 'member:r1',
+    identities: ['member:r1'],
     expiresAt: 0,
   });
   expect(await authenticator.identify(ownerHeader, CLIENT_SOURCE)).not.toHaveProperty('identity');
@@ -76,7 +76,7 @@ test('a valid token is accepted immediately, even after many failed logins with 
   const { authenticator } = setUpAuthenticator();
   for (let i = 0; i < 100; i++) await authenticator.identify(invalidHeader, CLIENT_SOURCE);
   expect(authenticator.identify(validHeader, CLIENT_SOURCE)).toEqual({
-    identity: 'token:web',
+    identities: ['token:web'],
     expiresAt: 0,
   });
 });

@@ -174,7 +174,17 @@ it("a client with a JWT has its roles only while the JWT's issuer is trusted", (
   });
   expect(driver.executeAs(jwt, create('/x'))).toBe('DENIED');
   const issuer = 'https://kubernetes.default.svc';
-  driver.execute(setRule('k8s', { kind: 'issuer', issuer, audience: 'rollcall', keys: '' }));
+  driver.execute(
+    setRule('k8s', {
+      kind: 'issuer',
+      issuer,
+      audience: 'rollcall',
+      keys: '',
+      usernameClaim: '',
+      groupsClaim: '',
+      signInScopes: '',
+    }),
+  );
   expect(driver.executeAs(jwt, create('/x'))).toBe('created');
   expect(driver.executeAs(jwt.replace('prod', 'test'), create('/y'))).toBe('DENIED');
   driver.execute({ kind: 'removeRule', ruleKind: 'issuer', name: 'k8s', ...AUDIT_INFO });

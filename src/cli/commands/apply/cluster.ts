@@ -26,6 +26,7 @@ import {
   type ResourceOf,
   ROLLOUT_FIELDS,
   toInstanceFields,
+  toIssuerFields,
   toRule,
   toSettings,
   validateBindingName,
@@ -74,9 +75,20 @@ export async function readClusterState(
 }
 
 function fromRule(namespace: string, rule: AccessRuleView): Resource | undefined {
-  const { kind, name, issuer, audience, keys } = rule;
+  const { kind, name } = rule;
   if (kind === 'role') return { kind: 'Role', namespace, name, grants: [...rule.grants] };
-  if (kind === 'issuer') return { kind: 'Issuer', namespace, name, issuer, audience, keys };
+  if (kind === 'issuer')
+    return {
+      kind: 'Issuer',
+      namespace,
+      name,
+      issuer: rule.issuer,
+      audience: rule.audience,
+      keys: rule.keys,
+      'username-claim': rule.usernameClaim,
+      'groups-claim': rule.groupsClaim,
+      'sign-in-scopes': rule.signInScopes,
+    };
   if (kind !== 'holder' || validateBindingName(namespace, name) !== undefined) return undefined;
   return { kind: 'RoleBinding', namespace, name, roles: [...rule.roles] };
 }
@@ -135,10 +147,8 @@ export async function writeChange(
   switch (resource.kind) {
     case 'Namespace':
       return isDeletion ? admin.removeNamespace(name, audit) : admin.createNamespace(name, audit);
-    case 'Issuer': {
-      const { issuer, audience, keys } = resource;
-      return admin.access.setIssuer(name, { issuer, audience, keys }, options);
-    }
+    case 'Issuer':
+      return admin.access.setIssuer(name, toIssuerFields(resource), options);
     case 'Role':
       return admin.access.setRole(name, resource.grants, options);
     case 'RoleBinding':

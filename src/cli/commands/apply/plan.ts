@@ -1,6 +1,6 @@
 /** Computes the changes that make a cluster match the files, and rejects unsafe ones. Pure. */
 import type { AccessDecision, AccessRuleView } from '../../../client/index.js';
-import { builtInGrants, type Rule } from '../../../common/model/access.js';
+import { builtInGrants, findIssuerName, type Rule } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
   qualifyName,
@@ -148,7 +148,7 @@ function checkLockout(changes: readonly Change[], { scope, author, rules }: Clus
     const rule = toRule(resource);
     if (rule === undefined || resource.namespace !== scope) continue;
     if (rule.kind === 'issuer')
-      identities = identities.filter((it) => !it.startsWith(`jwt:${resource.name}:`));
+      identities = identities.filter((it) => findIssuerName(it) !== resource.name);
     policy = policy.withRuleChanged(
       root,
       rule.kind,

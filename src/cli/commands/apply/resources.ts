@@ -11,7 +11,7 @@ import {
   ROLLOUT_FIELD,
   SHORTAGE_FIELD,
 } from '../../../common/codec/version-fields.js';
-import type { Rule } from '../../../common/model/access.js';
+import type { IssuerFields, Rule } from '../../../common/model/access.js';
 import { FIELD_DEFAULTS } from '../../../common/model/instance.js';
 import {
   DEFAULT_NAMESPACE,
@@ -42,6 +42,9 @@ export const RESOURCE = v.variant('kind', [
     issuer: TEXT,
     audience: TEXT,
     keys: v.optional(TEXT, ''),
+    'username-claim': v.optional(TEXT, ''),
+    'groups-claim': v.optional(TEXT, ''),
+    'sign-in-scopes': v.optional(TEXT, ''),
   }),
   resource('Role', 'The name of the role.', { grants: v.array(TEXT) }),
   resource('RoleBinding', 'An identity, such as cert:ann or ip:10.0.0.0/8.', {
@@ -132,7 +135,18 @@ export function toRule(
   if (item.kind === 'Role') return { kind: 'role', grants: item.grants };
   if (item.kind === 'RoleBinding') return { kind: 'holder', roles: item.roles };
   if (item.kind !== 'Issuer') return undefined;
-  return { kind: 'issuer', issuer: item.issuer, audience: item.audience, keys: item.keys };
+  return { kind: 'issuer', ...toIssuerFields(item) };
+}
+
+export function toIssuerFields(item: ResourceOf<'Issuer'>): IssuerFields {
+  return {
+    issuer: item.issuer,
+    audience: item.audience,
+    keys: item.keys,
+    usernameClaim: item['username-claim'],
+    groupsClaim: item['groups-claim'],
+    signInScopes: item['sign-in-scopes'],
+  };
 }
 
 export function toSettings(item: ResourceOf<'Service'>): ServiceSettings {

@@ -3,6 +3,7 @@
 import { findTls } from '../../../client/find-endpoints.js';
 import { type Client, type ClientOptions, connect } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { isOwnIdentity } from '../../../common/model/access.js';
 import { getDisplayState, type Instance } from '../../../common/model/instance.js';
 import {
   CatalogReplica,
@@ -48,7 +49,7 @@ function toSourceOptions(env: NodeJS.ProcessEnv): ClientOptions {
 async function readIdentity(client: Client, { namespace }: ClientOptions, signal: AbortSignal) {
   const request = { verb: 'read', path: SERVICES_ROOT } as const;
   const { identities } = await client.admin.access.explain(request, { signal });
-  const names = identities.filter((name) => name !== 'anonymous' && !name.startsWith('ip:'));
+  const names = identities.filter((name) => name !== 'anonymous' && isOwnIdentity(name));
   return `${names.sort().join(' and ') || 'anonymous'}${namespace && ` in namespace ${namespace}`}`;
 }
 

@@ -12,22 +12,26 @@ import type {
   JWTVerifyOptions,
   JWTVerifyResult,
 } from 'jose';
+import { validateIdentities } from '../../codec/command.js';
 import { CONTROL_CHARACTER, validateText } from '../../codec/command-field-codecs.js';
 import { isInlineKeySet, validateKeysUrl } from '../../codec/jwt-issuer.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Logger } from '../../lib/environment.js';
 import type { IssuerRule, TokenIdentity } from '../../model/access.js';
+import { findIssuerName } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
-import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../model/limits.js';
+import { JWKS_FETCH_MS_MAX } from '../../model/limits.js';
 import {
   JWKS_AGE_MS,
   JWKS_PAUSE_MS,
   JWT_CACHE_ENTRIES_MAX,
   JWT_CHECKS_MAX,
+  JWT_IDENTITY_LISTS_MAX,
   JWT_LEEWAY_MS,
   JWTS_VERIFIED_AT_ONCE,
 } from '../limits.js';
+import { describeFetchError, readIssuerResponse } from './issuer-fetch.js';
 
 export interface JwtAuthenticatorDeps extends IssuerKeysDeps {
   readonly access: { readonly issuers: ReadonlyMap<string, IssuerRule> };
@@ -85,6 +89,7 @@ export class JwtAuthenticator {
    * member's memory.
    */
   readonly #tokenCache = new LruCache<string, VerifiedToken>(JWT_CACHE_ENTRIES_MAX);
+  readonly #identityLists = new LruCache<string, readonly string[]>(JWT_IDENTITY_LISTS_MAX);
   readonly #inFlight = new Map<string, Promise<AuthResult>>();
   readonly #verifyQueues: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());
   #verificationCount = 0;
@@ -115,8 +120,16 @@ export class JwtAuthenticator {
 
   /** Returns `bearer`, which `identify` returned earlier, unless its issuer has been removed. */
   checkIssuer(bearer: TokenIdentity): AuthResult {
-    const isTrusted = this.#deps.access.issuers.has(bearer.identity.split(':')[1]!);
+    const isTrusted = this.#deps.access.issuers.has(findIssuerName(bearer.identities[0]!)!);
     return isTrusted ? bearer : new RollcallError('UNAUTHENTICATED', UNVERIFIED_MESSAGE);
+  }
+
+  /** Shares one list among the cached tokens of a person, who may have hundreds of groups. */
+  #intern(identities: readonly string[]): readonly string[] {
+    const key = identities.join('\n');
+    const list = this.#identityLists.get(key) ?? identities;
+    this.#identityLists.set(key, list);
+    return list;
   }
 
   #isStillValid({ bearer, issuer, keys }: VerifiedToken): boolean {
@@ -187,7 +200,7 @@ export class JwtAuthenticator {
     issuer: Issuer,
     keys: JWTVerifyGetKey,
   ): Promise<AuthResult | undefined> {
-    const { name, rule } = issuer;
+    const { rule } = issuer;
     const { errors } = await import('jose');
     const verifyOptions = {
       issuer: rule.issuer,
@@ -201,8 +214,11 @@ export class JwtAuthenticator {
       const { payload } = await this.#enqueueVerification(() =>
         verifyWithAny(token, keys, verifyOptions),
       );
-      const bearer = toBearer(name, payload);
-      if (!(bearer instanceof RollcallError)) this.#tokenCache.set(hash, { bearer, issuer, keys });
+      const identities = toIdentities(issuer, payload);
+      if (typeof identities === 'string') return unauthenticatedError(identities);
+      const expiresAt = payload.exp! * 1000 + JWT_LEEWAY_MS;
+      const bearer = { identities: this.#intern(identities), expiresAt };
+      this.#tokenCache.set(hash, { bearer, issuer, keys });
       return bearer;
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return undefined;
@@ -258,14 +274,30 @@ async function decodeClaims(token: string): Promise<JWTPayload | undefined> {
   }
 }
 
-function toBearer(issuer: string, { sub, exp }: JWTPayload): AuthResult {
-  const identity = `jwt:${issuer}:${sub}`;
-  if (typeof sub !== 'string' || sub === '' || CONTROL_CHARACTER.test(sub))
-    return unauthenticatedError('the JWT subject (sub) is not a valid name');
-  const validationError = validateText('the subject (sub)', identity);
-  return validationError === undefined
-    ? { identity, expiresAt: exp! * 1000 + JWT_LEEWAY_MS }
-    : unauthenticatedError(validationError);
+const isName = (claim: unknown): boolean =>
+  typeof claim === 'string' && claim !== '' && !CONTROL_CHARACTER.test(claim);
+
+/** Maps verified claims to identities. Returns an error message if they are unusable. */
+function toIdentities({ name, rule }: Issuer, claims: JWTPayload): readonly string[] | string {
+  const usernameClaim = rule.usernameClaim || 'sub';
+  const username = claims[usernameClaim];
+  if (username === undefined)
+    return `the JWT has no claim "${usernameClaim}": configure the issuer to include it`;
+  if (!isName(username)) return `the JWT subject (${usernameClaim}) is not a valid name`;
+  // Some providers let a user enter any address.
+  if (usernameClaim === 'email' && String(claims.email_verified ?? true) !== 'true')
+    return `the email address ${quoteClaim(username)} is not verified: verify it with the issuer`;
+  const groups = rule.groupsClaim === '' ? [] : [claims[rule.groupsClaim] ?? []].flat();
+  if (!groups.every(isName)) return `the JWT claim "${rule.groupsClaim}" is not a list of names`;
+  const identity = `jwt:${name}:${username}`;
+  const identities = [...new Set(groups.map((group) => `group:${name}:${group}`).sort()), identity];
+  const sizeError = validateIdentities(identities);
+  return (
+    validateText(`the subject (${usernameClaim})`, identity) ??
+    (sizeError === undefined
+      ? identities
+      : `${sizeError}: configure the issuer to list fewer groups`)
+  );
 }
 
 function unauthenticatedError(text: string): RollcallError {
@@ -354,7 +386,7 @@ class IssuerKeys {
       this.#logFetchResult(undefined);
       return keySet;
     } catch (error) {
-      this.#logFetchResult(describeFetchError(error));
+      this.#logFetchResult(describeFetchError(error, JWKS_FETCH_MS_MAX));
       return this.#unavailableError(JWKS_PAUSE_MS);
     }
   }
@@ -411,21 +443,7 @@ async function fetchText(url: string, signal: AbortSignal): Promise<string> {
   const validationError = validateKeysUrl(url);
   if (validationError !== undefined) throw new Error(validationError);
   const response = await fetch(url, { signal, redirect: 'error' });
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of response.body ?? []) {
-    bytes += chunk.length;
-    if (bytes > JWKS_BYTES_MAX)
-      throw new Error(`${url} returned more than ${JWKS_BYTES_MAX} bytes`);
-    chunks.push(chunk);
-  }
+  const text = await readIssuerResponse(response);
   if (!response.ok) throw new Error(`${url} returned HTTP status ${response.status}`);
-  return Buffer.concat(chunks).toString();
-}
-
-function describeFetchError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  if (error.name === 'TimeoutError') return `timed out after ${JWKS_FETCH_MS_MAX} ms`;
-  const cause = error.cause as NodeJS.ErrnoException | undefined;
-  return cause?.code ?? cause?.message ?? error.message;
+  return text;
 }

@@ -180,7 +180,7 @@ export class TokenAuthenticator {
     if (name === OWNER_TOKEN) {
       const isOwner = isLocal && matchesHash(ownerHash, secret);
       return isOwner
-        ? { identity: memberIdentity(member), expiresAt: 0 }
+        ? { identities: [memberIdentity(member)], expiresAt: 0 }
         : unauthenticatedError(INVALID_OWNER_TOKEN_MESSAGE);
     }
     const tokenRule = access.token(name);
@@ -192,7 +192,7 @@ export class TokenAuthenticator {
       const text = `token ${name} expired at ${new Date(expiresAt).toISOString()}: create a new one`;
       return new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
     }
-    return { identity: `token:${name}`, expiresAt };
+    return { identities: [`token:${name}`], expiresAt };
   }
 
   #throttleFailure(

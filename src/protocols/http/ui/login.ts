@@ -26,7 +26,7 @@ export function serveLogin(app: Hono<HttpEnv>, authenticator: HttpAuthenticator)
     const { cookie, key } = authenticator.sessions.open(authorization, quotaKey(client.identities));
     const attributes = `${cookieAttributes(c)}; Max-Age=${UI_SESSION_MS_MAX / 1_000}`;
     return c.json({ key }, 200, {
-      'set-cookie': `${authenticator.cookieName(request)}=${cookie}${attributes}`,
+      'set-cookie': `${authenticator.cookieName(request, 'member')}=${cookie}${attributes}`,
       'cache-control': 'no-store',
     });
   });
@@ -35,7 +35,7 @@ export function serveLogin(app: Hono<HttpEnv>, authenticator: HttpAuthenticator)
     const error = validateLoginRequest(c);
     if (error !== undefined) return problemResponse(c, error);
     authenticator.findSession(request)?.close();
-    const cookie = `${authenticator.cookieName(request)}=${cookieAttributes(c)}; Max-Age=0`;
+    const cookie = `${authenticator.cookieName(request, 'member')}=${cookieAttributes(c)}; Max-Age=0`;
     return c.body(null, 204, { 'set-cookie': cookie });
   });
 }
@@ -43,7 +43,7 @@ export function serveLogin(app: Hono<HttpEnv>, authenticator: HttpAuthenticator)
 /** Matches the characters of tokens and JWTs. The length limit bounds the size of a session. */
 const TOKEN_PATTERN = /^[\w.~+/=-]{1,4000}$/;
 
-function validateLoginRequest(c: Request): RollcallError | undefined {
+export function validateLoginRequest(c: Request): RollcallError | undefined {
   if (!isSameOrigin(c.env.incoming!))
     return new RollcallError(
       'DENIED',
@@ -58,7 +58,7 @@ function validateLoginRequest(c: Request): RollcallError | undefined {
  * Returns the session cookie's attributes. `Secure` is set only for HTTPS, because a browser would
  * not store such a cookie over plain HTTP.
  */
-function cookieAttributes(c: Request): string {
+export function cookieAttributes(c: Request): string {
   const isSecure = c.req.header('origin')?.startsWith('https:') === true;
   return `; Path=${getPathPrefix(c)}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`;
 }

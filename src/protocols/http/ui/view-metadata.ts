@@ -2,6 +2,8 @@
  * Builds the metadata sent with every web UI view: the user, the member serving it, and the user's
  * permissions.
  */
+
+import { isOwnIdentity } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
   qualifyPath,
@@ -32,7 +34,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     time,
     revision: self.appliedIndex,
     leaderlessSince: getLeaderlessSince(source),
-    actor: identities.find((identity) => !identity.startsWith('ip:')) ?? '',
+    actor: identities.find(isOwnIdentity) ?? '',
     may: {
       operate: isAllowed(source, 'operate', subject),
       write: isAllowed(source, 'write', subject),

@@ -3,7 +3,7 @@
  * of the default namespace are listed.
  */
 
-import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
+import { isOwnIdentity, LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import { qualifyName, resolveNamespaceRoot } from '../../../common/model/namespace.js';
 import { ROOT } from '../../../common/model/path.js';
@@ -148,7 +148,7 @@ function getFreshness(
 export function getCallerName({ label, identities }: Pick<Caller, 'label' | 'identities'>): string {
   const address = identities.find((identity) => identity.startsWith(ADDRESS_PREFIX)) ?? '';
   const credentials = identities.filter(
-    (identity) => identity !== address && identity !== LOCAL_MEMBER_IDENTITY,
+    (identity) => isOwnIdentity(identity) && identity !== LOCAL_MEMBER_IDENTITY,
   );
   return label || credentials.join(' ') || address.slice(ADDRESS_PREFIX.length);
 }

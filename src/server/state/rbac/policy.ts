@@ -17,6 +17,7 @@ import {
   type AccessMode,
   ANONYMOUS_IDENTITY,
   type AuthorizationResult,
+  findIssuerName,
   formatActor,
   type IssuerRule,
   LOCAL_MEMBER_IDENTITY,
@@ -406,8 +407,8 @@ export class RbacPolicy {
    * roles.
    */
   #isTrusted(identity: string): boolean {
-    const [scheme, issuer = ''] = identity.split(':', 2);
-    return scheme !== 'jwt' || this.has(ROOT, 'issuer', issuer);
+    const issuer = findIssuerName(identity);
+    return issuer === undefined || this.has(ROOT, 'issuer', issuer);
   }
 
   #invalidateCaches(): void {

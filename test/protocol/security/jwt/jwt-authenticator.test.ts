@@ -58,7 +58,16 @@ beforeEach(async () => {
 afterEach(() => issuer.stop().catch(() => {}));
 
 function ruleWith(overrides: Partial<IssuerRule> = {}): IssuerRule {
-  return { kind: 'issuer', issuer: issuer.url, audience: AUDIENCE, keys: '', ...overrides };
+  return {
+    kind: 'issuer',
+    issuer: issuer.url,
+    audience: AUDIENCE,
+    keys: '',
+    usernameClaim: '',
+    groupsClaim: '',
+    signInScopes: '',
+    ...overrides,
+  };
 }
 
 const secondsFromNow = (seconds: number) => START_MS / SECOND + seconds;
@@ -72,7 +81,7 @@ describe('a valid JWT', () => {
       const exp = secondsFromNow(60);
       const token = await issuer.sign({ sub, exp, aud: ['other', AUDIENCE] });
       expect(await authenticator.identify(token)).toEqual({
-        identity: `jwt:corp:${sub}`,
+        identities: [`jwt:corp:${sub}`],
         expiresAt: exp * SECOND + 30 * SECOND,
       });
     },
@@ -85,7 +94,7 @@ describe('a valid JWT', () => {
     const token = await issuer.sign();
     issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
     delete issuer.responsesByPath['/.well-known/openid-configuration'];
-    expect(await authenticator.identify(token)).toMatchObject({ identity: 'jwt:corp:web' });
+    expect(await authenticator.identify(token)).toMatchObject({ identities: ['jwt:corp:web'] });
   });
 
   test('a verified JWT is served from the cache until it expires or its issuer is no longer trusted', async () => {
@@ -207,7 +216,7 @@ test('after the issuer rotates its key, the new key is accepted and the withdraw
   const newToken = await issuer.sign();
   expect(await authenticator.identify(newToken)).toMatchObject({ code: 'UNAVAILABLE' });
   elapsedMs += 3 * SECOND;
-  expect(await authenticator.identify(newToken)).toMatchObject({ identity: 'jwt:corp:web' });
+  expect(await authenticator.identify(newToken)).toMatchObject({ identities: ['jwt:corp:web'] });
   expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAVAILABLE' });
   elapsedMs += 3 * SECOND;
   expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAUTHENTICATED' });
@@ -230,7 +239,7 @@ test('a JWT is not rejected because of a key set that was requested before it ar
   const second = authenticator.identify(newToken);
   await new Promise(setImmediate);
   respond(Response.json(oldKeys));
-  expect(await first).toMatchObject({ identity: 'jwt:corp:web' });
+  expect(await first).toMatchObject({ identities: ['jwt:corp:web'] });
   expect(await second).toMatchObject({ code: 'UNAVAILABLE' });
 });
 
@@ -247,7 +256,7 @@ test('a JWT without a kid is accepted if any key of its issuer signed it', async
   await issuer.rotate('third');
   issuer.responsesByPath['/keys'] = { keys: [...previousKeys, second, ...issuer.keys.keys] };
   expect(await authenticator.identify(await issuer.sign({}, WITHOUT_KID))).toMatchObject({
-    identity: 'jwt:corp:web',
+    identities: ['jwt:corp:web'],
   });
   const expiredToken = await issuer.sign({ exp: secondsFromNow(-60) }, WITHOUT_KID);
   expect(await authenticator.identify(expiredToken)).toMatchObject({
@@ -266,7 +275,7 @@ test('a JWT without a kid is accepted after the issuer rotates its key', async (
   await issuer.rotate('second');
   elapsedMs += 3 * SECOND;
   expect(await authenticator.identify(await issuer.sign({}, WITHOUT_KID))).toMatchObject({
-    identity: 'jwt:corp:web',
+    identities: ['jwt:corp:web'],
   });
 });
 
@@ -296,7 +305,7 @@ test('while the issuer is unreachable, cached keys stay valid and unknown keys g
   elapsedMs += 6 * MINUTE;
   const sign = () => issuer.sign({ sub: 'another', exp: secondsFromNow(3_600) });
   expect(await authenticator.identify(await sign())).toMatchObject({
-    identity: 'jwt:corp:another',
+    identities: ['jwt:corp:another'],
   });
   await expect.poll(() => events).toEqual(['access.issuer_keys_failed']);
   await issuer.rotate('second');
@@ -348,3 +357,38 @@ test.each([
     });
   },
 );
+
+describe('the username and groups claims', () => {
+  const identify = async (claims: Claims) => {
+    issuers = new Map([['corp', ruleWith({ usernameClaim: 'email', groupsClaim: 'teams' })]]);
+    return authenticator.identify(await issuer.sign({ email: 'ann@a.test', ...claims }));
+  };
+
+  test.each([
+    [
+      ['b', 'a', 'b'],
+      ['group:corp:a', 'group:corp:b'],
+    ],
+    ['a', ['group:corp:a']],
+    [undefined, []],
+  ])('the groups %j precede the identity of the person', async (teams, groups) => {
+    expect(await identify({ teams })).toMatchObject({
+      identities: [...groups, 'jwt:corp:ann@a.test'],
+    });
+  });
+
+  test.each([
+    ['no claim "email"', { email: undefined }],
+    ['not verified', { email_verified: false }],
+    ['not verified', { email_verified: 'false' }],
+    ['not a list of names', { teams: ['a\ncert:ann'] }],
+    ['not a list of names', { teams: [7] }],
+    ['fewer groups', { teams: Array.from({ length: 300 }, (_, i) => `${i}`) }],
+    ['fewer groups', { teams: Array.from({ length: 20 }, (_, i) => `${i}`.padEnd(900, 'x')) }],
+  ])('unusable claims are rejected: %s (%#)', async (reason, claims) => {
+    expect(await identify(claims)).toMatchObject({
+      code: 'UNAUTHENTICATED',
+      message: expect.stringContaining(reason),
+    });
+  });
+});

@@ -57,8 +57,8 @@ export class ServerCall extends EventEmitter {
     return true;
   }
 
-  addIdentity(identity: string): void {
-    this.authenticatedIdentities.push(identity);
+  addIdentities(identities: readonly string[]): void {
+    this.authenticatedIdentities.push(...identities);
   }
 
   setWriteGuard(mayWrite: () => boolean): void {

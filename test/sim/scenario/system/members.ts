@@ -137,7 +137,7 @@ function createConsulBackend(context: ProtocolContext): ConsulBackend<CompatDeps
   const identify = async (token: string | undefined, address: string) => {
     const socket = { remoteAddress: address } as Socket;
     const bearer = token === undefined ? [] : [await authenticate(`Bearer ${token}`, socket)];
-    const identities = [`ip:${address}`, ...bearer.map(({ identity }) => identity)];
+    const identities = [`ip:${address}`, ...bearer.flatMap((it) => it.identities)];
     await authorize({ identities });
     return identities;
   };

@@ -42,7 +42,7 @@ test('a stream with a one-year token is closed after exactly one year', () => {
       name === 'authorization' ? `Bearer ${formatToken('web', SECRET)}` : undefined,
     getPeer: () => '10.0.0.7:1',
     authenticatedIdentities: [],
-    addIdentity: () => {},
+    addIdentities: () => {},
     setWriteGuard: () => {},
     markAuthorized: () => true,
   });
@@ -71,7 +71,7 @@ test('the token of a stream is revalidated only when an access rule has changed'
       name === 'authorization' ? `Bearer ${formatToken('web', SECRET)}` : undefined,
     getPeer: () => '10.0.0.7:1',
     authenticatedIdentities: [],
-    addIdentity: () => {},
+    addIdentities: () => {},
     setWriteGuard: () => {},
     markAuthorized: () => true,
   });

@@ -1,0 +1,53 @@
+/** The browser's side of sign-in with OpenID Connect, and sign-out. */
+import { signal } from '@preact/signals';
+import { postOidc, request } from './api-client.js';
+import { hasOidcSession, storeSessionKey } from './session-keys.js';
+import { retryNow } from './view-feed.js';
+
+/** Why the last attempt to sign in failed, or an empty string. */
+export const signInError = signal('');
+
+/** The `sessionStorage` entry that keeps this tab's state while it is at the provider. */
+const PENDING_ENTRY = 'rollcall.pending-sign-in';
+
+/** Navigates to the provider, which redirects back to this page. */
+export async function startSignIn(provider: string): Promise<void> {
+  signInError.value = '';
+  try {
+    const body = { provider, redirectUri: location.origin + location.pathname };
+    const { url, pending } = await postOidc<{ url: string; pending: object }>('start', body);
+    const entry = { ...pending, provider, hash: location.hash };
+    sessionStorage.setItem(PENDING_ENTRY, JSON.stringify(entry));
+    location.assign(url);
+  } catch (error) {
+    signInError.value = (error as Error).message;
+  }
+}
+
+/** Opens the session and restores the route, if the provider has just redirected to this page. */
+export async function finishSignIn(): Promise<void> {
+  const query = location.search;
+  if (!new URLSearchParams(query).has('state')) return;
+  // Keep the authorization code out of the browser's history.
+  history.replaceState(null, '', location.pathname);
+  try {
+    const entry = sessionStorage.getItem(PENDING_ENTRY);
+    if (entry === null) throw new Error('This sign-in was not started in this tab: sign in again.');
+    sessionStorage.removeItem(PENDING_ENTRY);
+    const { hash, ...pending } = JSON.parse(entry);
+    if (hash !== '') location.replace(hash);
+    storeSessionKey((await postOidc<{ key: string }>('finish', { ...pending, query })).key);
+  } catch (error) {
+    signInError.value = (error as Error).message;
+  }
+}
+
+export async function signOut(): Promise<void> {
+  const response = hasOidcSession()
+    ? postOidc('revoke', {})
+    : request('session', { method: 'DELETE' });
+  // The session is unusable without its key, even if the member or the provider is unreachable.
+  storeSessionKey('');
+  retryNow();
+  await response.catch(() => {});
+}
