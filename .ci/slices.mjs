@@ -63,6 +63,7 @@ export const SLICES = {
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
   'compat/frameworks': { debian: [...JAVA, 'golang-go', 'nginx-light', 'caddy', 'curl'] },
   'compat/guides': { debian: ['iproute2', 'systemd', 'curl', 'nginx-light', 'haproxy'] },
+  'compat/keycloak': { debian: JAVA },
   'compat/kubernetes': { debian: ['iproute2'], pypi: ['kubernetes-validate==1.37.0'] },
   'compat/languages': {
     debian: ['zsh', 'fish', 'protobuf-compiler', ...PYTHON_GRPC, ...GO_GRPC, ...JAVA, ...JAVA_GRPC],

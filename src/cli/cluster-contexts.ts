@@ -3,7 +3,7 @@
  * a file that only its owner can read. There is no implicit current context, so a command never
  * goes to a cluster that the user did not name.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { findSimilarNames, formatDidYouMean } from '../common/lib/did-you-mean.js';
@@ -40,6 +40,11 @@ function contextFile(): string {
     'rollcall',
     'contexts.json',
   );
+}
+
+/** Returns the directory in which `rollcall login` stores the tokens of a context. */
+export function getSignInDir(name: string): string {
+  return join(dirname(contextFile()), `sign-in-${encodeURIComponent(name)}`);
 }
 
 /**
@@ -96,7 +101,8 @@ const toContextRow = ([name, context]: [string, Context]) => {
   const { ROLLCALL_ENDPOINTS: endpoints = '', ROLLCALL_CA, ROLLCALL_CERT } = context;
   const { ROLLCALL_TOKEN, ROLLCALL_TOKEN_FILE, ROLLCALL_NAMESPACE: namespace = '' } = context;
   const tls = (ROLLCALL_CA ?? ROLLCALL_CERT) !== undefined;
-  const token = (ROLLCALL_TOKEN ?? ROLLCALL_TOKEN_FILE) !== undefined;
+  const token =
+    (ROLLCALL_TOKEN ?? ROLLCALL_TOKEN_FILE) !== undefined || existsSync(getSignInDir(name));
   return { name, endpoints, tls, token, namespace };
 };
 
@@ -149,6 +155,8 @@ async function saveContext(name: string, endpoints: readonly string[] | undefine
   // Creating a client validates the endpoints and credentials. The cluster need not be running.
   await (await getCommandDeps().connect(endpoints, {})).close();
   const context = { ...contextFromEnvironment(), ROLLCALL_ENDPOINTS: endpoints.join(',') };
+  // The name may now stand for another cluster, which must not receive the old tokens.
+  rmSync(getSignInDir(name), { recursive: true, force: true });
   await writeContexts({ ...readContexts(), [name]: context });
   printText(`saved context ${name} in ${contextFile()}; try: rollcall --context ${name} status`);
 }
@@ -157,5 +165,6 @@ async function removeContext(name: string): Promise<void> {
   const { [name]: removedContext, ...remainingContexts } = readContexts();
   if (removedContext === undefined) throw createUnknownContextError(name, remainingContexts);
   await writeContexts(remainingContexts);
+  rmSync(getSignInDir(name), { recursive: true, force: true });
   printText(`context ${name} removed`);
 }

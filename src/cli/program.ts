@@ -76,6 +76,8 @@ const COMMAND_GROUPS: Readonly<
     namespace: async () => (await import('./commands/namespace.js')).addNamespace,
     access: async () => (await import('./commands/access.js')).addAccess,
     context: async () => addContext,
+    login: async () => (await import('./commands/login/command.js')).addLogin,
+    logout: async () => (await import('./commands/login/command.js')).addLogout,
     tree: async () => (await import('./commands/tree/tree.js')).addTree,
     mirror: async () => (await import('./commands/mirror/command.js')).addMirror,
     backup: async () => (await import('./commands/backup/command.js')).addBackup,
@@ -215,7 +217,7 @@ function addCredentialOptions(program: Command): void {
     .on('option:insecure', () => setVariable('ROLLCALL_INSECURE', 'true'))
     .on('option:namespace', (name: string) => setVariable('ROLLCALL_NAMESPACE', name))
     .on('option:context', (name: string) => setVariable('ROLLCALL_CONTEXT', name))
-    .hook('preAction', (_, command) => {
+    .hook('preAction', async (_, command) => {
       const { ROLLCALL_CONTEXT: name } = process.env;
       // Precedence: a flag overrides the context. A context selected by `--context` overrides
       // environment variables, but one selected by ROLLCALL_CONTEXT does not.
@@ -223,8 +225,12 @@ function addCredentialOptions(program: Command): void {
         variablesFromFlags.has('ROLLCALL_CONTEXT')
           ? variablesFromFlags.has(variable)
           : Boolean(process.env[variable]);
-      if (name && command.parent?.name() !== 'context') useContext(name, overridesContext);
-      else useSystemAgentSettings(command as Command);
+      if (!name || command.parent?.name() === 'context')
+        return useSystemAgentSettings(command as Command);
+      const hasOwnToken = ['ROLLCALL_TOKEN', 'ROLLCALL_TOKEN_FILE'].some(overridesContext);
+      useContext(name, overridesContext);
+      if (hasOwnToken || ['login', 'logout'].includes(command.name())) return;
+      await (await import('./commands/login/token-store.js')).useSignIn(name);
     });
 }
 

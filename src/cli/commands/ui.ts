@@ -3,7 +3,6 @@
  * context, token and TLS settings.
  */
 
-import { spawn } from 'node:child_process';
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import {
   createServer,
@@ -21,6 +20,7 @@ import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../common/model/ui-headers.j
 import type { Command } from '../command-helpers.js';
 import { waitForAbort } from '../exec/signals.js';
 import { createStopController } from '../local-cluster.js';
+import { openBrowser } from '../open-browser.js';
 import { note, printLine } from '../output.js';
 
 export function addUi(program: Command): void {
@@ -85,27 +85,6 @@ async function createRelayOptions(client: Client): Promise<RelayOptions> {
 async function fetchHttpAddresses(client: Client): Promise<readonly string[]> {
   const members = await client.members();
   return members.map(({ httpAddress }) => httpAddress).filter((address) => address !== '');
-}
-
-/**
- * Tries to open the URL in a browser, unless there is no display. The caller prints the URL in any
- * case.
- */
-function openBrowser(address: string): void {
-  const { platform, env } = process;
-  const command = getBrowserCommand(platform);
-  if (platform === 'linux' && !env.DISPLAY && !env.WAYLAND_DISPLAY) return;
-  const browserProcess = spawn(command[0]!, [...command.slice(1), address], {
-    stdio: 'ignore',
-    detached: true,
-  });
-  browserProcess.on('error', () => {});
-  browserProcess.unref();
-}
-
-function getBrowserCommand(platform: NodeJS.Platform): readonly string[] {
-  if (platform === 'darwin') return ['open'];
-  return platform === 'win32' ? ['rundll32', 'url.dll,FileProtocolHandler'] : ['xdg-open'];
 }
 
 const HOST = '127.0.0.1';

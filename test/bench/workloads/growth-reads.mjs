@@ -86,7 +86,8 @@ const EXEMPTIONS = {
     tree remove, tree restore, tree quota set, tree quota remove, tree import, mirror confirm`,
   'reads nothing from the catalog': `agent reload, agent leave, agent check, config check,
     cert init, cert member, cert client, cert show, context add, context list, context remove,
-    xds bootstrap, backup show, backup check, backup restore, recover, completion, version`,
+    xds bootstrap, backup show, backup check, backup restore, recover, completion, version,
+    login, logout`,
   'needs a rollout, and reads only its service': 'rollout show',
   'runs a server or generates load':
     'serve, dev, ui, agent, mirror, bench performance, bench load, bench stress',

@@ -54,7 +54,7 @@ const WITHOUT_DATA = {
     'xds bootstrap',
   ],
   'only reports what it has done': [
-    'apply|drain|undrain|deregister|promote|upgrade',
+    'apply|drain|undrain|deregister|promote|upgrade|login|logout',
     'access grant|revoke',
     'access issuer set|remove',
     'access role set|remove',

@@ -1,0 +1,126 @@
+/**
+ * Stores the tokens of `rollcall login` for a context, and renews them. The ID token also has a
+ * file of its own, which clients read as ROLLCALL_TOKEN_FILE and reload when it changes.
+ */
+import { mkdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { readText } from '../../../client/find-endpoints.js';
+import { writeFileAtomic } from '../../../common/lib/fs/atomic-write.js';
+import {
+  makeDirectory,
+  PRIVATE_DIR_MODE,
+  PRIVATE_FILE_MODE,
+} from '../../../common/lib/fs/directories.js';
+import type { SignInProvider } from '../../../common/model/access.js';
+import { type OidcTokens, renewTokens } from '../../../common/security/auth/oidc-client.js';
+import { OIDC_REQUEST_MS_MAX } from '../../../common/security/limits.js';
+import { getSignInDir } from '../../cluster-contexts.js';
+import { wallMs } from '../../command-deps.js';
+import { note } from '../../output.js';
+
+interface StoredSignIn extends Omit<OidcTokens, 'idToken'> {
+  readonly provider: SignInProvider;
+  /** When to renew the tokens, in Unix milliseconds. */
+  readonly renewAt: number;
+}
+
+const TOKEN_FILE = 'token';
+const STATE_FILE = 'state.json';
+/** The part of an ID token's lifetime after which it is renewed. */
+const RENEWAL_FRACTION = 0.75;
+const RENEWAL_CHECK_INTERVAL_MS = 10_000;
+/** A renewal makes two requests, so an older lock belongs to a process that was killed. */
+const STALE_LOCK_MS = 3 * OIDC_REQUEST_MS_MAX;
+const LOCK_RETRY_MS = 50;
+
+export function saveSignIn(context: string, provider: SignInProvider, tokens: OidcTokens) {
+  const dir = getSignInDir(context);
+  return withLock(dir, () => writeSignIn(dir, provider, tokens));
+}
+
+/** Deletes the tokens of a context, and returns what was stored. */
+export function deleteSignIn(context: string): Promise<StoredSignIn | undefined> {
+  const dir = getSignInDir(context);
+  return withLock(dir, async () => {
+    const signIn = readSignIn(dir);
+    rmSync(dir, { recursive: true, force: true });
+    return signIn;
+  });
+}
+
+/**
+ * Makes this process authenticate with the sign-in of a context, if it has one, and renews it while
+ * the process runs. A failed renewal only warns, because members decide whether a token is valid.
+ */
+export async function useSignIn(context: string): Promise<void> {
+  const dir = getSignInDir(context);
+  if (readSignIn(dir) === undefined) return;
+  process.env.ROLLCALL_TOKEN = '';
+  process.env.ROLLCALL_TOKEN_FILE = join(dir, TOKEN_FILE);
+  let warnedExpiry = 0;
+  const keepRenewed = async (): Promise<void> => {
+    await renewIfDue(dir).catch(({ message }: Error) => {
+      const { expiresAt = warnedExpiry } = readSignIn(dir) ?? {};
+      if (expiresAt > wallMs() || expiresAt === warnedExpiry) return;
+      warnedExpiry = expiresAt;
+      note(`the sign-in has expired (${message}): run \`rollcall login --context ${context}\``);
+    });
+    setTimeout(keepRenewed, RENEWAL_CHECK_INTERVAL_MS).unref();
+  };
+  await keepRenewed();
+}
+
+async function renewIfDue(dir: string): Promise<void> {
+  const { renewAt = Number.POSITIVE_INFINITY } = readSignIn(dir) ?? {};
+  if (renewAt > wallMs()) return;
+  await withLock(dir, async () => {
+    const signIn = readSignIn(dir);
+    if (signIn?.renewAt !== renewAt) return;
+    await writeSignIn(
+      dir,
+      signIn.provider,
+      await renewTokens(signIn.provider, signIn.refreshToken),
+    );
+  });
+}
+
+/** Returns undefined if the file is missing or damaged. Signing in again replaces it. */
+function readSignIn(dir: string): StoredSignIn | undefined {
+  try {
+    return JSON.parse(readText(join(dir, STATE_FILE))!) ?? undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+async function writeSignIn(
+  dir: string,
+  provider: SignInProvider,
+  { idToken, ...tokens }: OidcTokens,
+): Promise<void> {
+  const renewAt = wallMs() + (tokens.expiresAt - wallMs()) * RENEWAL_FRACTION;
+  const write = (name: string, text: string) =>
+    writeFileAtomic(join(dir, name), PRIVATE_FILE_MODE, (file) => file.writeFile(text));
+  await makeDirectory(dir, PRIVATE_DIR_MODE);
+  await write(TOKEN_FILE, idToken);
+  await write(STATE_FILE, JSON.stringify({ provider, ...tokens, renewAt }));
+}
+
+/** Excludes other processes, because a provider revokes a refresh token that is used twice. */
+async function withLock<Result>(dir: string, action: () => Promise<Result>): Promise<Result> {
+  // No context has this directory, because the @ in a context's name is percent-encoded.
+  const lock = `${dir}@lock`;
+  const release = () => rmSync(lock, { recursive: true, force: true });
+  // `mkdirSync` returns the path only if it has created the directory.
+  while (mkdirSync(lock, { recursive: true }) === undefined) {
+    const lockedAt = statSync(lock, { throwIfNoEntry: false })?.mtimeMs ?? wallMs();
+    if (Math.abs(wallMs() - lockedAt) > STALE_LOCK_MS) release();
+    else await sleep(LOCK_RETRY_MS);
+  }
+  process.once('exit', release);
+  return action().finally(() => {
+    process.off('exit', release);
+    release();
+  });
+}
