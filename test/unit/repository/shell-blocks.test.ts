@@ -63,9 +63,10 @@ function findProblems(page: string, markdown: string, allUses: readonly Use[]): 
 }
 
 test('every shell block of the guides and operations pages is run by a test or marked', () => {
-  const uses = list('.test.ts', 'test/integration', 'test/e2e', 'test/compat').flatMap((file) =>
-    findUses(read(file)),
-  );
+  const uses = [
+    ...list('.test.ts', 'test/integration', 'test/e2e', 'test/compat'),
+    'test/support/ui/sign-in.ts',
+  ].flatMap((file) => findUses(read(file)));
   for (const [guide, file, ...markers] of OTHER_TESTS) {
     const page = `docs/guides/${guide}.md`;
     expect(read(`test/${file}.test.ts`)).toContain(page);

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { validateIdentities } from '../../../src/common/codec/command.js';
-import { IDENTITIES_MAX } from '../../../src/common/codec/limits.js';
+import { IDENTITIES_BYTES_MAX, IDENTITIES_MAX } from '../../../src/common/codec/limits.js';
 import { TEXT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
 import { set } from '../../support/state/driver.js';
@@ -52,13 +52,17 @@ describe('identities', () => {
   it('identities are limited in number and length to what a log entry can hold', () => {
     const maxIdentities = Array.from(
       { length: IDENTITIES_MAX },
-      () => `x:${'y'.repeat(TEXT_BYTES_MAX - 2)}`,
+      () => `x:${'y'.repeat(IDENTITIES_BYTES_MAX / IDENTITIES_MAX - 2)}`,
     );
     expect(validateIdentities(maxIdentities)).toBeUndefined();
     expect(validateIdentities([...maxIdentities, 'x:y'])).toEqual(
       mentioning(`${IDENTITIES_MAX + 1}`, `${IDENTITIES_MAX}`),
     );
-    expect(validateIdentities([`${maxIdentities[0]}y`])).toMatchInlineSnapshot(
+    expect(validateIdentities([...maxIdentities.slice(1), `${maxIdentities[0]}y`])).toEqual(
+      mentioning(`${IDENTITIES_BYTES_MAX}`),
+    );
+    expect(validateIdentities(['y'.repeat(TEXT_BYTES_MAX)])).toBeUndefined();
+    expect(validateIdentities(['y'.repeat(TEXT_BYTES_MAX + 1)])).toMatchInlineSnapshot(
       `"too large: identity has more than 1024 bytes"`,
     );
   });
