@@ -144,6 +144,11 @@ export function markAsSuspect(
   return markedData.length > NODE_DATA_BYTES_MAX ? undefined : markedData;
 }
 
+/** Returns whether the data has Rollcall's own fields, which ZooKeeper clients do not write. */
+export function hasRollcallFields(data: Uint8Array): boolean {
+  return parseObject(data)?.basePath !== undefined;
+}
+
 /** Returns whether the data is that of an instance that was restored from a backup. */
 export function isRestored(data: Uint8Array): boolean {
   return parseObject(data)?.suspect === true;

@@ -176,7 +176,7 @@ test('an export applies although the cluster has what a file cannot hold', async
   await admin.access.remove('role', 'b');
   const tags = { prototype: 'yes' };
   await client.register('db', { address: 'db', port: 1 }, { static: true, tags });
-  await client.create('/services/db/curator', '{"address":"db","port":0}');
+  await client.create('/services/db/edited', '{"address":"db","port":0,"basePath":""}');
   expect((await run(`export ${target.dir}`)).match(/skipped /g)).toHaveLength(4);
   expect(await target.run(`apply -f ${target.dir}`)).toBe(
     'created Role a\ncreated RoleBinding cert:ann\n',
@@ -184,4 +184,19 @@ test('an export applies although the cluster has what a file cannot hold', async
   await run(`apply -f ${target.dir} --prune`);
   expect(await run(`apply -f ${target.dir} --prune`)).toContain('no changes');
   expect((await client.instances('db')).instances).toHaveLength(2);
+});
+
+test('a persistent Curator registration is neither exported, replaced nor pruned', async () => {
+  const { client, apply, run } = await setUp();
+  const json = {
+    name: 'db',
+    id: 'db-1',
+    address: '10.0.0.9',
+    port: 5432,
+    serviceType: 'PERMANENT',
+  };
+  await client.create('/services/db/db-1', JSON.stringify(json), { parents: true });
+  expect((await run('export')).trim()).toBe('');
+  expect(await apply(role('a'), '--prune')).toBe('created Role a\n');
+  await expect(apply(EXAMPLE)).rejects.toMatchObject({ code: 'ID_IN_USE' });
 });

@@ -3,6 +3,7 @@ import type { AccessRuleView, Client, TreeNode } from '../../../client/index.js'
 import { readSettingsView } from '../../../common/catalog/service-view.js';
 import {
   decodeInstance,
+  hasRollcallFields,
   instancePath,
   isInstancePath,
   isServicePath,
@@ -114,15 +115,20 @@ async function fromNode(
     const name = lastPathSegment(node.path);
     return { kind: 'Service', namespace, name, policy, 'minimum-healthy': minimumHealthy, fields };
   }
-  if (!isInstancePath(node.path) || node.stat.kind !== 'persistent') return undefined;
+  if (!isInstancePath(node.path) || !(await isStatic(client, node))) return undefined;
   const instance = decodeInstance(node);
-  // The instances of Consul and Eureka clients have no session either.
-  if (instance === undefined || instance.suspect || (await client.getProtocolData(node.path)))
-    return undefined;
+  if (instance === undefined || instance.suspect) return undefined;
   const { service, id, address, port, protocol, basePath, weight, zone, host, tags, ports } =
     instance;
   const fields = { address, port, protocol, 'base-path': basePath, weight, zone, host, tags };
   return { kind: 'Instance', namespace, name: `${service}/${id}`, ...fields, 'named-ports': ports };
+}
+
+/** Returns whether an instance is static. ZooKeeper, Consul and Eureka clients also write persistent nodes. */
+async function isStatic(client: Client, { path, stat, data }: TreeNode): Promise<boolean> {
+  return (
+    stat.kind === 'persistent' && hasRollcallFields(data) && !(await client.getProtocolData(path))
+  );
 }
 
 /** Returns `settings` with the split and the rollout of `source`. */
@@ -183,7 +189,7 @@ async function writeInstance(
   if (action === 'create') return client.register(service, fields, { ...options, ifFree: true });
   // A server may have taken over the ID since the plan was made.
   const node = await client.get(instancePath(service, id));
-  if (node?.stat.kind !== 'persistent')
+  if (node === undefined || !(await isStatic(client, node)))
     throw new RollcallError('REPLACED', `${resource.name} is no longer a static instance`);
   if (action === 'delete')
     return client.deregister(service, id, { ...audit, incarnation: node.stat.incarnation });
