@@ -78,6 +78,7 @@ test('an invalid file changes nothing, and the error has its line', async () => 
     ['kind: Service\nname: web\nfields: { rollout: x }', ':5: Service: splits and rollouts'],
     ...[-1, 1.5, 2 ** 32].map((it) => [`${instance}port: 1\nweight: ${it}`, ':9: weight']),
     [`${instance.replace('a/b', 'a/@east:b')}port: 1`, ':5: Instance: '],
+    [`${instance.replace('a/b', '_hosts/b')}port: 1`, ':5: Instance: the service "_hosts"'],
     [`${instance}port: 70000`, ':5: Instance: '],
     [`${instance}port: 1\ntags: { version: 1.10 }`, ':9: tags.version: must be text'],
     [`${instance}port: 1\ntags: [a]`, ':9: tags must be a map'],

@@ -12,6 +12,7 @@ import {
   SHORTAGE_FIELD,
 } from '../../../common/codec/version-fields.js';
 import type { IssuerFields, Rule } from '../../../common/model/access.js';
+import { isHostEntry } from '../../../common/model/host-checks.js';
 import { FIELD_DEFAULTS } from '../../../common/model/instance.js';
 import {
   DEFAULT_NAMESPACE,
@@ -190,6 +191,8 @@ export function validateResource(item: Resource): string | undefined {
   if (kind === 'Instance') {
     if (name.split('/').length !== 2) return 'the name must be SERVICE/ID';
     const spec = { ...toInstanceFields(item), state: 'UP', registeredAt: 0 } as const;
+    if (isHostEntry(spec))
+      return `the service "${spec.service}" is reserved for the checks of hosts: choose another name`;
     if (getCopyRegion(spec.id) !== undefined)
       return 'IDs of the form @REGION:ID are reserved for copies from other regions';
     return (
