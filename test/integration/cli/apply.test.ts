@@ -1,5 +1,5 @@
 /** Tests `rollcall apply` and `rollcall export` on real clusters, with the file of their document. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Ajv } from 'ajv';
@@ -200,4 +200,16 @@ test('a persistent Curator registration is neither exported, replaced nor pruned
   expect((await run('export')).trim()).toBe('');
   expect(await apply(role('a'), '--prune')).toBe('created Role a\n');
   await expect(apply(EXAMPLE)).rejects.toMatchObject({ code: 'ID_IN_USE' });
+});
+
+test('an error of the file system names the path and the cause', async () => {
+  const { dir, apply, run } = await setUp();
+  await apply('');
+  await expect(run(`apply -f ${dir}/none`)).rejects.toThrow(
+    `cannot read ${dir}/none: no such file`,
+  );
+  for (const path of [`${dir}/a.yaml`, `${dir}/a.yaml/b`])
+    await expect(run(`export ${path}`)).rejects.toThrow(`cannot export to ${path}: `);
+  symlinkSync('none', join(dir, 'b.yaml'));
+  await expect(apply(role('a'))).rejects.toThrow(`cannot read ${dir}/b.yaml: no such file`);
 });

@@ -1,6 +1,7 @@
 /** Reads and writes the YAML files of `rollcall apply` and `rollcall export`. */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { getSystemErrorMap } from 'node:util';
 import { toJsonSchema } from '@valibot/to-json-schema';
 import * as v from 'valibot';
 import {
@@ -29,6 +30,17 @@ export interface Declaration {
 
 export function invalidFile(position: string, message: string): Failure {
   return new Failure(`${position}: ${message}`, 'nothing was changed');
+}
+
+/** Runs `action`, and rethrows an error of the file system as "cannot VERB PATH: CAUSE". */
+export function withFileErrors<T>(verb: string, hint: string, action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    const { errno = 0, path = 'a file' } = error as NodeJS.ErrnoException;
+    const cause = getSystemErrorMap().get(errno)?.[1];
+    throw cause === undefined ? error : new Failure(`cannot ${verb} ${path}: ${cause}`, hint);
+  }
 }
 
 /** Reads a file, or the YAML files below a directory. `namespace` is that of documents without one. */

@@ -7,7 +7,7 @@ import { type Command, type Flags, openClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { note, printLine, printText } from '../../output.js';
 import { type GetClient, readClusterState, writeChange } from './cluster.js';
-import { formatResources, readDeclarations, writeResources } from './files.js';
+import { formatResources, readDeclarations, withFileErrors, writeResources } from './files.js';
 import { type Change, planChanges } from './plan.js';
 import { describeResource, getResourceKey, type Resource } from './resources.js';
 
@@ -21,7 +21,9 @@ export function runApply(command: Command, client: Client, flags: ApplyFlags): P
   const { file, prune = false, reason, force: allowDeregistrations } = flags;
   return withNamespaceClients(command, async (getClient) => {
     const state = await readClusterState(client, getClient);
-    const declarations = readDeclarations(file, state.scope);
+    const declarations = withFileErrors('read', 'nothing was changed; check the path', () =>
+      readDeclarations(file, state.scope),
+    );
     if (prune && declarations.length === 0)
       throw new Failure(`${file} has no resources, so --prune would delete all`, 'check the path');
     const changes = planChanges(declarations, state, prune);
@@ -56,7 +58,9 @@ export function runExport(
   return withNamespaceClients(command, async (getClient) => {
     const resources = omitRemovedRoles((await readClusterState(client, getClient)).resources);
     if (directory === undefined) return printLine(formatResources(resources).replace(/\n$/, ''));
-    writeResources(directory, resources);
+    withFileErrors('export to', 'choose a new directory that you can write to', () =>
+      writeResources(directory, resources),
+    );
     printText(`exported ${count(resources.length, 'resource')} to ${directory}`);
   });
 }
