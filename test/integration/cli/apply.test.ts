@@ -213,3 +213,11 @@ test('an error of the file system names the path and the cause', async () => {
   symlinkSync('none', join(dir, 'b.yaml'));
   await expect(apply(role('a'))).rejects.toThrow(`cannot read ${dir}/b.yaml: no such file`);
 });
+
+test('--namespace default leaves the other namespaces alone', async () => {
+  const { apply } = await setUp();
+  await apply(EXAMPLE);
+  vi.stubEnv('ROLLCALL_NAMESPACE', 'default');
+  expect(await apply(role('a'), '--prune')).not.toContain('staging');
+  await expect(apply('{ kind: Namespace, name: b }')).rejects.toThrow('limited to the namespace');
+});

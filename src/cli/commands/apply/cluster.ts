@@ -47,8 +47,8 @@ export async function readClusterState(
   const author = await client.admin.access.explain({ verb: 'admin', path: ROOT });
   const scope =
     process.env.ROLLCALL_NAMESPACE || findTokenNamespace(author.identities) || DEFAULT_NAMESPACE;
-  const namespaces =
-    scope === DEFAULT_NAMESPACE ? await client.admin.namespaces() : [{ name: scope }];
+  const isLimited = scope !== DEFAULT_NAMESPACE || Boolean(process.env.ROLLCALL_NAMESPACE);
+  const namespaces = isLimited ? [{ name: scope }] : await client.admin.namespaces();
   const resources: Resource[] = [];
   const rules = new Map<string, readonly AccessRuleView[]>();
   for (const { name: namespace } of namespaces) {
@@ -72,7 +72,7 @@ export async function readClusterState(
       else note(`skipped ${describeResource(resource)}: ${error}`);
     }
   }
-  return { scope, author, rules, resources: resources.sort(compareResources) };
+  return { scope, isLimited, author, rules, resources: resources.sort(compareResources) };
 }
 
 function fromRule(namespace: string, rule: AccessRuleView): Resource | undefined {

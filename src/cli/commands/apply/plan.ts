@@ -22,8 +22,10 @@ import {
 } from './resources.js';
 
 export interface ClusterState {
-  /** The namespace of the command. The default namespace includes all others. */
+  /** The namespace of the command. */
   readonly scope: string;
+  /** Whether the command covers only `scope`, instead of all namespaces. */
+  readonly isLimited: boolean;
   readonly author: Pick<AccessDecision, 'identities' | 'mode'>;
   readonly resources: readonly Resource[];
   /** All access rules by namespace, including those that files cannot hold. */
@@ -52,7 +54,7 @@ export function planChanges(
   const current = byKey(state.resources);
   const desired = byKey(declarations.map(({ resource }) => resource).sort(compareResources));
   const result = prune ? desired : new Map([...current, ...desired]);
-  for (const declaration of declarations) checkReferences(declaration, result, state.scope);
+  for (const declaration of declarations) checkReferences(declaration, result, state);
   const changes: Change[] = [];
   for (const [key, resource] of desired) {
     const previous = current.get(key);
@@ -64,8 +66,7 @@ export function planChanges(
     // A namespace is removed as a whole, which the cluster refuses while it is in use.
     if (result.has(key) || !hasNamespace(result, resource.namespace, state.scope)) continue;
     // The quota of a whole namespace belongs to the cluster's operators, not to its own admins.
-    if (state.scope !== DEFAULT_NAMESPACE && resource.kind === 'Quota' && resource.name === ROOT)
-      continue;
+    if (state.isLimited && resource.kind === 'Quota' && resource.name === ROOT) continue;
     if (resource.kind === 'Role') checkRoleUnused(resource, current, state);
     changes.push({ action: 'delete', resource, previous: resource });
   }
@@ -101,13 +102,16 @@ function hasNamespace(resources: ResourcesByKey, name: string, scope: string): b
 function checkReferences(
   { resource, position }: Declaration,
   result: ResourcesByKey,
-  scope: string,
+  { scope, isLimited }: ClusterState,
 ): void {
   const { namespace } = resource;
-  if (scope !== DEFAULT_NAMESPACE && namespace !== scope)
+  const outside = [namespace, ...(resource.kind === 'Namespace' ? [resource.name] : [])].find(
+    (it) => it !== scope,
+  );
+  if (isLimited && outside !== undefined)
     throw invalidFile(
       position,
-      `this command is limited to the namespace ${scope}, and cannot change ${namespace}`,
+      `this command is limited to the namespace ${scope}, and cannot change ${outside}`,
     );
   if (!hasNamespace(result, namespace, scope))
     throw invalidFile(position, `the namespace "${namespace}" is not defined: add a Namespace`);
