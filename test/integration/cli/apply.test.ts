@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Ajv } from 'ajv';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { parseAllDocuments } from 'yaml';
+import type { Client } from '../../../src/client/index.js';
 import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
@@ -32,7 +33,7 @@ async function setUp() {
     writeFileSync(join(dir, 'a.yaml'), text);
     return run(`apply -f ${dir} ${flags}`);
   };
-  return { client, admin: client.admin, dir, run, apply };
+  return { cluster, client, admin: client.admin, dir, run, apply };
 }
 
 test('an export gives an empty cluster the same export, and a second apply writes nothing', async () => {
@@ -220,4 +221,35 @@ test('--namespace default leaves the other namespaces alone', async () => {
   vi.stubEnv('ROLLCALL_NAMESPACE', 'default');
   expect(await apply(role('a'), '--prune')).not.toContain('staging');
   await expect(apply('{ kind: Namespace, name: b }')).rejects.toThrow('limited to the namespace');
+});
+
+test('--prune removes a namespace that has only resources, and names its tokens', async () => {
+  const { cluster, admin, apply, run } = await setUp();
+  await apply(EXAMPLE.replace(/kind: (Service|Instance)/g, '$&\nnamespace: staging'));
+  const inStaging = async (action: (client: Client) => Promise<unknown>) => {
+    const client = cluster.connect({ namespace: 'staging' });
+    await action(client);
+    await client.close();
+  };
+  const exported = await run('export');
+  const expectRefusal = async (text: string) => {
+    await expect(apply(role('a'), '--prune')).rejects.toThrow(`staging: it has ${text}`);
+    expect(await run('export')).toBe(exported);
+  };
+  await inStaging(async (client) => {
+    await client.admin.access.createToken('deploy', { roles: ['deployer'] });
+    await client.create('/services/empty', '');
+    await client.register('web', { address: '10.0.0.1', port: 80 });
+    await expectRefusal('1 session');
+  });
+  for (const path of ['/value', '/services/web/curator']) {
+    await inStaging((client) => client.create(path, '{"address":"web","port":80}'));
+    await expectRefusal('1 node');
+    await inStaging((client) => client.delete(path));
+  }
+  await expect(apply(role('a'), '--prune --dry-run')).rejects.toMatchObject({ code: 5 });
+  expect(await apply(role('a'), '--prune')).toContain(
+    'deleted Namespace staging\n  with Role deployer\n  with RoleBinding jwt:ci:deploy\n  with Quota /\n  with token deploy\n',
+  );
+  expect(await admin.namespaces()).toMatchObject([{ name: 'default' }]);
 });

@@ -1,6 +1,7 @@
 /** Reads and writes resources through the client API, with one client for each namespace. */
 import type { AccessRuleView, Client, TreeNode } from '../../../client/index.js';
 import { readSettingsView } from '../../../common/catalog/service-view.js';
+import { parseSplit } from '../../../common/catalog/traffic-split.js';
 import {
   decodeInstance,
   hasRollcallFields,
@@ -18,7 +19,7 @@ import { Failure } from '../../errors.js';
 import { note } from '../../output.js';
 import { changeSettings, readSettings } from '../../service-settings.js';
 import { validateExport } from './files.js';
-import type { Change, ClusterState } from './plan.js';
+import type { Change, ClusterState, Usage } from './plan.js';
 import {
   compareResources,
   describeResource,
@@ -48,10 +49,13 @@ export async function readClusterState(
   const scope =
     process.env.ROLLCALL_NAMESPACE || findTokenNamespace(author.identities) || DEFAULT_NAMESPACE;
   const isLimited = scope !== DEFAULT_NAMESPACE || Boolean(process.env.ROLLCALL_NAMESPACE);
-  const namespaces = isLimited ? [{ name: scope }] : await client.admin.namespaces();
+  const namespaces = isLimited
+    ? [{ name: scope, nodes: 0, sessions: 0 }]
+    : await client.admin.namespaces();
   const resources: Resource[] = [];
   const rules = new Map<string, readonly AccessRuleView[]>();
-  for (const { name: namespace } of namespaces) {
+  const unmanaged = new Map<string, Usage>();
+  for (const { name: namespace, nodes: nodeCount, sessions } of namespaces) {
     if (namespace !== scope)
       resources.push({ kind: 'Namespace', namespace: scope, name: namespace });
     const namespaceClient = await getClient(namespace);
@@ -63,16 +67,43 @@ export async function readClusterState(
       maxBytes: bytes,
     } of await namespaceClient.admin.quotas())
       resources.push({ kind: 'Quota', namespace, name, nodes, bytes });
-    for await (const node of listCatalog(namespaceClient)) {
-      const resource = await fromNode(namespaceClient, namespace, node);
-      if (resource === undefined || isUnset(resource)) continue;
+    const catalog = await readCatalog(namespaceClient, namespace);
+    for (const resource of catalog.resources) resources.push(resource);
+    unmanaged.set(namespace, { sessions, nodes: nodeCount - catalog.managedNodes });
+  }
+  return {
+    scope,
+    isLimited,
+    author,
+    rules,
+    unmanaged,
+    resources: resources.sort(compareResources),
+  };
+}
+
+/** Reads services and static instances, and counts the nodes that hold nothing else. */
+async function readCatalog(client: Client, namespace: string) {
+  const resources: Resource[] = [];
+  let managedNodes = (await client.get(SERVICES_ROOT)) === undefined ? 0 : 1;
+  for await (const node of listCatalog(client)) {
+    const resource = await fromNode(client, namespace, node);
+    if (resource === undefined) continue;
+    if (!isUnset(resource)) {
       // Clients can write catalog nodes directly, without validation.
       const error = validateExport(resource);
-      if (error === undefined) resources.push(resource);
-      else note(`skipped ${describeResource(resource)}: ${error}`);
+      if (error !== undefined) {
+        note(`skipped ${describeResource(resource)}: ${error}`);
+        continue;
+      }
+      resources.push(resource);
     }
+    if (resource.kind === 'Instance' || !hasSplit(node)) managedNodes++;
   }
-  return { scope, isLimited, author, rules, resources: resources.sort(compareResources) };
+  return { resources, managedNodes };
+}
+
+function hasSplit(service: TreeNode): boolean {
+  return parseSplit(readSettingsView(service)) !== undefined;
 }
 
 function fromRule(namespace: string, rule: AccessRuleView): Resource | undefined {
@@ -140,10 +171,13 @@ function withRolloutOf(source: ServiceSettings, settings: ServiceSettings): Serv
 }
 
 export async function writeChange(
-  client: Client,
+  getClient: GetClient,
   { action, resource }: Change,
   options: WriteOptions,
 ): Promise<unknown> {
+  if (action === 'delete' && resource.kind === 'Namespace')
+    await deleteEmptyServices(await getClient(resource.name));
+  const client = await getClient(resource.namespace);
   const { admin } = client;
   const { name } = resource;
   const audit = { reason: options.reason };
@@ -176,6 +210,15 @@ export async function writeChange(
     case 'Instance':
       return writeInstance(client, action, resource, audit);
   }
+}
+
+/** Empties a namespace. A recursive removal would also delete what was written after the plan. */
+async function deleteEmptyServices(client: Client): Promise<void> {
+  for await (const node of listCatalog(client))
+    if (isServicePath(node.path) && !hasSplit(node))
+      await client
+        .delete(node.path, { version: node.stat.version })
+        .catch(ignoreErrorCodes('NO_NODE'));
 }
 
 async function writeInstance(

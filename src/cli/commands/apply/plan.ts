@@ -1,5 +1,6 @@
 /** Computes the changes that make a cluster match the files, and rejects unsafe ones. Pure. */
 import type { AccessDecision, AccessRuleView } from '../../../client/index.js';
+import { count } from '../../../common/format/units.js';
 import { builtInGrants, findIssuerName, type Rule } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
@@ -30,6 +31,13 @@ export interface ClusterState {
   readonly resources: readonly Resource[];
   /** All access rules by namespace, including those that files cannot hold. */
   readonly rules: ReadonlyMap<string, readonly AccessRuleView[]>;
+  /** By namespace, the sessions and nodes that are not resources. */
+  readonly unmanaged: ReadonlyMap<string, Usage>;
+}
+
+export interface Usage {
+  readonly sessions: number;
+  readonly nodes: number;
 }
 
 export interface Change {
@@ -37,11 +45,14 @@ export interface Change {
   readonly resource: Resource;
   /** What the cluster has, unless the action is `create`. */
   readonly previous?: Resource;
+  /** Describes the rules, quotas and tokens that the cluster deletes with a namespace. */
+  readonly dependents?: readonly string[];
 }
 
 type ResourcesByKey = ReadonlyMap<string, Resource>;
 
 const byKey = (items: readonly Resource[]) => new Map(items.map((it) => [getResourceKey(it), it]));
+const isInCatalog = ({ kind }: Resource) => kind === 'Service' || kind === 'Instance';
 const serialize = (item: Resource) => JSON.stringify(toDocument(item));
 
 /** Returns the changes in the order of their dependencies, with deletions last. */
@@ -63,12 +74,15 @@ export function planChanges(
       changes.push({ action: 'update', resource, previous });
   }
   for (const [key, resource] of [...current].reverse()) {
-    // A namespace is removed as a whole, which the cluster refuses while it is in use.
-    if (result.has(key) || !hasNamespace(result, resource.namespace, state.scope)) continue;
+    if (result.has(key)) continue;
+    // Rules and quotas are removed with their namespace, so they stay if the cluster refuses that.
+    if (!isInCatalog(resource) && !hasNamespace(result, resource.namespace, state.scope)) continue;
     // The quota of a whole namespace belongs to the cluster's operators, not to its own admins.
     if (state.isLimited && resource.kind === 'Quota' && resource.name === ROOT) continue;
     if (resource.kind === 'Role') checkRoleUnused(resource, current, state);
-    changes.push({ action: 'delete', resource, previous: resource });
+    if (resource.kind === 'Namespace') checkNamespaceUnused(resource.name, state);
+    const dependents = resource.kind === 'Namespace' ? listDependents(resource.name, state) : [];
+    changes.push({ action: 'delete', resource, previous: resource, dependents });
   }
   changes.sort((a, b) => getPhase(a) - getPhase(b));
   checkLockout(changes, state);
@@ -121,6 +135,25 @@ function checkReferences(
       !result.has(getResourceKey({ kind: 'Role', namespace, name }))
     )
       throw invalidFile(position, `the role "${name}" is not defined: add a Role`);
+}
+
+/** Throws if the namespace is in use, before its clients lose its static instances. */
+function checkNamespaceUnused(name: string, { unmanaged }: ClusterState): void {
+  const { sessions, nodes } = unmanaged.get(name)!;
+  if (sessions === 0 && nodes <= 0) return;
+  const usage =
+    sessions > 0 ? count(sessions, 'session') : `${count(nodes, 'node')} that files cannot hold`;
+  throw new Failure(
+    `cannot delete Namespace ${name}: it has ${usage}`,
+    `nothing was changed; keep it in the files, or stop its clients and run \`rollcall namespace remove ${name} --recursive\``,
+  );
+}
+
+function listDependents(namespace: string, { resources, rules }: ClusterState): string[] {
+  return [
+    ...resources.filter((it) => it.namespace === namespace && !isInCatalog(it)),
+    ...rules.get(namespace)!.filter(({ kind }) => kind === 'token'),
+  ].map(({ kind, name }) => `${kind} ${name}`);
 }
 
 /** Throws if a token, or a binding that files cannot hold, would lose the role. */

@@ -35,17 +35,14 @@ export function runApply(command: Command, client: Client, flags: ApplyFlags): P
     for (const [index, change] of changes.entries()) {
       const { action, resource } = change;
       try {
-        await writeChange(await getClient(resource.namespace), change, {
-          reason,
-          allowDeregistrations,
-        });
+        await writeChange(getClient, change, { reason, allowDeregistrations });
       } catch (error) {
         note(
           `failed to ${action} ${describeResource(resource)}, after ${index} of ${count(changes.length, 'change')}; the command can be repeated`,
         );
         throw error;
       }
-      printText(`${action}d ${describeResource(resource)}`);
+      printChange(`${action}d`, change);
     }
   });
 }
@@ -82,8 +79,14 @@ function omitRemovedRoles(resources: readonly Resource[]): Resource[] {
   });
 }
 
-function printDiff({ action, resource, previous }: Change): void {
-  printText(`${action} ${describeResource(resource)}`);
+function printChange(verb: string, { resource, dependents = [] }: Change): void {
+  printText(`${verb} ${describeResource(resource)}`);
+  for (const dependent of dependents) printText(`  with ${dependent}`);
+}
+
+function printDiff(change: Change): void {
+  const { action, resource, previous } = change;
+  printChange(action, change);
   const before = formatResources(previous ? [previous] : []);
   const after = formatResources(action === 'delete' ? [] : [resource]);
   for (const { added, removed, value } of diffLines(before, after))
