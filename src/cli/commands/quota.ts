@@ -35,14 +35,19 @@ export function addStorageQuota(program: Command): void {
 }
 
 async function setQuota(client: Client, bytes: number, flags: { readonly force?: true }) {
+  if (!flags.force) await checkStorageReserve(client, bytes);
+  await changeQuota(client, bytes);
+}
+
+/** Throws if lowering the quota to `bytes` would not leave the reserve for registrations. */
+export async function checkStorageReserve(client: Client, bytes: number): Promise<void> {
   const { usedBytes, limitBytes } = await readStorage(client);
   const bytesMin = Math.min(getLimitWithReserve(usedBytes), limitBytes || Infinity);
-  if (bytes < bytesMin && !flags.force)
+  if (bytes < bytesMin)
     throw new Failure(
       `${describeSize(usedBytes)} is in use, so a quota of ${describeSize(bytes)} could reject registrations`,
       `set at least ${describeSize(bytesMin)}, or add --force`,
     );
-  await changeQuota(client, bytes);
 }
 
 async function changeQuota(client: Client, bytes: number): Promise<void> {

@@ -39,7 +39,7 @@ async function setUp() {
 test('an export gives an empty cluster the same export, and a second apply writes nothing', async () => {
   const [source, target] = [await setUp(), await setUp()];
   await expect(source.apply(EXAMPLE, '--dry-run')).rejects.toMatchObject({ code: 5 });
-  expect((await source.apply(EXAMPLE)).match(/^created /gm)).toHaveLength(7);
+  expect((await source.apply(EXAMPLE)).match(/^created /gm)).toHaveLength(8);
   expect(await source.apply(EXAMPLE, '--prune')).toBe('no changes\n');
   for (const line of findShellBlock('docs/operations/apply.md', 'rollcall export')
     .trim()
@@ -252,4 +252,21 @@ test('--prune removes a namespace that has only resources, and names its tokens'
     'deleted Namespace staging\n  with Role deployer\n  with RoleBinding jwt:ci:deploy\n  with Quota /\n  with token deploy\n',
   );
   expect(await admin.namespaces()).toMatchObject([{ name: 'default' }]);
+});
+
+test('the storage quota is a resource, and needs --force to leave no reserve', async () => {
+  const { client, apply, run } = await setUp();
+  const quota = (bytes: number) => `kind: StorageQuota\nname: cluster\nbytes: ${bytes}\n`;
+  await apply(role('a') + quota(2 ** 30));
+  expect(await run('export')).toContain(quota(2 ** 30));
+  await expect(apply(quota(1).replace('cluster', 'b'))).rejects.toThrow('a.yaml:1: ');
+  await expect(apply(`${quota(1)}namespace: b`)).rejects.toThrow('whole cluster');
+  await expect(apply(quota(1), '--dry-run')).rejects.toThrow('could reject registrations');
+  await apply(quota(1), '--force');
+  expect((await client.status()).storage).toMatchObject({ limitBytes: 1 });
+  const service = '{ kind: Service, name: web, policy: p2c-ewma }';
+  expect(await apply(role('a') + service, '--prune')).toBe(
+    'deleted StorageQuota cluster\ncreated Service web\n',
+  );
+  expect((await client.status()).storage).toMatchObject({ isConfigured: false });
 });

@@ -27,6 +27,7 @@ import {
   type Resource,
   type ResourceOf,
   ROLLOUT_FIELDS,
+  STORAGE_QUOTA_NAME,
   toInstanceFields,
   toIssuerFields,
   toRule,
@@ -71,6 +72,14 @@ export async function readClusterState(
     for (const resource of catalog.resources) resources.push(resource);
     unmanaged.set(namespace, { sessions, nodes: nodeCount - catalog.managedNodes });
   }
+  const { storage } = await client.status();
+  if (storage?.isConfigured)
+    resources.push({
+      kind: 'StorageQuota',
+      namespace: scope,
+      name: STORAGE_QUOTA_NAME,
+      bytes: storage.limitBytes,
+    });
   return {
     scope,
     isLimited,
@@ -185,6 +194,8 @@ export async function writeChange(
   const rule = toRule(resource);
   if (isDeletion && rule !== undefined) return admin.access.remove(rule.kind, name, options);
   switch (resource.kind) {
+    case 'StorageQuota':
+      return admin.setStorageQuota(isDeletion ? 0 : resource.bytes, audit);
     case 'Namespace':
       return isDeletion ? admin.removeNamespace(name, audit) : admin.createNamespace(name, audit);
     case 'Issuer':

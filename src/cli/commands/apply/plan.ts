@@ -55,7 +55,7 @@ const byKey = (items: readonly Resource[]) => new Map(items.map((it) => [getReso
 const isInCatalog = ({ kind }: Resource) => kind === 'Service' || kind === 'Instance';
 const serialize = (item: Resource) => JSON.stringify(toDocument(item));
 
-/** Returns the changes in the order of their dependencies, with deletions last. */
+/** Returns the changes in the order of their dependencies. */
 export function planChanges(
   declarations: readonly Declaration[],
   state: ClusterState,
@@ -91,6 +91,8 @@ export function planChanges(
 
 /** A permission that moves to a new role or binding is granted before it is revoked. */
 function getPhase({ action, resource: { kind } }: Change): number {
+  // A quota that is full would reject the other changes on every run.
+  if (action === 'delete' && (kind === 'StorageQuota' || kind === 'Quota')) return -1;
   if (action === 'delete') return 3;
   if (action === 'create') return 0;
   return kind === 'Role' ? 2 : Number(kind === 'RoleBinding');

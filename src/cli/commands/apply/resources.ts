@@ -27,6 +27,8 @@ import { parseLocalTokenName } from '../../../server/state/commands/rbac-rules.j
 const TEXT = v.string('must be text; put a number in quotes');
 const COUNT = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(Number.MAX_SAFE_INTEGER));
 
+export const STORAGE_QUOTA_NAME = 'cluster';
+
 function resource<Kind extends string, Entries extends v.ObjectEntries>(
   kind: Kind,
   nameDescription: string,
@@ -38,6 +40,9 @@ function resource<Kind extends string, Entries extends v.ObjectEntries>(
 
 /** One YAML document. A kind refers only to those before it. */
 export const RESOURCE = v.variant('kind', [
+  resource('StorageQuota', `Always "${STORAGE_QUOTA_NAME}".`, {
+    bytes: v.pipe(COUNT, v.minValue(1)),
+  }),
   resource('Namespace', 'The name of the namespace.', {}),
   resource('Issuer', 'NAME in the identity jwt:NAME:SUBJECT.', {
     issuer: TEXT,
@@ -182,6 +187,10 @@ export function validateResource(item: Resource): string | undefined {
     return `it applies to the whole cluster, and cannot be in the namespace ${namespace}`;
   if (kind === 'Namespace')
     return name === DEFAULT_NAMESPACE ? undefined : validateNamespaceName(name);
+  if (kind === 'StorageQuota')
+    return name === STORAGE_QUOTA_NAME && namespace === DEFAULT_NAMESPACE
+      ? undefined
+      : `it applies to the whole cluster: name it "${STORAGE_QUOTA_NAME}", in the default namespace`;
   if (kind === 'Quota') return validatePath(name);
   if (kind === 'Service') {
     const field = ROLLOUT_FIELDS.find((it) => it in item.fields);

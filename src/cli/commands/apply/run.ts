@@ -6,6 +6,7 @@ import { builtInGrants } from '../../../common/model/access.js';
 import { type Command, type Flags, openClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { note, printLine, printText } from '../../output.js';
+import { checkStorageReserve } from '../quota.js';
 import { type GetClient, readClusterState, writeChange } from './cluster.js';
 import { formatResources, readDeclarations, withFileErrors, writeResources } from './files.js';
 import { type Change, planChanges } from './plan.js';
@@ -28,6 +29,9 @@ export function runApply(command: Command, client: Client, flags: ApplyFlags): P
       throw new Failure(`${file} has no resources, so --prune would delete all`, 'check the path');
     const changes = planChanges(declarations, state, prune);
     if (changes.length === 0) return printText('no changes');
+    for (const { action, resource } of changes)
+      if (resource.kind === 'StorageQuota' && action !== 'delete' && !flags.force)
+        await checkStorageReserve(client, resource.bytes);
     if (flags.dryRun) {
       for (const change of changes) printDiff(change);
       throw new Exit(EXIT.drift);
