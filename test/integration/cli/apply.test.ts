@@ -10,6 +10,7 @@ import { toSplitFields } from '../../../src/common/catalog/traffic-split.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { findShellBlock } from '../../support/docs/blocks.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 import { readCodeBlocks } from '../../support/system/languages.js';
 
 const BLOCKS = readCodeBlocks('docs/operations/apply.md');
@@ -269,4 +270,21 @@ test('the storage quota is a resource, and needs --force to leave no reserve', a
     'deleted StorageQuota cluster\ncreated Service web\n',
   );
   expect((await client.status()).storage).toMatchObject({ isConfigured: false });
+});
+
+test('the holder of a JWT cannot lock itself out', async () => {
+  const { admin, apply } = await setUp();
+  const provider = await TestIssuer.start();
+  onTestFinished(() => provider.stop());
+  const issuer = (name: string, audience = AUDIENCE) =>
+    `kind: Issuer\nname: ${name}\nissuer: ${provider.url}\naudience: ${audience}\n---\n`;
+  const [other, self] = [binding('cert:ann', 'admin'), binding('jwt:ci:web', 'admin')];
+  await apply(other + self + issuer('ci') + binding('ip:127.0.0.0/8', 'admin'));
+  await admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  vi.stubEnv('ROLLCALL_TOKEN', await provider.sign());
+  await apply(other + self + issuer('ci'), '--prune');
+  for (const text of [self, issuer('ci'), self + issuer('ci', 'other'), self + issuer('renamed')])
+    await expect(apply(other + text, '--prune')).rejects.toThrow('could lock out jwt:ci:web');
+  await apply(issuer('a') + issuer('z', 'other'));
+  expect(await apply(role('a'))).toBe('created Role a\n');
 });
