@@ -227,6 +227,10 @@ test('--namespace default leaves the other namespaces alone', async () => {
 test('--prune removes a namespace that has only resources, and names its tokens', async () => {
   const { cluster, admin, apply, run } = await setUp();
   await apply(EXAMPLE.replace(/kind: (Service|Instance)/g, '$&\nnamespace: staging'));
+  // The session that registered the static instance is left to expire.
+  await expect
+    .poll(() => admin.namespaces(), { timeout: 60_000 })
+    .toMatchObject([{}, { sessions: 0 }]);
   const inStaging = async (action: (client: Client) => Promise<unknown>) => {
     const client = cluster.connect({ namespace: 'staging' });
     await action(client);
@@ -240,7 +244,6 @@ test('--prune removes a namespace that has only resources, and names its tokens'
   await inStaging(async (client) => {
     await client.admin.access.createToken('deploy', { roles: ['deployer'] });
     await client.create('/services/empty', '');
-    await client.register('web', { address: '10.0.0.1', port: 80 });
     await expectRefusal('1 session');
   });
   for (const path of ['/value', '/services/web/curator']) {
@@ -253,7 +256,7 @@ test('--prune removes a namespace that has only resources, and names its tokens'
     'deleted Namespace staging\n  with Role deployer\n  with RoleBinding jwt:ci:deploy\n  with Quota /\n  with token deploy\n',
   );
   expect(await admin.namespaces()).toMatchObject([{ name: 'default' }]);
-});
+}, 120_000);
 
 test('the storage quota is a resource, and needs --force to leave no reserve', async () => {
   const { client, apply, run } = await setUp();
