@@ -288,6 +288,7 @@ test('the holder of a JWT cannot lock itself out', async () => {
   await apply(other + self + issuer('ci'), '--prune');
   for (const text of [self, issuer('ci'), self + issuer('ci', 'other'), self + issuer('renamed')])
     await expect(apply(other + text, '--prune')).rejects.toThrow('could lock out jwt:ci:web');
-  await apply(issuer('a') + issuer('z', 'other'));
+  await expect(apply(issuer('a'))).rejects.toThrow('could lock out jwt:ci:web');
+  await apply(issuer('a', 'other'));
   expect(await apply(role('a'))).toBe('created Role a\n');
 });

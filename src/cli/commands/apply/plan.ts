@@ -186,8 +186,14 @@ function checkLockout(changes: readonly Change[], { scope, author, rules }: Clus
   for (const { action, resource } of changes) {
     const rule = toRule(resource);
     if (rule === undefined || resource.namespace !== scope) continue;
-    if (rule.kind === 'issuer')
-      identities = identities.filter((it) => findIssuerName(it) !== resource.name);
+    // A JWT is named after the first issuer that matches it, so a second one can rename its holder.
+    for (const [name, { issuer, audience }] of policy.issuers) {
+      const isAffected =
+        rule.kind === 'issuer' &&
+        (name === resource.name ||
+          (action !== 'delete' && issuer === rule.issuer && audience === rule.audience));
+      if (isAffected) identities = identities.filter((it) => findIssuerName(it) !== name);
+    }
     policy = policy.withRuleChanged(
       root,
       rule.kind,
