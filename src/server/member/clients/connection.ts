@@ -38,7 +38,7 @@ import type {
 } from '../member-api.js';
 import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch-types.js';
 import { ReportLimiter } from './call-stats.js';
-import { withRelativePath } from './queries.js';
+import { withRelativePath } from './query-context.js';
 
 /**
  * An in-flight request. Reads and watch starts carry the request in `work`; writes only wait for

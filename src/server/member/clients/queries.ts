@@ -4,70 +4,47 @@
  * requested by name.
  */
 
-import { SUMMARY_TEXT_BYTES_MAX } from '../../../common/catalog/rollout.js';
-import {
-  instancePath,
-  isInstancePath,
-  SERVICES_ROOT,
-  servicePath,
-} from '../../../common/codec/instance.js';
-import { unreachable } from '../../../common/lib/assert.js';
+import { instancePath, SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../../common/model/access.js';
 import type { AuditAction, AuditEntry, Departure } from '../../../common/model/audit-records.js';
 import { NO_INDEX, type Revision } from '../../../common/model/id-types.js';
-import {
-  PAGE_BYTES_MAX,
-  PAGE_NODES_MAX,
-  UNPAGED_RESPONSE_BYTES_MAX,
-} from '../../../common/model/limits.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import {
   extractNamespaceRoot,
   qualifyName,
   qualifyPath,
-  stripNamespaceRoot,
   toClientName,
   toClientPath,
   toNamespaceName,
 } from '../../../common/model/namespace.js';
-import {
-  type InstanceOverride,
-  NO_NAMES,
-  READ,
-  type TreeNode,
-  WRITE,
-} from '../../../common/model/node.js';
-import { compareNames, parentPath, ROOT } from '../../../common/model/path.js';
-import { NO_SETTINGS } from '../../../common/model/settings.js';
+import { type InstanceOverride, READ, type TreeNode, WRITE } from '../../../common/model/node.js';
+import { compareNames, ROOT } from '../../../common/model/path.js';
 import type { RecordedDeparture } from '../../state/departed-instances.js';
 import type { Tree } from '../../state/state-machine.js';
-import type { Registrant } from '../../state/state-tables.js';
 import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
-import {
-  INSTANCES_COUNTED_AT_ONCE_MAX,
-  INSTANCES_COUNTED_PER_PAGE_MAX,
-  PAGE_SUMMARIES_MAX,
-} from '../limits.js';
-import type { PointRead, Query, QueryResult } from '../read-query-types.js';
-import { redactStat } from '../watches/acl-filter.js';
+import { PAGE_SUMMARIES_MAX } from '../limits.js';
+import type { Query, QueryResult } from '../read-query-types.js';
 import { listHosts, previewDrain } from './host-queries.js';
-import type { InstanceCounts } from './instance-counts.js';
 import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
 import { listManagedNodes, toDryRunSender } from './managed-queries.js';
-import type { ReadAuthorizer } from './read-authorizer.js';
+import {
+  countVisible,
+  isHiddenFrom,
+  readPoint,
+  readPoints,
+  shouldHideSuspects,
+} from './node-queries.js';
+import {
+  deniedResponse,
+  pageLimit,
+  type QueryContext,
+  type QueryOfType,
+  withRelativePath,
+} from './query-context.js';
 import { listRegions } from './region-queries.js';
-import { estimateResponseBytes } from './response-size.js';
-import type { RoutingIndex } from './routing-index.js';
-import type { HealthReader, VersionReader } from './service-health.js';
+import { listServices, viewService } from './service-queries.js';
 import { explainTraffic, listSuspects } from './traffic-queries.js';
-
-interface QueryContext extends PointReadContext {
-  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
-  readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
-  readonly routing: Pick<RoutingIndex, 'weights' | 'explain'>;
-  readonly healthOf: HealthReader;
-  readonly versions: VersionReader;
-}
 
 /**
  * The RBAC permission that a query requires. 'anyRole' means that the client needs some role;
@@ -91,8 +68,6 @@ interface QueryHandler<TQuery> {
   /** Executes the query. Paths and names in the response are relative to the client's namespace. */
   readonly execute: (tree: Tree, query: TQuery, context: QueryContext) => QueryResult;
 }
-
-type QueryOfType<Type extends Query['type']> = Query & { readonly type: Type };
 
 /**
  * Defaults for a query on a node that both the client's roles and the node's ACL must allow it to
@@ -517,101 +492,6 @@ function listRules({ rbac }: Tree, root: string): readonly NamedRule[] {
   return [...namespaceRules, ...modeRules].sort((a, b) => compareNames(a.rule.kind, b.rule.kind));
 }
 
-type Client = Pick<QueryContext, 'identities' | 'root'>;
-
-/**
- * Runs one step of building the lazy indexes that a query uses, and returns true if more may be
- * needed. The query would build them itself, but would hold the event loop meanwhile.
- */
-export function advanceIndexes(
-  tree: Tree,
-  counts: InstanceCounts,
-  query: Query,
-  client: Client,
-): boolean {
-  let budget = INSTANCES_COUNTED_AT_ONCE_MAX;
-  if (
-    (query.type === 'hosts' && !query.recordsOnly) ||
-    (query.type === 'previewDrain' && query.host !== '')
-  )
-    return tree.advanceHostIndex(client.root, budget);
-  if (query.type !== 'service' && query.type !== 'services') return false;
-  const services =
-    query.type === 'service'
-      ? [{ name: query.service }]
-      : readServices(tree, query, client).services;
-  for (const { name } of services) {
-    budget -= counts.advanceCount(qualifyName(client.root, name), budget);
-    if (budget === 0) return true;
-  }
-  return false;
-}
-
-function readServices(tree: Tree, query: QueryOfType<'services'>, { identities, root }: Client) {
-  const isVisible = (name: string) =>
-    tree.canRead(servicePath(qualifyName(root, name)), identities);
-  const limit = pageLimit(query.limit, PAGE_SUMMARIES_MAX);
-  return tree.services({ root, after: query.after, limit, isVisible });
-}
-
-function listServices(
-  tree: Tree,
-  query: QueryOfType<'services'>,
-  context: QueryContext,
-): QueryResult {
-  const { root, counts, healthOf, versions } = context;
-  const { services, more } = readServices(tree, query, context);
-  // A read that precedes a pipelined write cannot wait for `advanceIndexes`. End its page early
-  // instead of decoding a large catalog in one step.
-  let budget = INSTANCES_COUNTED_PER_PAGE_MAX;
-  let length = 0;
-  let rolloutBytes = 0;
-  while (length < services.length && budget > 0 && rolloutBytes < PAGE_BYTES_MAX) {
-    const { name, rollout } = services[length]!;
-    budget -= counts.advanceCount(qualifyName(root, name), budget);
-    if (budget === 0 && length > 0) break;
-    length++;
-    if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
-    rolloutBytes += Buffer.byteLength(
-      versions.summarize(qualifyName(root, name))?.unapproved ?? '',
-    );
-  }
-  const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
-    const qualifiedName = qualifyName(root, name);
-    const health = healthOf(qualifiedName);
-    return {
-      name,
-      instances: count,
-      ...settings,
-      counts: counts.getCounts(qualifiedName, health.reason),
-      health,
-      versions: versions.summarize(qualifiedName),
-    };
-  });
-  return { type: 'services', services: summaries, more: more || length < services.length };
-}
-
-function viewService(
-  tree: Tree,
-  { service }: QueryOfType<'service'>,
-  { counts, healthOf }: QueryContext,
-): QueryResult {
-  const node = tree.get(servicePath(service));
-  const storedSettings = tree.settings(service);
-  const health = healthOf(service);
-  const view = {
-    service: toClientName(service),
-    exists: node !== undefined,
-    settings: storedSettings?.settings ?? NO_SETTINGS,
-    version: storedSettings?.version ?? 0,
-    settingsRevision: storedSettings?.revision ?? NO_INDEX,
-    instances: tree.regions.countLocal(servicePath(service)),
-    counts: counts.getCounts(service, health.reason),
-    health,
-  };
-  return { type: 'service', service: view };
-}
-
 function viewSession(
   tree: Tree,
   { session, after, limit }: QueryOfType<'session'>,
@@ -684,142 +564,4 @@ function mergeNewestFirst(pages: readonly ChangesPage[], limit: number): Changes
     .filter(({ revision }) => revision >= cutoffRevision)
     .slice(0, limit);
   return { entries, more: entries.length < mergedEntries.length || cutoffRevision > 0 };
-}
-
-function pageLimit(requestedLimit: number, max = PAGE_NODES_MAX): number {
-  return requestedLimit > 0 && requestedLimit < max ? requestedLimit : max;
-}
-
-/**
- * Context for point reads, which concern a single path and are cheap enough to batch. In a batch,
- * each read is authorized and answered independently.
- */
-interface PointReadContext extends Registrant {
-  readonly authorizer: Pick<ReadAuthorizer, 'checkAccess'>;
-  /** Root path of the client's namespace. */
-  readonly root: string;
-  readonly hidesSuspects?: boolean;
-}
-
-function shouldHideSuspects(tree: Tree, { hidesSuspects }: PointReadContext): boolean {
-  return hidesSuspects === true && tree.hidden.mayExist;
-}
-
-function isHiddenFrom(context: PointReadContext, tree: Tree, path: string): boolean {
-  return shouldHideSuspects(tree, context) && tree.hidden.has(path);
-}
-
-function countVisible(tree: Tree, path: string, context: PointReadContext) {
-  if (isHiddenFrom(context, tree, path)) return undefined;
-  const count = tree.countBelow(path, context);
-  if (typeof count !== 'number' || !shouldHideSuspects(tree, context)) return count;
-  return (
-    count -
-    tree.hidden.countBelow(path, (nodePath) =>
-      tree.isAllowedByNodeAcl(nodePath, context.identities),
-    )
-  );
-}
-
-/**
- * Builds a denial response. `subject` is the unreadable path or a description of the missing
- * permission.
- */
-function deniedResponse(subject: string, { root }: Pick<PointReadContext, 'root'>): QueryResult {
-  return { type: 'denied', subject: stripNamespaceRoot(root, subject) };
-}
-
-/** Returns the item with its path relative to the client's namespace. */
-export function withRelativePath<Item extends { readonly path: string }>(item: Item): Item {
-  const path = toClientPath(item.path);
-  return path === item.path ? item : { ...item, path };
-}
-
-const NOT_FOUND_RESPONSES: Readonly<Record<PointRead['type'], QueryResult>> = {
-  get: { type: 'node', node: undefined },
-  stat: { type: 'stat', stat: undefined },
-  names: { type: 'names', stat: undefined, names: NO_NAMES },
-};
-
-function readPoint(tree: Tree, query: PointRead, context: PointReadContext): QueryResult {
-  const { identities, session, authorizer } = context;
-  const { path } = query;
-  const isAllowedAsRegistrant = canReadAsRegistrant(tree, query, { identities, session });
-  const lacksReadPermission =
-    isAllowedAsRegistrant && !tree.rbac.isAllowed(identities, 'read', path);
-  const denial = isAllowedAsRegistrant
-    ? undefined
-    : authorizer.checkAccess(identities, 'read', path);
-  if (denial !== undefined) return deniedResponse(denial, context);
-  if (isHiddenFrom(context, tree, path)) return NOT_FOUND_RESPONSES[query.type];
-  if (!isAllowedByAcl(tree, query, identities)) return deniedResponse(path, context);
-  const hiddenNodes = shouldHideSuspects(tree, context) ? tree.hidden : undefined;
-  const stat = query.type === 'get' ? undefined : tree.stat(path);
-  const visibleStat = stat && hiddenNodes ? hiddenNodes.visibleStat(path, stat) : stat;
-  switch (query.type) {
-    case 'get': {
-      const node = tree.get(path);
-      const visibleNode =
-        node && hiddenNodes ? { ...node, stat: hiddenNodes.visibleStat(path, node.stat) } : node;
-      return { type: 'node', node: visibleNode && withRelativePath(visibleNode) };
-    }
-    case 'stat': {
-      const isRedacted = lacksReadPermission && tree.rbac.mode === 'enforce';
-      return {
-        type: 'stat',
-        stat: visibleStat && isRedacted ? redactStat(session, visibleStat) : visibleStat,
-      };
-    }
-    case 'names':
-      return {
-        type: 'names',
-        stat: visibleStat,
-        names: hiddenNodes?.visibleNames(path) ?? tree.names(path),
-      };
-    default:
-      return unreachable(query);
-  }
-}
-
-function readPoints(
-  tree: Tree,
-  queries: readonly PointRead[],
-  context: PointReadContext,
-): QueryResult {
-  const results: QueryResult[] = [];
-  let bytes = 0;
-  for (const query of queries) {
-    const response = readPoint(tree, query, context);
-    bytes += estimateResponseBytes(response);
-    if (bytes > UNPAGED_RESPONSE_BYTES_MAX) return { type: 'batch', results: [], isTooLarge: true };
-    results.push(response);
-  }
-  return { type: 'batch', results, isTooLarge: false };
-}
-
-/**
- * A client with the `register` permission may read its own instance without `read`, and may check
- * whether the parent nodes exist. ZooKeeper clients do this check before they create the node.
- */
-function canReadAsRegistrant(tree: Tree, { type, path }: PointRead, context: Registrant): boolean {
-  if (tree.rbac.mode === 'open' || type === 'names') return false;
-  if (tree.isOwnInstance(path, context)) return true;
-  if (type !== 'stat') return false;
-  return isInstancePath(path)
-    ? tree.rbac.isAllowed(context.identities, 'register', path)
-    : tree.rbac.mayRegisterBelow(context.identities, path);
-}
-
-/**
- * Checks the ACLs for a point read. A client that may list the parent may also read the node's
- * stat.
- */
-function isAllowedByAcl(
-  tree: Tree,
-  { type, path }: PointRead,
-  identities: readonly string[],
-): boolean {
-  if (tree.isAllowedByNodeAcl(path, identities)) return true;
-  const parent = parentPath(path);
-  return type === 'stat' && parent !== undefined && tree.isAllowedByNodeAcl(parent, identities);
 }

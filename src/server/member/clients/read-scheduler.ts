@@ -19,11 +19,12 @@ import { canWatchAsRegistrant } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
 import type { InstanceCounts } from './instance-counts.js';
-import { advanceIndexes, executeQuery } from './queries.js';
+import { executeQuery } from './queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import { estimateResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader, VersionReader } from './service-health.js';
+import { advanceIndexes } from './service-queries.js';
 
 interface ReadSchedulerDeps {
   readonly state: State;
