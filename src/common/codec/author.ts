@@ -8,7 +8,7 @@ import { formatActor, isOwnIdentity } from '../model/access.js';
 import type { ChangeAuthor } from '../model/audit-records.js';
 import { TEXT_BYTES_MAX } from '../model/limits.js';
 import { ByteReader, ByteWriter, isSameBytes } from './byte-buffer.js';
-import { AUTHOR_CHARACTERS_MAX, IDENTITIES_MAX } from './limits.js';
+import { AUTHOR_CHARACTERS_MAX } from './limits.js';
 
 /** Maximum encoded size of an actor name. A character takes up to three bytes in UTF-8. */
 const ACTOR_BYTES_MAX = 3 * AUTHOR_CHARACTERS_MAX;
@@ -164,7 +164,7 @@ const identityListCache: (CachedIdentityList | undefined)[] = Array.from({
 export function readIdentities(reader: ByteReader): readonly string[] {
   const count = reader.count();
   if (count === 0) return NO_IDENTITIES;
-  if (count > IDENTITIES_MAX) reader.fail('too many identities');
+  // Any count is accepted, because an unreadable envelope blocks all later writes of its member.
   const start = reader.offset;
   for (let remaining = count; remaining > 0; remaining--) reader.skip(reader.varint());
   const bytes = reader.since(start);

@@ -1,8 +1,8 @@
 /** Limits of the codecs, each with the reason for its value. */
 
 /**
- * Maximum number of identities per request: enough for a certificate, and a JWT with the 200 groups
- * that Microsoft Entra ID lists at most.
+ * Maximum number of identities of a JWT or a ZooKeeper connection: enough for the 200 groups that
+ * Microsoft Entra ID lists at most.
  */
 export const IDENTITIES_MAX = 256;
 /** Maximum total size of those identities, which every write of the client adds to the log. */

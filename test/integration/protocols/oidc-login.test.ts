@@ -1,6 +1,7 @@
 /** Tests what a member refuses during a sign-in to the web UI, against a real provider. */
 import { decodeJwt } from 'jose';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { IDENTITIES_MAX } from '../../../src/common/codec/limits.js';
 import { UI_SESSION_HEADER } from '../../../src/common/model/ui-headers.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
 import { decryptSession, encryptSession } from '../../../src/protocols/http/oidc-session.js';
@@ -166,4 +167,15 @@ test('an issuer without sign-in scopes is not offered, and scopes must include o
   await expect(setIssuer({ signInScopes: 'openid,email' })).rejects.toMatchObject({
     details: expect.stringContaining('separated by spaces'),
   });
+});
+
+test('a person with the most groups can write, and so can the next client', async () => {
+  const groups = Array.from({ length: IDENTITIES_MAX - 2 }, (_, i) => `${i}`);
+  provider.groupsByUser.set('ann', ['platform', ...groups]);
+  await setRule({ kind: 'holder', name: 'group:corp:0', roles: ['admin'] });
+  const { cookie, [UI_SESSION_HEADER]: key } = await signIn();
+  const { idToken } = decryptSession({ cookie: cookie.split('=')[1], key })!;
+  const rule = { kind: 'holder', name: 'cert:bo', roles: ['caller'] };
+  await harness.call(services.Access.SetRule, { rule }, { authorization: `Bearer ${idToken}` });
+  await expect(setRule({ ...rule, name: 'cert:cy' })).resolves.toBeDefined();
 });
