@@ -4,7 +4,7 @@
  */
 
 import { getClientIdentities } from '../admission/fair-share.js';
-import { formatActor, isOwnIdentity } from '../model/access.js';
+import { findActorIdentity, formatActor } from '../model/access.js';
 import type { ChangeAuthor } from '../model/audit-records.js';
 import { TEXT_BYTES_MAX } from '../model/limits.js';
 import { ByteReader, ByteWriter, isSameBytes } from './byte-buffer.js';
@@ -47,7 +47,7 @@ export function resolveAuthor(
 function pickPrimaryIdentity(identities: readonly string[]): string {
   if (identities.length < 2) return identities[0] ?? '';
   const clientIdentities = getClientIdentities(identities);
-  return clientIdentities.find(isOwnIdentity) ?? clientIdentities[0] ?? '';
+  return findActorIdentity(clientIdentities) ?? clientIdentities[0] ?? '';
 }
 
 function buildAuthor({ actor, reason }: ChangeAuthor, primaryIdentity: string): EncodedAuthor {

@@ -170,6 +170,11 @@ export function isOwnIdentity(identity: string): boolean {
   return !identity.startsWith('ip:') && !isGroupIdentity(identity);
 }
 
+/** Returns the identity to name as the actor. A JWT wins, because people may share a certificate. */
+export function findActorIdentity(identities: readonly string[]): string | undefined {
+  return identities.find((it) => it.startsWith('jwt:')) ?? identities.find(isOwnIdentity);
+}
+
 /** Formats the error for a person who has signed in, but has no role. */
 export function describeMissingRole(identities: readonly string[]): string {
   const groups = identities.filter(isGroupIdentity).join(', ') || 'none';
@@ -220,7 +225,7 @@ const ACTOR_SEPARATOR = ' as ';
  * authenticated identity or, if it has none, its IP address.
  */
 export function formatActor(declaredName: string, identities: readonly string[]): string {
-  const authenticatedIdentity = identities.find(isOwnIdentity) ?? identities[0];
+  const authenticatedIdentity = findActorIdentity(identities) ?? identities[0];
   if (authenticatedIdentity === undefined) return declaredName;
   // Escape the separator, so that a subject name issued by a CA or JWT issuer cannot impersonate
   // another identity.

@@ -3,7 +3,7 @@
  * permissions.
  */
 
-import { isOwnIdentity } from '../../../common/model/access.js';
+import { findActorIdentity } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
   qualifyPath,
@@ -34,7 +34,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     time,
     revision: self.appliedIndex,
     leaderlessSince: getLeaderlessSince(source),
-    actor: identities.find(isOwnIdentity) ?? '',
+    actor: findActorIdentity(identities) ?? '',
     may: {
       operate: isAllowed(source, 'operate', subject),
       write: isAllowed(source, 'write', subject),
