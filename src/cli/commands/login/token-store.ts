@@ -2,6 +2,7 @@
  * Stores the tokens of `rollcall login` for a context, and renews them. The ID token also has a
  * file of its own, which clients read as ROLLCALL_TOKEN_FILE and reload when it changes.
  */
+import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,6 +24,8 @@ interface StoredSignIn extends Omit<OidcTokens, 'idToken'> {
   readonly provider: SignInProvider;
   /** When to renew the tokens, in Unix milliseconds. */
   readonly renewAt: number;
+  /** The last renewal, if it failed. */
+  readonly failure?: { readonly id: string; readonly message: string };
 }
 
 const TOKEN_FILE = 'token';
@@ -72,16 +75,19 @@ export async function useSignIn(context: string): Promise<void> {
 }
 
 async function renewIfDue(dir: string): Promise<void> {
-  const { renewAt = Number.POSITIVE_INFINITY } = readSignIn(dir) ?? {};
+  const { renewAt = Number.POSITIVE_INFINITY, failure } = readSignIn(dir) ?? {};
   if (renewAt > wallMs()) return;
   await withLock(dir, async () => {
     const signIn = readSignIn(dir);
     if (signIn?.renewAt !== renewAt) return;
-    await writeSignIn(
-      dir,
-      signIn.provider,
-      await renewTokens(signIn.provider, signIn.refreshToken),
-    );
+    // Commands that waited for the lock share the failure, or their timeouts would add up.
+    if (signIn.failure && signIn.failure.id !== failure?.id)
+      throw new Error(signIn.failure.message);
+    const tokens = await renewTokens(signIn.provider, signIn.refreshToken).catch(async (error) => {
+      await writeState(dir, { ...signIn, failure: { id: randomUUID(), message: error.message } });
+      throw error;
+    });
+    await writeSignIn(dir, signIn.provider, tokens);
   });
 }
 
@@ -97,14 +103,23 @@ function readSignIn(dir: string): StoredSignIn | undefined {
 async function writeSignIn(
   dir: string,
   provider: SignInProvider,
-  { idToken, ...tokens }: OidcTokens,
+  { idToken, refreshToken }: OidcTokens,
 ): Promise<void> {
-  const renewAt = wallMs() + (tokens.expiresAt - wallMs()) * RENEWAL_FRACTION;
-  const write = (name: string, text: string) =>
-    writeFileAtomic(join(dir, name), PRIVATE_FILE_MODE, (file) => file.writeFile(text));
+  // Only the lifetime is used, because this machine's clock may differ from the provider's.
+  const { iat, exp } = JSON.parse(Buffer.from(idToken.split('.')[1]!, 'base64url').toString());
+  const lifetimeMs = (exp - iat) * 1_000;
+  const expiresAt = wallMs() + lifetimeMs;
+  const renewAt = wallMs() + lifetimeMs * RENEWAL_FRACTION;
   await makeDirectory(dir, PRIVATE_DIR_MODE);
-  await write(TOKEN_FILE, idToken);
-  await write(STATE_FILE, JSON.stringify({ provider, ...tokens, renewAt }));
+  await writeFileAtomic(join(dir, TOKEN_FILE), PRIVATE_FILE_MODE, (file) =>
+    file.writeFile(idToken),
+  );
+  await writeState(dir, { provider, refreshToken, expiresAt, renewAt });
+}
+
+async function writeState(dir: string, signIn: StoredSignIn): Promise<void> {
+  const text = JSON.stringify(signIn);
+  await writeFileAtomic(join(dir, STATE_FILE), PRIVATE_FILE_MODE, (file) => file.writeFile(text));
 }
 
 /** Excludes other processes, because a provider revokes a refresh token that is used twice. */
