@@ -3,6 +3,8 @@
  * provider redirects to a loopback port (RFC 8252).
  */
 import { createServer } from 'node:http';
+import { InvalidArgumentError } from 'commander';
+import { isPort } from '../../../common/lib/net/address.js';
 import { describeMissingRole, type SignInProvider } from '../../../common/model/access.js';
 import {
   createAuthorizationRequest,
@@ -13,7 +15,6 @@ import {
 import { type Command, withClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
 import { openBrowser } from '../../open-browser.js';
-import { parsePositiveInteger } from '../../option-parsers.js';
 import { note, printText } from '../../output.js';
 import { deleteSignIn, saveSignIn } from './token-store.js';
 
@@ -29,7 +30,7 @@ export function addLogin(program: Command): void {
     .option(
       '--callback-port <port>',
       'port of the redirect URI http://127.0.0.1:PORT/callback',
-      parsePositiveInteger,
+      parseCallbackPort,
       CALLBACK_PORT,
     )
     .timeout()
@@ -42,6 +43,11 @@ export function addLogout(program: Command): void {
     .child('logout', 'sign out of a context')
     .action(logout)
     .examples([['--context prod', 'deletes the tokens, and revokes the refresh token']]);
+}
+
+function parseCallbackPort(text: string): number {
+  if (isPort(Number(text))) return Number(text);
+  throw new InvalidArgumentError('Expected a port from 1 to 65535.');
 }
 
 function getContextName(): string {
