@@ -6,6 +6,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { ActiveConfirmDialog } from './components/confirm-dialog.js';
 import { lazy } from './components/lazy.js';
 import { ToastList } from './components/toasts.js';
+import { isSignInRequested } from './data/sign-in.js';
 import { canAct, frame, isLive, viewError } from './data/view-feed.js';
 import { ErrorBanners } from './layout/error-banners.js';
 import { SignIn } from './layout/sign-in.js';
@@ -52,7 +53,7 @@ export function App() {
   }, [routePath, cluster, issueTotal]);
   // Scroll to the top when the route changes, but not when the current view updates.
   useLayoutEffect(() => scrollTo(0, 0), [routePath]);
-  const mustSignIn = viewError.value?.code === 'UNAUTHENTICATED';
+  const showsSignIn = isSignInRequested.value || viewError.value?.code === 'UNAUTHENTICATED';
   // Without a leader, the member serves its last known state, which may be stale.
   const isStale = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);
   const staleClass = isStale ? (isLive.value ? 'old connected' : 'old') : '';
@@ -64,7 +65,7 @@ export function App() {
       <TopBar />
       <ErrorBanners />
       <main id="main" tabIndex={-1} class={staleClass} data-can-act={canAct.value}>
-        {mustSignIn ? <SignIn /> : <Contents />}
+        {showsSignIn ? <SignIn /> : <Contents />}
       </main>
       <footer>
         Rollcall {frame.value?.version} · <a href={buildHref('docs')}>Documentation</a>

@@ -77,6 +77,12 @@ addEventListener('hashchange', () => {
   else location.reload();
 });
 
+/** Sets the route before the first render. Another namespace then needs no reload. */
+export function setInitialRoute(href: string): void {
+  history.replaceState(null, '', location.pathname + href);
+  hash.value = location.hash;
+}
+
 const getNamespace = (text: string): string => parseRoute(text.slice(1)).query.namespace ?? '';
 
 export const currentRoute = computed(() => parseRoute(hash.value.slice(1)));

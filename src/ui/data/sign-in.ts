@@ -1,11 +1,18 @@
 /** The browser's side of sign-in with OpenID Connect, and sign-out. */
 import { signal } from '@preact/signals';
+import { setInitialRoute } from '../router.js';
 import { postOidc, request } from './api-client.js';
 import { hasOidcSession, storeSessionKey } from './session-keys.js';
 import { retryNow } from './view-feed.js';
 
 /** Why the last attempt to sign in failed, or an empty string. */
 export const signInError = signal('');
+
+/** Whether to show the sign-in form although the member does not demand a sign-in. */
+export const isSignInRequested = signal(false);
+addEventListener('hashchange', () => {
+  isSignInRequested.value = false;
+});
 
 /** The `sessionStorage` entry that keeps this tab's state while it is at the provider. */
 const PENDING_ENTRY = 'rollcall.pending-sign-in';
@@ -35,9 +42,10 @@ export async function finishSignIn(): Promise<void> {
     if (entry === null) throw new Error('This sign-in was not started in this tab: sign in again.');
     sessionStorage.removeItem(PENDING_ENTRY);
     const { hash, ...pending } = JSON.parse(entry);
-    if (hash !== '') location.replace(hash);
+    setInitialRoute(hash);
     storeSessionKey((await postOidc<{ key: string }>('finish', { ...pending, query })).key);
   } catch (error) {
+    isSignInRequested.value = true;
     signInError.value = (error as Error).message;
   }
 }

@@ -4,7 +4,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { Command } from '../components/cli-command.js';
 import { request } from '../data/api-client.js';
 import { storeSessionKey } from '../data/session-keys.js';
-import { signInError, startSignIn } from '../data/sign-in.js';
+import { isSignInRequested, signInError, startSignIn } from '../data/sign-in.js';
 import { frame, retryNow, viewError } from '../data/view-feed.js';
 
 export function SignIn() {
@@ -20,6 +20,7 @@ export function SignIn() {
       });
       storeSessionKey((await response.json()).key);
       viewError.value = undefined;
+      isSignInRequested.value = false;
       retryNow();
     } catch (error) {
       signInError.value = (error as Error).message;

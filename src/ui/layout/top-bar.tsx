@@ -3,11 +3,13 @@
  */
 
 import { useLayoutEffect, useRef } from 'preact/hooks';
+import { UI_RELAY_HEADER } from '../../common/model/ui-headers.js';
 import type { SelectProps } from '../components/form-controls.js';
 import { Icon } from '../components/status-icons.js';
 import { formatActor } from '../data/actor-name.js';
 import { loadPreference, savePreference } from '../data/local-storage.js';
-import { signOut } from '../data/sign-in.js';
+import { getSessionKey, keyHeaders } from '../data/session-keys.js';
+import { isSignInRequested, signOut } from '../data/sign-in.js';
 import { frame, isLive, lastContactTime, viewError } from '../data/view-feed.js';
 import { formatTimeOfDay, localZone, setZone, type Zone, zone } from '../format/time-format.js';
 import { buildHref, currentRoute, navigate, type Page, updateQuery } from '../router.js';
@@ -136,7 +138,6 @@ function Menu() {
     addEventListener('pointerdown', closeOnOutsideClick);
     return () => removeEventListener('pointerdown', closeOnOutsideClick);
   }, []);
-  const { actor = '', may } = frame.value ?? {};
   return (
     <details
       class="menu"
@@ -151,16 +152,7 @@ function Menu() {
         <Icon name="more" />
       </summary>
       <div class="card">
-        {actor !== '' && (
-          <p>
-            <b>{formatActor(actor)}</b>
-            <br />
-            <span class="faint">{may?.operate ? 'operator' : 'read-only'}</span>{' '}
-            <button type="button" onClick={signOut}>
-              Sign out
-            </button>
-          </p>
-        )}
+        <Account />
         <RadioGroup
           label="Time zone"
           value={zone.value}
@@ -178,6 +170,37 @@ function Menu() {
         />
       </div>
     </details>
+  );
+}
+
+/** Shows the user, and the button to sign in or out. `rollcall ui` uses the CLI's credentials. */
+function Account() {
+  const { actor = '', may, isOpen } = frame.value ?? {};
+  const errorCode = viewError.value?.code;
+  // The key may have outlived its cookie. A user without a role gets no frame, and so no actor.
+  const isSignedIn = getSessionKey() !== '' && (actor !== '' || errorCode === 'DENIED');
+  const maySignIn =
+    !isOpen && errorCode !== 'UNAUTHENTICATED' && !(UI_RELAY_HEADER in keyHeaders());
+  const requestSignIn = ({ currentTarget }: Event) => {
+    (currentTarget as Element).closest('details')!.open = false;
+    isSignInRequested.value = true;
+  };
+  if (actor === '' && !isSignedIn && !maySignIn) return null;
+  return (
+    <p>
+      {actor !== '' && (
+        <>
+          <b>{formatActor(actor)}</b>
+          <br />
+          <span class="faint">{may?.operate ? 'operator' : 'read-only'}</span>{' '}
+        </>
+      )}
+      {(isSignedIn || maySignIn) && (
+        <button type="button" onClick={isSignedIn ? signOut : requestSignIn}>
+          {isSignedIn ? 'Sign out' : 'Sign in'}
+        </button>
+      )}
+    </p>
   );
 }
 

@@ -257,3 +257,58 @@ test('replacing a context discards its sign-in', async () => {
   await cli.addContext();
   expect(existsSync(cli.signInDir)).toBe(false);
 });
+
+async function clickInMenu(page: Page, name: string): Promise<void> {
+  await page.getByLabel('Settings', { exact: true }).click();
+  await page.locator('.menu').getByRole('button', { name }).click();
+}
+
+test('the menu offers sign-out to a person who has lost their role', async () => {
+  const { client, register } = connectAdmin();
+  await register('e');
+  await client.admin.access.setRoles('group:corp:sales', ['caller']);
+  const page = await signInToUi('cy', '#services/web');
+  await instanceRow(page, 'e').waitFor();
+  await client.admin.access.remove('holder', 'group:corp:sales');
+  await page.getByText('Permission denied.').waitFor();
+  await page.reload();
+  await clickInMenu(page, 'Sign out');
+  await signInButton(page).waitFor();
+});
+
+test('the menu offers sign-in where anonymous clients have a role, and a failure is shown', async () => {
+  const { client, register } = connectAdmin();
+  await client.admin.access.setRoles('anonymous', ['caller']);
+  onTestFinished(async () => void (await client.admin.access.remove('holder', 'anonymous')));
+  await register('f');
+  const { page } = await uiFixture().open(`${uiUrl}#services/web`);
+  await instanceRow(page, 'f').waitFor();
+  await clickInMenu(page, 'Sign in');
+  await signInButton(page).click();
+  await enterUser(page, 'ann');
+  await page.locator('.menu').getByText('ann@example.com').waitFor({ state: 'attached' });
+  await page.goto(`${uiUrl}?state=x`);
+  await page.getByText('This sign-in was not started in this tab').waitFor();
+  await page.getByRole('link', { name: 'Services' }).click();
+  await signInButton(page).waitFor({ state: 'detached' });
+});
+
+test('the CLI suggests login, and rejects a bad port as a usage error', async () => {
+  const cli = await createWorkstation(uiFixture().cluster, callbackPort);
+  expect.soft((await cli.status()).err).toContain('`rollcall login`');
+  expect(await cli.run('rollcall login --context prod --callback-port 70000')).toMatchObject({
+    code: 2,
+  });
+});
+
+test('a person with a role in only one namespace signs in from a link to it', async () => {
+  const { cli } = await signInToCli('ann');
+  for (const command of [
+    'namespace create team',
+    'access grant group:corp:team caller --namespace team',
+  ])
+    expect(await cli.run(`rollcall ${command} --context prod`)).toMatchObject({ code: 0 });
+  provider.groupsByUser.set('di', ['team']);
+  const page = await signInToUi('di', '#services?namespace=team');
+  await page.locator('.cluster-name').getByText('team').waitFor();
+});
