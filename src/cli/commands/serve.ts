@@ -80,6 +80,10 @@ export function addMemberFlags(command: Command): Command {
       'allow remote connections without TLS: anyone who can reach these ports has full access',
     )
     .option(
+      '--initial-admin-token-file <file>',
+      'enforce access control from the first start of the cluster, with this token as its administrator',
+    )
+    .option(
       '--open-metrics',
       'serve /metrics without authentication, even when access rules are enforced',
     )

@@ -10,6 +10,7 @@ import {
 import { Failure } from '../errors.js';
 import { isDataFormat, type Output } from '../option-parsers.js';
 import { type Column, note, printList, printTable } from '../output.js';
+import { readInitialAdminHash } from './config/initial-admin-token.js';
 import { type LoadedSettings, readSettings, type ServeFlags } from './config/merge-sources.js';
 import { checkPeerAuthFiles } from './config/peer-auth.js';
 import { type MemberOptions, SETTING_NAMES, validateReachability } from './config/settings.js';
@@ -36,6 +37,7 @@ export async function checkConfig(flags: ServeFlags, output: Output): Promise<vo
   const { options, settings } = parseResult;
   const dataDirInfo = await readDataDirIdentity(options.dataDir);
   await checkPeerAuthFiles(options);
+  await readInitialAdminHash(options.initialAdminTokenFile);
   const ownerError = dataDirInfo && validateDataDirOwner(dataDirInfo, options.name);
   if (ownerError !== undefined) throw toStartFailure(ownerError, options);
   const ignoredMembersNote = dataDirInfo && describeIgnoredInitialMembers(dataDirInfo, options);

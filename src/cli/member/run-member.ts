@@ -18,6 +18,7 @@ import { type RemoteTarget, startImporter } from '../../server/regions/importer.
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { onSignals, terminationSignals, waitForAbort } from '../exec/signals.js';
 import { printFailure, printLine } from '../output.js';
+import { readInitialAdminHash } from './config/initial-admin-token.js';
 import { readSettings, type ServeFlags } from './config/merge-sources.js';
 import { loadPeerAuth } from './config/peer-auth.js';
 import { type MemberOptions, validateReachability } from './config/settings.js';
@@ -111,6 +112,7 @@ async function buildMemberConfig(
     logger,
     recentLog: logger,
     signal,
+    initialAdminHash: await readInitialAdminHash(options.initialAdminTokenFile),
     ...(await loadPeerAuth(options, logger)),
     protocols: await loadProtocols(options),
     tasks: [startProbes, (context) => startImporter(context, { region, connect })],

@@ -15,6 +15,7 @@ import type { MemberId } from '../../common/model/id-types.js';
 import type { BufferingLogger } from '../../common/model/log-buffer.js';
 import { rejectedResponse } from '../../common/model/membership.js';
 import { normalizeNamespace } from '../../common/model/namespace.js';
+import { ROOT } from '../../common/model/path.js';
 import type { PeerAuthMode } from '../../common/model/peer-messages.js';
 import type { JoinSecret } from '../../common/security/auth/join-secret.js';
 import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
@@ -45,6 +46,7 @@ import {
 } from './data-dir.js';
 import { createSelfCheck } from './diagnostics/self-check.js';
 import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
+import { initializeAccess } from './initial-access.js';
 import { Fenced, FencingLimit } from './integrity/divergence-detection.js';
 import { type AssembledMember, assembleMember } from './member.js';
 import type { MemberApi } from './member-api.js';
@@ -153,6 +155,8 @@ export interface MemberConfig {
   readonly joinSecret?: JoinSecret | undefined;
   /** TLS settings. If set, members authenticate with certificates and peer traffic is encrypted. */
   readonly tls?: MemberTls | undefined;
+  /** SHA-256 of the secret of the token `admin`, with which a new cluster enforces access control. */
+  readonly initialAdminHash?: string | undefined;
   readonly dataDir: string;
   readonly initialMembers: readonly InitialMember[];
   /**
@@ -311,6 +315,7 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
   const ownerHash = await writeOwnerToken(config.dataDir, logger);
   const api = createApiContext({ service: member, logger, metrics, ownerHash, time: shared.time });
   cleanups.push(async () => api.close());
+  await initializeAccessIfNeeded(startup, assembled, api);
   const protocolServers = await startProtocolServers(startup, {
     service: member,
     api,
@@ -318,6 +323,23 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
   });
   const stopTasks = startTasks(startup, assembled);
   return { assembled, api, protocolServers, stopTasks, transport, storage, diskSpace };
+}
+
+async function initializeAccessIfNeeded(
+  { config, shared }: StartupContext,
+  { member }: AssembledMember,
+  { onFault }: ApiContext,
+): Promise<void> {
+  const { initialAdminHash: hash, logger } = config;
+  if (hash === undefined) return;
+  const controller = new AbortController();
+  const signal = AbortSignal.any([shared.signal, controller.signal]);
+  const hasMode = () => member.core.tree.rbac.has(ROOT, 'mode', '');
+  const context = { service: member, onFault, deps: shared.time };
+  const initialized = initializeAccess(context, { hash, hasMode, logger, signal });
+  const failure = await Promise.race([initialized, member.failed]);
+  controller.abort();
+  if (failure !== undefined) throw failure;
 }
 
 function startTasks({ config, shared }: StartupContext, { member }: AssembledMember): Cancel {

@@ -18,7 +18,7 @@ import { EXIT, Exit, Failure } from '../../errors.js';
 import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../limits.js';
 
 const FILE_RULE = 'must be a file';
-const FILE_SCHEMA = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));
+export const FILE_SCHEMA = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));
 const TLS_MODES = ['accept', 'prefer', 'require'] as const;
 
 export const PEER_AUTH_SETTINGS = {

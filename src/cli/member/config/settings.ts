@@ -32,6 +32,7 @@ import {
   splitAddress,
 } from './initial-members.js';
 import {
+  FILE_SCHEMA,
   isPeerAuthRequired,
   PEER_AUTH_SETTINGS,
   type PeerAuthFiles,
@@ -64,6 +65,7 @@ export interface MemberOptions {
    * operator allowed with `--insecure`.
    */
   readonly exposed: readonly string[];
+  readonly initialAdminTokenFile: string | undefined;
   /** Whether metrics can be read without authentication, regardless of the access rules. */
   readonly isMetricsOpen: boolean;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
@@ -173,6 +175,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
     ]),
   ),
   insecure: BOOLEAN_SCHEMA,
+  'initial-admin-token-file': FILE_SCHEMA,
   'open-metrics': BOOLEAN_SCHEMA,
   'allowed-hosts': v.pipe(
     stringSchema(
@@ -201,6 +204,7 @@ interface Settings extends PeerAuthSettings {
   readonly listen: string;
   readonly advertise: string | undefined;
   readonly insecure: boolean;
+  readonly 'initial-admin-token-file': string | undefined;
   readonly 'open-metrics': boolean;
   readonly 'allowed-hosts': readonly string[] | undefined;
   readonly 'consul-checks': string | undefined;
@@ -320,6 +324,7 @@ function resolveSettings(settings: Settings, rawSettings: RawSettings): ParsedOp
   const errors = [
     ...validateDistinctPorts(listeners.map(getPortSettingName), resolvedSettings, label),
     ...validatePeerAuthSettings(resolvedSettings, label),
+    ...validateInitialAdminToken(resolvedSettings, label),
     ...validateExposure(resolvedSettings, listeners, label),
     ...validateProtocolSettings(rawSettings),
     ...validateBackupSettings((name) => rawSettings[name]?.label),
@@ -472,6 +477,7 @@ function toMemberOptions(
     ),
     trust: toPeerAuthConfig(settings),
     exposed: findUnprotectedListeners(settings, listeners).map(({ name }) => name),
+    initialAdminTokenFile: settings['initial-admin-token-file'],
     isMetricsOpen: settings['open-metrics'],
     allowedHosts: settings['allowed-hosts'],
     checkNetworks: settings['consul-checks'],
@@ -605,4 +611,10 @@ function validateAdvertisedAddress(
 
 function hasLoopbackAddress({ peerAddress }: Pick<InitialMember, 'peerAddress'>): boolean {
   return isLoopback(splitAddress(peerAddress)!.host);
+}
+
+function validateInitialAdminToken(settings: Settings, label: SettingLabeler): string[] {
+  const name = 'initial-admin-token-file';
+  if (settings[name] === undefined || isPeerAuthRequired(toPeerAuthConfig(settings))) return [];
+  return [`${label(name)} also requires members to authenticate: use TLS or --join-secret-file`];
 }
