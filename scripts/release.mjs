@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { npm } from './npm.mjs';
+import { packChart } from './release/chart.mjs';
 import { buildImageArchive, checkImagePrerequisites } from './release/image.mjs';
 import { getRepositoryUrl, rewriteLinks } from './release/links.mjs';
 import { buildSingleExecutable, checkSeaPrerequisites } from './release/one-file.mjs';
@@ -84,8 +85,9 @@ function reportStep(description) {
 
 async function release(outDir) {
   prepareOutputDir(outDir);
-  reportStep('packing the npm packages');
+  reportStep('packing the npm packages and the Helm chart');
   const packages = packPackages(outDir);
+  packChart(outDir, version);
   const otherNode = values['other-node'];
   for (const node of [process.execPath, ...(otherNode === undefined ? [] : [resolve(otherNode)])]) {
     reportStep(`building the single executable from ${node}`);

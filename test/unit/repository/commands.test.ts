@@ -68,7 +68,7 @@ test.each([
 });
 
 test('no example or deployment file combines TLS certificates with --insecure', () => {
-  const files = ['cluster/systemd/member.env', 'cluster/kubernetes/base/members.yaml'];
+  const files = ['cluster/systemd/member.env', 'cluster/helm/templates/members.yaml'];
   const examples = [...lines.map(({ words }) => words.join(' ')), ...files.map(read)];
   const tlsExamples = examples.filter((text) => /tls[-_]/i.test(text));
   expect(tlsExamples.length).toBeGreaterThan(files.length);

@@ -1,47 +1,47 @@
+{{- if .Values.voters }}
+{{- $labels := include "rollcall.labels" (list . "member") }}
 # Gives each pod a DNS name. Members must resolve each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: rollcall-members
-  labels:
-    app.kubernetes.io/name: rollcall
+  {{- include "rollcall.metadata" (list . "-members" "member") | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector:
-    app.kubernetes.io/name: rollcall
+  selector: {{ $labels }}
   ports:
     - name: members
       port: 8656
       targetPort: members
 ---
-# The client Service, rollcall:8655. Clients discover all members from the first one they reach. It
+# The client Service. Clients discover all members from the first one they reach. It
 # includes unready pods, because no pod is ready without a quorum, and callers that start then still
 # need the last known instance lists.
 apiVersion: v1
 kind: Service
 metadata:
-  name: rollcall
-  labels:
-    app.kubernetes.io/name: rollcall
+  {{- include "rollcall.metadata" (list . "" "member") | nindent 2 }}
 spec:
   publishNotReadyAddresses: true
-  selector:
-    app.kubernetes.io/name: rollcall
+  selector: {{ $labels }}
   ports:
     - name: clients
       port: 8655
       targetPort: clients
+    - name: http
+      port: 8657
+      targetPort: http
+    {{- range .Values.members.extraPorts }}
+    - {{ toJson . }}
+    {{- end }}
 ---
 # Allows node drains to evict one member at a time, and none while a member is missing.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: rollcall
-  labels:
-    app.kubernetes.io/name: rollcall
+  {{- include "rollcall.metadata" (list . "" "member") | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels:
-      app.kubernetes.io/name: rollcall
+    matchLabels: {{ $labels }}
+{{- end }}

@@ -1,19 +1,19 @@
+{{- if .Values.agent.enabled }}
+{{- $name := include "rollcall.name" . }}
+{{- $agent := .Values.agent }}
+{{- $labels := include "rollcall.labels" (list . "agent") }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  name: rollcall-agent
-  labels:
-    app.kubernetes.io/name: rollcall-agent
+  {{- include "rollcall.metadata" (list . "-agent" "agent") | nindent 2 }}
 spec:
   selector:
-    matchLabels:
-      app.kubernetes.io/name: rollcall-agent
+    matchLabels: {{ $labels }}
   # Stops a rolling update at the first node if the new agent crashes soon after its start.
   minReadySeconds: 10
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: rollcall-agent
+      labels: {{ $labels }}
     spec:
       # Pods reach the agent at their node's address, and it sees their own source addresses.
       hostNetwork: true
@@ -26,6 +26,7 @@ spec:
         kubernetes.io/os: linux
       # Service link variables would be named ROLLCALL_…, and collide with the settings.
       enableServiceLinks: false
+      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
       automountServiceAccountToken: false
       securityContext:
         runAsUser: 10001
@@ -36,7 +37,7 @@ spec:
       initContainers:
         # The kubelet creates a hostPath directory for root, and does not apply fsGroup to it.
         - name: chown
-          image: rollcall
+          {{- include "rollcall.image" . | nindent 10 }}
           args: [chown, "10001:10001", /var/lib/rollcall]
           securityContext:
             runAsUser: 0
@@ -50,7 +51,7 @@ spec:
               mountPath: /var/lib/rollcall
       containers:
         - name: agent
-          image: rollcall
+          {{- include "rollcall.image" . | nindent 10 }}
           args:
             - rollcall
             - agent
@@ -62,11 +63,11 @@ spec:
             - --listen-token-file=/etc/rollcall/callers.token
             # The kubelet and Prometheus are not in the allowed networks.
             - --metrics-listen=$(NODE_IP):8659
-          # Sets ROLLCALL_ENDPOINTS and ROLLCALL_AGENT_ALLOWED_NETWORKS.
-          envFrom:
-            - configMapRef:
-                name: rollcall-agent
           env:
+            - name: ROLLCALL_ENDPOINTS
+              value: {{ join "," $agent.endpoints | default (print $name ":8655") | quote }}
+            - name: ROLLCALL_AGENT_ALLOWED_NETWORKS
+              value: {{ join "," $agent.allowedNetworks | quote }}
             - name: NODE_NAME
               valueFrom:
                 fieldRef:
@@ -79,6 +80,9 @@ spec:
               value: /etc/rollcall/ca.crt
             - name: ROLLCALL_TOKEN_FILE
               value: /etc/rollcall/agent.token
+            {{- range $agent.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - name: proxy
               containerPort: 8658
@@ -104,12 +108,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          resources:
-            requests:
-              cpu: 100m
-              memory: 128Mi
-            limits:
-              memory: 512Mi
+          resources: {{ toJson $agent.resources }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/rollcall
@@ -121,9 +120,10 @@ spec:
         # a drain of the host.
         - name: data
           hostPath:
-            path: /var/lib/rollcall-agent-pod
+            path: /var/lib/rollcall-agent-pod/{{ .Release.Namespace }}/{{ $name }}
             type: DirectoryOrCreate
         - name: credentials
           secret:
-            secretName: rollcall-agent
-            defaultMode: 0440
+            secretName: {{ $agent.existingSecret }}
+            defaultMode: 288 # 0440
+{{- end }}

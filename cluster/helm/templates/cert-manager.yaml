@@ -1,42 +1,46 @@
+{{- if and .Values.voters .Values.tls.certManager }}
+{{- $name := include "rollcall.name" . }}
 # A dedicated CA for the cluster. Members trust every member certificate that it issues, so do not
 # use it for anything else.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
-  name: rollcall-self-signed
+  {{- include "rollcall.metadata" (list . "-self-signed" "certificate") | nindent 2 }}
 spec:
   selfSigned: {}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: rollcall-ca
+  {{- include "rollcall.metadata" (list . "-ca" "certificate") | nindent 2 }}
 spec:
   isCA: true
   commonName: rollcall CA
-  secretName: rollcall-ca
+  secretName: {{ $name }}-ca
   duration: 87600h
   privateKey:
     algorithm: ECDSA
     size: 256
+    # Clients keep trusting the CA after its renewal.
+    rotationPolicy: Never
   issuerRef:
-    name: rollcall-self-signed
+    name: {{ $name }}-self-signed
 ---
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
-  name: rollcall
+  {{- include "rollcall.metadata" (list . "" "certificate") | nindent 2 }}
 spec:
   ca:
-    secretName: rollcall-ca
+    secretName: {{ $name }}-ca
 ---
 # One certificate for all pods. Members reload it after a renewal without restarting.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: rollcall
+  {{- include "rollcall.metadata" (list . "" "certificate") | nindent 2 }}
 spec:
-  secretName: rollcall-certificate
+  secretName: {{ include "rollcall.tlsSecret" . }}
   duration: 2160h
   renewBefore: 720h
   privateKey:
@@ -51,12 +55,7 @@ spec:
   uris:
     - rollcall://rollcall/member/any
   # Clients verify these names.
-  dnsNames:
-    - localhost
-    - rollcall
-    - rollcall.rollcall
-    - rollcall.rollcall.svc
-    - rollcall.rollcall.svc.cluster.local
-    - '*.rollcall-members.rollcall.svc.cluster.local'
+  dnsNames: {{ include "rollcall.hosts" . }}
   issuerRef:
-    name: rollcall
+    name: {{ $name }}
+{{- end }}
