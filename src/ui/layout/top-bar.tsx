@@ -45,7 +45,7 @@ export function TopBar() {
   return (
     <header class="bar">
       <a class="cluster-name" href={buildHref('overview')}>
-        <b>{cluster || 'Rollcall'}</b>
+        <b>Rollcall</b> {cluster !== 'rollcall' && cluster}
         {namespace !== '' && (
           <span class={namespace === 'default' ? 'wide' : ''}> {namespace}</span>
         )}
