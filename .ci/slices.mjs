@@ -112,6 +112,7 @@ export const SLICES = {
       ...JAVA_GRPC,
     ],
   },
+  'compat/site': {},
   'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
   'robustness/crash-points': {},

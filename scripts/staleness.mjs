@@ -13,20 +13,18 @@ export const stampFile = join(root, 'dist', '.sources');
 export const documentsStampFile = join(root, 'dist', '.documents');
 
 /** Returns whether node_modules contains exactly the package versions in the lock file. */
-export function packagesAreCurrent() {
-  const installedPackages = readLock(join(root, 'node_modules', '.package-lock.json'));
-  const lockedPackages = readLock(join(root, 'package-lock.json'));
+export function packagesAreCurrent(dir = root) {
+  const installedPackages = readLock(join(dir, 'node_modules', '.package-lock.json'));
+  const lockedPackages = readLock(join(dir, 'package-lock.json'));
   if (installedPackages === undefined || lockedPackages === undefined) return false;
-  return Object.entries(lockedPackages).every(([path, entry]) =>
-    isPresent(path, entry, installedPackages),
+  return Object.entries(lockedPackages).every(
+    ([path, entry]) => path === '' || isPresent(join(dir, path), entry, installedPackages[path]),
   );
 }
 
-function isPresent(path, entry, installedPackages) {
-  if (path === '') return true;
-  const installedEntry = installedPackages[path];
+function isPresent(path, entry, installedEntry) {
   if (installedEntry === undefined) return entry.optional === true;
-  return installedEntry.version === entry.version && existsSync(join(root, path));
+  return installedEntry.version === entry.version && existsSync(path);
 }
 
 function readLock(file) {
@@ -44,6 +42,7 @@ export function computeSourcesFingerprint() {
     'tsconfig.json',
     'tsconfig.library.json',
     'scripts/bundle.mjs',
+    'scripts/docs-index.mjs',
     'scripts/module-patches.mjs',
     'scripts/ui.mjs',
     'scripts/ui-documents.mjs',
@@ -58,7 +57,8 @@ export function listUiDocuments() {
 }
 
 /** The documents have their own hash, because a change to one needs no compilation. */
-export const computeDocumentsFingerprint = () => hashFiles(listUiDocuments());
+export const computeDocumentsFingerprint = () =>
+  hashFiles(['docs/README.md', ...listUiDocuments()]);
 
 export function documentsAreCurrent() {
   if (!existsSync(documentsStampFile)) return false;

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { Marked, Renderer } from 'marked';
+import { readIndex, slugify } from './docs-index.mjs';
 import { listUiDocuments, root } from './staleness.mjs';
 
 const PAGE_PREFIX = '\0document/';
@@ -15,17 +16,19 @@ const read = (file) => readFileSync(join(root, file), 'utf8');
 /** Returns the bundler plug-in that provides the contents of `src/ui/pages/documents.ts`. */
 export function createDocumentsPlugin() {
   const files = listUiDocuments();
-  const toEntry = (file) => {
+  const pages = readIndex()
+    .flatMap(({ heading, pages }) => pages.map((page) => ({ ...page, group: heading })))
+    .filter(({ file }) => files.includes(file));
+  const toEntry = ({ file, title, group }) => {
     const name = toName(file);
-    const title = /^# (.*)/m.exec(read(file))[1].replaceAll('`', '');
-    return `{ ...${JSON.stringify({ name, title })}, load: () => import(${JSON.stringify(PAGE_PREFIX + name)}) }`;
+    return `{ ...${JSON.stringify({ name, title, group })}, load: () => import(${JSON.stringify(PAGE_PREFIX + name)}) }`;
   };
   return {
     name: 'documents',
     resolveId: (id) => (id.startsWith(PAGE_PREFIX) ? id : null),
     load(id) {
       if (id === join(root, 'src', 'ui', 'pages', 'documents.ts'))
-        return `export const DOCUMENTS = [${files.map(toEntry).join()}];`;
+        return `export const DOCUMENTS = [${pages.map(toEntry).join()}];`;
       if (!id.startsWith(PAGE_PREFIX)) return null;
       const html = renderDocument(`docs/${id.slice(PAGE_PREFIX.length)}.md`, files);
       return `export const html = ${JSON.stringify(html)};`;
@@ -48,10 +51,7 @@ function renderDocument(file, files) {
         return Renderer.prototype.table.call(this, token).replace('<table', '<table tabindex="0"');
       },
       heading({ tokens, depth, text }) {
-        const slug = text
-          .toLowerCase()
-          .replace(/[^\w -]/g, '')
-          .replaceAll(' ', '-');
+        const slug = slugify(text);
         const count = slugCounts.get(slug) ?? 0;
         slugCounts.set(slug, count + 1);
         const id = `section-${slug}${count === 0 ? '' : `-${count}`}`;

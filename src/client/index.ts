@@ -1,5 +1,7 @@
 /**
  * Public entry point of the SDK, with explicitly listed exports. Importing it opens no connections.
+ *
+ * @module rollcall
  */
 
 export type {

@@ -1,4 +1,8 @@
-/** Public API of `rollcall/testing`. Importing it has no side effects. */
+/**
+ * Public API of `rollcall/testing`. Importing it has no side effects.
+ *
+ * @module rollcall/testing
+ */
 export {
   startTestCluster,
   type TestCluster,

@@ -8,7 +8,11 @@ type Brand<T, Name extends string> = T & { readonly __brand: Name };
 /** Raft's logical clock (thesis 3.3). 0 before the first election. */
 export type Term = Brand<number, 'Term'>;
 
-/** Position in the Raft log. The first entry is 1; 0 means "before the log". */
+/**
+ * Position in the Raft log. The first entry is 1; 0 means "before the log".
+ *
+ * @hidden
+ */
 export type Index = Brand<number, 'Index'>;
 
 /**

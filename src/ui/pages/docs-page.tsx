@@ -5,12 +5,7 @@ import { buildHref, currentRoute, routeToHref } from '../router.js';
 import { DOCUMENTS } from './documents.js';
 import './docs-page.css';
 
-const GROUPS = [
-  ['Guides', /^(guides\/|[^/]+$)/],
-  ['Operations', /^operations\//],
-  ['Compatibility', /^compatibility\//],
-  ['Reference', /^reference\//],
-] as const;
+const GROUPS = [...new Set(DOCUMENTS.map(({ group }) => group))];
 
 const ARTICLES = new Map(
   DOCUMENTS.map(({ name, load }) => [
@@ -39,11 +34,11 @@ export function DocsPage() {
       <h1>Documentation</h1>
       {name !== '' && <p class="error">There is no page “{name}”.</p>}
       <div class="document-groups">
-        {GROUPS.map(([heading, pattern]) => (
+        {GROUPS.map((heading) => (
           <section key={heading} class="card">
             <h2>{heading}</h2>
             <ul>
-              {DOCUMENTS.filter((entry) => pattern.test(entry.name)).map((entry) => (
+              {DOCUMENTS.filter((entry) => entry.group === heading).map((entry) => (
                 <li key={entry.name}>
                   <a href={buildHref('docs', entry.name.split('/'))}>{entry.title}</a>
                 </li>

@@ -1,6 +1,8 @@
 /** Checks that reference documents list exactly the items that the code defines. */
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { readIndex } from '../../../scripts/docs-index.mjs';
+import { listUiDocuments } from '../../../scripts/staleness.mjs';
 import { ERROR_CODES, isRetryable } from '../../../src/common/model/errors.js';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
@@ -40,4 +42,10 @@ test('every .mjs file that a package.json script runs exists', () => {
   const files = Object.values(scripts).flatMap((line) => line.match(/\S+\.mjs/g) ?? []);
   const missing = files.filter((file) => !existsSync(new URL(`../../../${file}`, import.meta.url)));
   expect(missing).toEqual([]);
+});
+
+test('docs/README.md, from which the site and the web UI take their navigation, lists each page once', () => {
+  const files = readIndex().flatMap(({ pages }) => pages.map(({ file }) => file));
+  expect(listUiDocuments().filter((file: string) => !files.includes(file))).toEqual([]);
+  expect(files).toEqual([...new Set(files)]);
 });

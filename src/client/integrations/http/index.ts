@@ -1,6 +1,8 @@
 /**
  * The public API of `rollcall/http`, exported explicitly. It requires undici; `rollcall/http/agent`
  * does not.
+ *
+ * @module rollcall/http
  */
 export { type AgentOptions, createAgent, type ServiceAgent } from './agent/index.js';
 export {

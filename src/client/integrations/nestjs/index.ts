@@ -1,4 +1,8 @@
-/** Public entry point of `rollcall/nestjs`, with explicitly listed exports. It requires NestJS. */
+/**
+ * Public entry point of `rollcall/nestjs`, with explicitly listed exports. It requires NestJS.
+ *
+ * @module rollcall/nestjs
+ */
 export {
   getDiscoveryToken,
   InjectDiscovery,
