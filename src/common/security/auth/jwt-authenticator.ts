@@ -411,7 +411,7 @@ class IssuerKeys {
     const text = `cannot fetch the token's signing key from ${issuer} right now: ${redactedReason}`;
     return new RollcallError('UNAVAILABLE', text, {
       retryAfterMs,
-      reason: 'ISSUER_KEYS_UNAVAILABLE',
+      ...(this.#lastError !== undefined && { reason: 'ISSUER_KEYS_UNAVAILABLE' }),
     });
   }
 

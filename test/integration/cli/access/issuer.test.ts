@@ -22,6 +22,8 @@ test('reports the reason when members cannot fetch the keys of a JWT issuer', as
     return checkIssuerKeys(client, issuerOptions);
   };
   expect(await addIssuerAndCheckKeys('good', issuer)).toBeUndefined();
+  // A slow member receives the probe twice, the second time just after it has fetched the keys.
+  expect(await checkIssuerKeys(client, { issuer: issuer.url, audience: AUDIENCE })).toBeUndefined();
   expect(
     redact((await addIssuerAndCheckKeys('silent', hangingIssuer))!, { n: /\d+/g }),
   ).toMatchInlineSnapshot(`"timed out after <n> ms"`);
