@@ -139,7 +139,7 @@ function RequestErrorBanner({ error }: { readonly error: ApiError }) {
 }
 
 /** Renders the parts of a member's message that are between backticks as code. */
-function renderInlineCode(text: string): ComponentChildren {
+export function renderInlineCode(text: string): ComponentChildren {
   return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
 }
 

@@ -6,6 +6,7 @@ import { request } from '../data/api-client.js';
 import { storeSessionKey } from '../data/session-keys.js';
 import { isSignInRequested, signInError, startSignIn } from '../data/sign-in.js';
 import { frame, retryNow, viewError } from '../data/view-feed.js';
+import { renderInlineCode } from './error-banners.js';
 
 export function SignIn() {
   const token = useSignal('');
@@ -45,7 +46,7 @@ export function SignIn() {
       </label>
       {signInError.value !== '' && (
         <p class="error" role="alert">
-          {signInError}
+          {renderInlineCode(signInError.value)}
         </p>
       )}
       <button type="submit" class="main">
