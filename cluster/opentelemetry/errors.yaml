@@ -1,6 +1,6 @@
 # Configures the OpenTelemetry Collector to export warnings and errors from the members' logs to an
 # OTLP backend, such as Sentry, Grafana or Honeycomb. The `event` attribute is stable across
-# versions; see docs/operations/diagnosis.md. Run a distribution with these components, such as
+# versions; see docs/reference/log-events.md. Run a distribution with these components, such as
 # `otelcol-contrib`, on every member's machine.
 receivers:
   # Reads the systemd journal. For containers, replace this receiver with `filelog` and its

@@ -1,6 +1,6 @@
 /**
  * Decides which tokens are reported as expiring. The status output, `rollcall doctor`, the web UI
- * and the metric all use this list. The rules are in docs/operations/access-control.md.
+ * and the metric all use this list. The rules are in docs/reference/access-control.md.
  */
 import {
   EXPIRY_WARNING_MS,

@@ -2,7 +2,7 @@
  * Permission matrix: tries every operation with every grant, through gRPC and ZooKeeper, on a
  * member that enforces access control.
  *
- * Verifies the roles and grants in docs/operations/access-control.md against
+ * Verifies the roles and grants in docs/reference/access-control.md against
  * `EXPECTED_PERMISSIONS`. Uses one token and one ZooKeeper user per grant, and each of them
  * attempts each operation once.
  */

@@ -1,5 +1,5 @@
 /**
- * Tests that over HTTP each role may do exactly what docs/operations/access-control.md grants it.
+ * Tests that over HTTP each role may do exactly what docs/reference/access-control.md grants it.
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -47,7 +47,7 @@ const drainBody = JSON.stringify({ action: 'drain', reason: 'test', force: true 
 const OVERRIDE_PATH = '/services/web/instances/none/override';
 
 /**
- * The allowed roles are copied by hand from docs/operations/access-control.md. A client on the
+ * The allowed roles are copied by hand from docs/reference/access-control.md. A client on the
  * member's own host gets no extra permissions.
  */
 test.each<[string, string, readonly RoleName[], string?]>([

@@ -1,5 +1,5 @@
 /**
- * The expected permission matrix, written by hand from docs/operations/access-control.md and
+ * The expected permission matrix, written by hand from docs/reference/access-control.md and
  * independent of the implementation. The first five clients have a built-in role or no role; each
  * of the others has exactly one grant.
  */
