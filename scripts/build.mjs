@@ -76,7 +76,7 @@ function removeInternalDeclarations() {
   for (const path of types) if (!publicDeclarations.has(join(root, path))) rmSync(join(root, path));
 }
 
-/** Links the CLI into node_modules/.bin, so that `npx rollcall` works in this directory. */
+/** Links the CLI into node_modules/.bin, so that `npx --no rollcall` works here. */
 export function linkCommand() {
   const link = join(root, 'node_modules', '.bin', 'rollcall');
   const target = join(root, 'dist', 'command', 'main.js');

@@ -1,6 +1,6 @@
 /**
- * Builds all release artifacts into one directory: `npm run release [-- --out DIR]`. The script
- * publishes nothing; its last line of output is the command that publishes.
+ * Builds all release artifacts into one directory: `npm run release -- [--out DIR] [--scope @NAME]`.
+ * The script publishes nothing; its last line of output is the next command to run.
  * CONTRIBUTING.md describes each artifact.
  */
 import { createHash } from 'node:crypto';
@@ -20,6 +20,8 @@ const CHECKSUMS_FILE = 'SHA256SUMS';
 const { values } = parseArgs({
   options: {
     out: { type: 'string', default: 'release' },
+    // Adds copies of the npm packages under this scope, for a private registry.
+    scope: { type: 'string' },
     // Path of a Node.js executable for another CPU architecture, which runs on this machine under
     // emulation.
     'other-node': { type: 'string' },
@@ -83,10 +85,22 @@ function reportStep(description) {
   process.stdout.write(`[${process.uptime().toFixed(0).padStart(3)} s] ${description}\n`);
 }
 
+/** Returns how to publish. Only scoped packages can be, because `rollcall` on npm is unrelated. */
+function describePublishing(outDir, scope, packages) {
+  if (scope === undefined)
+    return 'To build packages for a private registry, run:\n  npm run release -- --scope @NAME';
+  const commands = packages.map((file) => `npm publish ${join(outDir, file)}`);
+  return `To publish, run:\n  npm config set ${scope}:registry URL\n  ${commands.join(' && ')}`;
+}
+
 async function release(outDir) {
+  const { scope } = values;
+  if (scope !== undefined && !/^@[a-z0-9][a-z0-9._-]*$/.test(scope))
+    throw new Error(`invalid --scope "${scope}": pass a lowercase npm scope, such as @acme`);
   prepareOutputDir(outDir);
   reportStep('packing the npm packages and the Helm chart');
-  const packages = packPackages(outDir);
+  packPackages(outDir);
+  const scopedPackages = scope === undefined ? [] : packPackages(outDir, scope);
   packChart(outDir, version);
   const otherNode = values['other-node'];
   for (const node of [process.execPath, ...(otherNode === undefined ? [] : [resolve(otherNode)])]) {
@@ -107,8 +121,8 @@ async function release(outDir) {
     process.stdout.write(
       'package.json has no repository field: links to files outside the packages become plain text\n',
     );
-  const publish = packages.map((file) => `npm publish ${join(outDir, file)}`).join(' && ');
-  process.stdout.write(`\nNothing has been published. To publish, run:\n  ${publish}\n`);
+  const nextStep = describePublishing(outDir, scope, scopedPackages);
+  process.stdout.write(`\nNothing has been published. ${nextStep}\n`);
 }
 
 try {

@@ -28,20 +28,25 @@ const CLIENT_DOCS = [
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
-/** Packs both npm packages into the output directory and returns the file names of the tarballs. */
-export function packPackages(outDir) {
+/**
+ * Packs both npm packages into the output directory and returns the file names of the tarballs.
+ * With a `scope` such as `@acme`, their names and their installation instructions have that scope.
+ */
+export function packPackages(outDir, scope = '') {
   const manifest = readJson(join(root, 'package.json'));
-  return [packClient(manifest, outDir), packFullPackage(manifest, outDir)];
+  return [describeClient(manifest), describeFullPackage(manifest)].map((contents) =>
+    pack(contents, outDir, scope),
+  );
 }
 
-function packFullPackage(manifest, outDir) {
+function describeFullPackage(manifest) {
   const [{ files }] = JSON.parse(runNpm(['pack', '--dry-run', '--json', '--ignore-scripts'], root));
   const names = files.map(({ path }) => path).filter((path) => path !== 'package.json');
   const sources = new Map(names.map((name) => [name, join(root, name)]));
-  return pack(omit(manifest, DEV_ONLY_FIELDS), sources, outDir);
+  return { manifest: omit(manifest, DEV_ONLY_FIELDS), sources };
 }
 
-function packClient(manifest, outDir) {
+function describeClient(manifest) {
   const exports = omit(manifest.exports, SERVER_ONLY_EXPORTS);
   const entries = Object.values(exports).filter(({ types }) => types !== undefined);
   const getEntryPaths = (kind) => entries.map((entry) => join(root, entry[kind]));
@@ -72,8 +77,12 @@ function packClient(manifest, outDir) {
       Object.keys(clientManifest.peerDependencies).map((name) => [name, { optional: true }]),
     ),
   };
-  return pack(client, sources, outDir);
+  return { manifest: client, sources };
 }
+
+/** Replaces the example scope of a document, in package names and in the names of tarballs. */
+const applyScope = (text, scope) =>
+  text.replace(/(?<=@)acme\b|\bacme(?=-rollcall)/g, scope.slice(1));
 
 const omit = (object, keys) =>
   Object.fromEntries(Object.entries(object).filter(([key]) => !keys.includes(key)));
@@ -82,7 +91,7 @@ const omit = (object, keys) =>
  * Packs one npm package and returns the tarball's name. `sources` maps each path in the package to
  * the file to copy there.
  */
-function pack(manifest, sources, outDir) {
+function pack({ manifest, sources }, outDir, scope) {
   const stagingDir = mkdtempSync(join(tmpdir(), 'rollcall-pack-'));
   try {
     const { version } = manifest;
@@ -93,11 +102,13 @@ function pack(manifest, sources, outDir) {
       mkdirSync(dirname(target), { recursive: true });
       if (!name.endsWith('.md')) cpSync(source, target);
       else {
-        const text = readFileSync(source, 'utf8');
+        const original = readFileSync(source, 'utf8');
+        const text = scope === '' ? original : applyScope(original, scope);
         writeFileSync(target, rewriteLinks(text, { name, packed, repository, version }));
       }
     }
-    writeFileSync(join(stagingDir, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
+    const named = scope === '' ? manifest : { ...manifest, name: `${scope}/${manifest.name}` };
+    writeFileSync(join(stagingDir, 'package.json'), `${JSON.stringify(named, undefined, 2)}\n`);
     const npmArgs = ['pack', '--json', '--ignore-scripts', '--pack-destination', outDir];
     return JSON.parse(runNpm(npmArgs, stagingDir))[0].filename;
   } finally {

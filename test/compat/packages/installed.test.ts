@@ -42,7 +42,7 @@ const [MAJOR, MINOR] = process.versions.node.split('.').map(Number) as [number, 
 const UNDICI = MAJOR > 22 || (MAJOR === 22 && MINOR >= 19) ? 'undici@8.14.1' : 'undici@7.30.2';
 
 let dir: string;
-/** Directory of a project that has only `rollcall-client` and undici. */
+/** Directory of a project that has only undici and, as `rollcall`, `rollcall-client`. */
 let clientOnlyProject: string;
 /** Directory of a project that has both `rollcall` and `rollcall-client`. */
 let fullProject: string;
@@ -61,7 +61,7 @@ beforeAll(async () => {
   clientOnlyProject = createProject('application');
   fullProject = createProject('both');
   skipReason =
-    (await install(clientOnlyProject, [client, UNDICI])) ??
+    (await install(clientOnlyProject, [`rollcall@file:${client}`, UNDICI])) ??
     (await install(fullProject, [client, fullPackage]));
   if (skipReason === undefined) await startCluster();
 }, INSTALL_MS);
@@ -142,11 +142,14 @@ test('rollcall-client installs no server-only dependency and no native addon', a
   expect(stdout).toBe('');
 });
 
-test('the rollcall-client README installs the tarball of the release, not a package from the registry', () => {
-  const readme = join(clientOnlyProject, 'node_modules', 'rollcall-client', 'README.md');
-  const installs = [...readFileSync(readme, 'utf8').matchAll(/npm install (\S+)/g)];
+test('the rollcall-client README installs the scoped package or the tarball of the release', () => {
+  const readme = join(clientOnlyProject, 'node_modules', 'rollcall', 'README.md');
+  const installs = [...readFileSync(readme, 'utf8').matchAll(/npm install ([^\s`]+)/g)];
   const tarball = readdirSync(dir).find((name) => name.startsWith('rollcall-client-'));
-  expect(installs.map(([, target]) => target)).toEqual([`../rollcall/release/${tarball}`]);
+  expect(installs.map(([, target]) => target)).toEqual([
+    'rollcall@npm:@acme/rollcall-client',
+    `rollcall@file:../rollcall/release/${tarball}`,
+  ]);
 });
 
 test("the rollcall-client README's server registers, its caller finds it, and it exits on SIGTERM", async () => {
@@ -163,8 +166,8 @@ test("the rollcall-client README's server registers, its caller finds it, and it
 test('fetch with the dispatcher and a separately installed undici reaches services and ordinary hosts', async () => {
   const program = `
     import { createServer } from 'node:http';
-    import { connect } from 'rollcall-client';
-    import { createDispatcher } from 'rollcall-client/http';
+    import { connect } from 'rollcall';
+    import { createDispatcher } from 'rollcall/http';
     const client = connect();
     const server = createServer((_, response) => response.end('hello'));
     const me = await client.register('by-fetch', server.listen(0));
@@ -213,6 +216,7 @@ test('the documentation shipped in the rollcall and rollcall-client packages has
       'docs/guides/integrations.md',
       'docs/guides/recipes.md',
       'docs/reference/balancing.md',
+      'docs/reference/sdk.md',
     ]
       .map((document) => join(packageDir, document))
       .filter((document) => existsSync(document))

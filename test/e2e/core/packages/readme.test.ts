@@ -49,7 +49,6 @@ const REGISTER = blockWith('js', 'register(');
 const DISCOVER = blockWith('js', 'discover(');
 const WRAPPED = blockWith('console', 'rollcall register');
 const AGENT = blockWith('sh', 'rollcall agent');
-const INSTALL = blockWith('sh', 'npm install');
 
 let dir: string;
 let demo: Process;
@@ -116,7 +115,8 @@ afterAll(async () => {
   expect({ code, left: hasLeftoverFiles }).toEqual({ code: 0, left: false });
 });
 
-test('the README contains only the code blocks that this test file runs', () => {
+test('the README contains only the code blocks that tests run', () => {
+  // test/compat/packages/registry.test.ts runs the block that publishes.
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
     ['console', 'console', 'js', 'js', 'sh', 'sh'].sort(),
   );
@@ -220,7 +220,7 @@ describe("commands and programs run in the demo's directory", () => {
 
 test('the README install command names the tarball that npm pack creates', async () => {
   const { filename } = await pack(dir);
-  expect(INSTALL).toMatch(new RegExp(`^npm install \\S+/${filename} `, 'm'));
+  expect(README).toContain(`npm install ../rollcall/release/${filename}`);
 });
 
 test('a member accepts the multi-machine serve command from the clustering guide', async () => {
