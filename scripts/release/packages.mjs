@@ -24,6 +24,7 @@ const CLIENT_DOCS = [
   'docs/guides/integrations.md',
   'docs/guides/recipes.md',
   'docs/reference/balancing.md',
+  'docs/reference/sdk.md',
 ];
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));

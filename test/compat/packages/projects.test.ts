@@ -1,5 +1,5 @@
 /**
- * Tests the bundler section of docs/guides/sdk.md. The packed package is installed like any
+ * Tests the bundler section of docs/reference/sdk.md. The packed package is installed like any
  * other, with its dependencies from the registry, and the example programs are built and run in
  * common project setups. Bundles run in an otherwise empty directory.
  */
@@ -17,7 +17,7 @@ import { findCommands, findProgram, readCodeBlocks } from '../../support/system/
 import { pack } from '../../support/system/npm-pack.js';
 
 const run = promisify(execFile);
-const BLOCKS = readCodeBlocks('docs/guides/sdk.md');
+const BLOCKS = ['docs/reference/sdk.md', 'docs/guides/testing.md'].flatMap(readCodeBlocks);
 /** Path of the Vite CLI, which is installed as a dependency of the test runner. */
 const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
 const PACKAGES = [

@@ -1,11 +1,13 @@
-/** Runs the code examples of `docs/guides/sdk.md` exactly as written, against a new cluster. */
+/** Runs the SDK examples of the reference and the guides exactly as written, against a new cluster. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, ids, isRollcallError } from '../../../src/client/index.js';
 import { type DocsCluster, startDocsCluster } from '../../support/docs/cluster.js';
 
-const TEXT = readFileSync(new URL('../../../docs/guides/sdk.md', import.meta.url), 'utf8');
+const TEXT = ['reference/sdk', 'guides/configuration', 'guides/locks']
+  .map((page) => readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8'))
+  .join('');
 const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
 
 let cluster: DocsCluster;
@@ -42,7 +44,7 @@ async function runExample(
   return (await program(...Object.values(scope))) as Readonly<Record<string, unknown>>;
 }
 
-test("the SDK guide's examples for nodes and watched values work on a new cluster", async () => {
+test('the documented examples for nodes and watched values work on a new cluster', async () => {
   const { nodes } = await runExample("client.create('/config/web/cart/layout'", {}, ['nodes']);
   expect(nodes).toHaveLength(3);
   const log = vi.fn();
@@ -53,7 +55,7 @@ test("the SDK guide's examples for nodes and watched values work on a new cluste
   await (limits as AsyncDisposable)[Symbol.asyncDispose]();
 });
 
-test("the SDK guide's examples for registering, discovering and filtering instances work", async () => {
+test('the documented examples for registering, discovering and filtering instances work', async () => {
   const app = createServer((_, response) => response.end('hi'));
   await runExample("client.register('web', app.listen(0)", { app });
   const port = 8_080;
@@ -70,7 +72,7 @@ test("the SDK guide's examples for registering, discovering and filtering instan
   expect(view.instances.map(({ id }) => id)).toEqual(['near']);
 });
 
-test("the SDK guide's example for watching instances receives changes made in one revision as a single update", async () => {
+test('the documented example for watching instances receives changes made in one revision as a single update', async () => {
   const existingCount = (await client.instances('web')).instances.length;
   const other = await cluster.connectAs('service:web');
   // All three instances belong to one session, so they are removed together.
@@ -87,7 +89,7 @@ test("the SDK guide's example for watching instances receives changes made in on
   await other.close();
 });
 
-test("the SDK guide's examples for locks and elections acquire and release them", async () => {
+test('the documented examples for locks and elections acquire and release them', async () => {
   const write = vi.fn(async () => undefined);
   await runExample("client.lock('/locks/web/jobs')", { storage: { write }, report: 'r' });
   expect(write).toHaveBeenCalledWith(
@@ -101,7 +103,7 @@ test("the SDK guide's examples for locks and elections acquire and release them"
   expect(log).toHaveBeenCalledWith('me');
 });
 
-test("the SDK guide's example for watching nodes begins with a snapshot", async () => {
+test('the documented example for watching nodes begins with a snapshot', async () => {
   await client.put('/config/web/watched', 'x');
   const replaceAll = vi.fn(() => {
     throw new Error('enough');
@@ -112,7 +114,7 @@ test("the SDK guide's example for watching nodes begins with a snapshot", async 
   );
 });
 
-test("the SDK guide's example for handling errors reads again after a version conflict", async () => {
+test('the documented example for handling errors reads again after a version conflict', async () => {
   await client.put('/config/web/cart/layout', 'v1');
   const readAgain = vi.fn();
   // The example's deadline is short, so an overloaded machine takes the other branch.
@@ -127,7 +129,7 @@ test("the SDK guide's example for handling errors reads again after a version co
   await client.delete('/config/web/cart', { recursive: true });
 });
 
-test("the SDK guide's example for unique IDs needs only the grants on its node", async () => {
+test('the documented example for unique IDs needs only the grants on its node', async () => {
   const generator = await cluster.connectAs(await cluster.createPathRole('/ids/orders'));
   const { orders } = await runExample("ids(client, 'orders')", { client: generator, ids }, [
     'orders',
@@ -135,7 +137,7 @@ test("the SDK guide's example for unique IDs needs only the grants on its node",
   expect((orders as { next(): bigint }).next()).toBeGreaterThan(0n);
 });
 
-test("the SDK guide's example for sessions creates an ephemeral node", async () => {
+test('the documented example for sessions creates an ephemeral node', async () => {
   const worker = await cluster.connectAs(await cluster.createPathRole('/workers'));
   await runExample('client.session(', { client: worker, stop: () => {} });
   expect((await worker.list('/workers')).nodes).toHaveLength(1);

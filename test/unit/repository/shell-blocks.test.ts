@@ -25,7 +25,7 @@ const OTHER_TESTS: readonly (readonly [guide: string, file: string, ...markers: 
   ['regions', 'compat/regions/guide'],
   ['consul-migration', 'compat/consul-migration/guide'],
   ['containers', 'compat/containers/engines', 'docker run'],
-  ['sdk', 'compat/packages/projects', 'app.cjs', 'app.mjs', 'ts-node', 'vite build'],
+  ['sdk', 'compat/packages/registry'],
   ['without-sdk', 'compat/languages/without-sdk', 'grpc_tools', '--go_out', '--java_out'],
 ];
 

@@ -234,7 +234,7 @@ const INSTANCE_STATES: ZeroCounts<InstanceState> = { STARTING: 0, UP: 0, DRAININ
 /**
  * Definitions of the per-service client metrics: the name without the prefix, the help text, and
  * how to read the value. Labels are the service and values from short fixed lists, never an
- * instance. `docs/guides/balancing.md` lists the metrics, and a test keeps the two in sync.
+ * instance. `docs/reference/balancing.md` lists the metrics, and a test keeps the two in sync.
  */
 export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   {

@@ -3,22 +3,22 @@
  * fenced-write example.
  */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
+import { findBlock } from '../../../support/docs/blocks.js';
 import { type DocsCluster, startDocsCluster } from '../../../support/docs/cluster.js';
 
-const GUIDE_TEXT = readFileSync(
-  new URL('../../../../docs/guides/locks.md', import.meta.url),
-  'utf8',
-);
-const BLOCKS = [...GUIDE_TEXT.matchAll(/^```(js|sql)\n([\s\S]*?)^```$/gm)];
-const [PLAIN_EXAMPLE, FENCED_EXAMPLE, SEMAPHORE_EXAMPLE, , COUNTER_EXAMPLE, MANUAL_EXAMPLE] =
-  BLOCKS.filter(([, kind]) => kind === 'js').map(([, , s]) => s!);
-const SAVE_SQL = BLOCKS.find(([, kind]) => kind === 'sql')![2]!;
+const findExample = (marker: string) => findBlock('docs/guides/locks.md', marker, 'js');
+const PLAIN_EXAMPLE = findExample('aborts if the lock is lost');
+const FENCED_EXAMPLE = findExample('db.query(');
+const SEMAPHORE_EXAMPLE = findExample('.semaphore(');
+const COUNTER_EXAMPLE = findExample('/counters/');
+const MANUAL_EXAMPLE = findExample('.acquire(');
+const SAVE_SQL = findBlock('docs/guides/locks.md', 'UPDATE', 'sql');
 
 /** Python script that runs a query on SQLite, which ships with Python. */
 const QUERY_SCRIPT = `
@@ -80,11 +80,11 @@ test('the lock examples in the locks guide run their work and release the lock',
     abortedFlags.push(signal.aborted);
     return '';
   };
-  for (const text of [PLAIN_EXAMPLE!, MANUAL_EXAMPLE!, SEMAPHORE_EXAMPLE!, SEMAPHORE_EXAMPLE!])
+  for (const text of [PLAIN_EXAMPLE, MANUAL_EXAMPLE, SEMAPHORE_EXAMPLE, SEMAPHORE_EXAMPLE])
     await runExample(text, client, generateReport);
   expect(abortedFlags).toEqual([false, false, false, false]);
   const counterRole = await cluster.createPathRole('/counters');
-  await runExample(COUNTER_EXAMPLE!, await cluster.connectAs(counterRole), generateReport);
+  await runExample(COUNTER_EXAMPLE, await cluster.connectAs(counterRole), generateReport);
   await client.close();
 });
 
@@ -97,14 +97,14 @@ test('the fencing token stops a holder that unknowingly lost its lock from overw
   });
   let staleWrite!: Promise<void>;
   await new Promise<void>((started) => {
-    staleWrite = runExample(FENCED_EXAMPLE!, a, () => {
+    staleWrite = runExample(FENCED_EXAMPLE, a, () => {
       started();
       return resumed;
     });
   });
   const rejection = expect(staleWrite).rejects.toThrow('another process holds the lock');
   await cluster.admin.admin.revokeSession(a.describe().sessions[0]!.id);
-  await runExample(FENCED_EXAMPLE!, b, async () => 'new');
+  await runExample(FENCED_EXAMPLE, b, async () => 'new');
   resume('old');
   await rejection;
   expect((await db.query('SELECT text FROM reports')).rows).toEqual([['new']]);

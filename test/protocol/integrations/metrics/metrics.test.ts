@@ -305,8 +305,8 @@ test('no client metric label contains an instance ID', async () => {
   expect(await registry.metrics()).not.toContain('named-');
 });
 
-test('docs/guides/balancing.md lists every client metric with its type, labels and help text', () => {
-  const file = new URL('../../../../docs/guides/balancing.md', import.meta.url);
+test('docs/reference/balancing.md lists every client metric with its type, labels and help text', () => {
+  const file = new URL('../../../../docs/reference/balancing.md', import.meta.url);
   const rows = readFileSync(file, 'utf8').match(/^\| `rollcall_client_.*$/gm);
   const expectedRows = METRIC_DEFINITIONS.map(({ name, type, label = '', help }) => {
     const labels = label === '' ? 'service' : `service, ${label}`;
