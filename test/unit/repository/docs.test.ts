@@ -49,3 +49,10 @@ test('docs/README.md, from which the site and the web UI take their navigation, 
   expect(listUiDocuments().filter((file: string) => !files.includes(file))).toEqual([]);
   expect(files).toEqual([...new Set(files)]);
 });
+
+test.each(['sdk', 'production', 'consul-migration'])(
+  'the path docs/guides/%s.md has at most 2,500 words, including its code',
+  (name) => {
+    expect(read(`docs/guides/${name}.md`).match(/\S+/g)!.length).toBeLessThanOrEqual(2_500);
+  },
+);
