@@ -222,26 +222,25 @@ export class ClusterBootstrap {
   async #queryInitialMember(member: InitialMember): Promise<void> {
     let response: BootstrapMessage;
     try {
-      const backoff = { baseMs: REQUEST_TIMEOUT_MS, maxMs: REQUEST_TIMEOUT_MS_MAX };
-      response = await this.#sendRequest(
-        member.peerAddress,
-        exponentialDelayMs(backoff, this.#timeouts),
-      );
+      response = await this.#sendRequest(member.peerAddress);
     } catch (error) {
       this.#errorsByMember.set(member.name, (error as Error).message);
-      if (isDeadlineExceeded(error)) this.#timeouts++;
       return;
     }
     this.#errorsByMember.delete(member.name);
     this.#handleResponse(member, response);
   }
 
-  #sendRequest(address: string, timeoutMs = REQUEST_TIMEOUT_MS): Promise<BootstrapMessage> {
+  #sendRequest(address: string): Promise<BootstrapMessage> {
+    const backoff = { baseMs: REQUEST_TIMEOUT_MS, maxMs: REQUEST_TIMEOUT_MS_MAX };
     return sendBootstrapRequest({
       address,
       request: this.buildMessage(),
-      timeoutMs,
+      timeoutMs: exponentialDelayMs(backoff, this.#timeouts),
       authenticator: this.#options.authenticator,
+    }).catch((error) => {
+      if (isDeadlineExceeded(error)) this.#timeouts++;
+      throw error;
     });
   }
 

@@ -110,6 +110,17 @@ describe('cluster bootstrap', () => {
     );
   });
 
+  it('a member finds the cluster through a --join address that is slower than the initial request timeout', async () => {
+    const [[member], initialMembers] = await openAll('a');
+    const cluster = await member!.bootstrap({ initialMembers });
+    const proxy = await FaultProxy.start({ target: member!.address });
+    onTestFinished(() => proxy.close());
+    proxy.delay(ONE_WAY_MS);
+    const joiner = await open('b');
+    const options = { initialMembers: [], joinVia: [proxy.address] };
+    expect(await joiner.bootstrap(options)).toEqual(cluster);
+  });
+
   it('an initial member that lost only the cluster ID adopts it from the other members', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const [first] = await Promise.all([
