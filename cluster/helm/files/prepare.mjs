@@ -65,13 +65,15 @@ async function listOrdinals() {
 }
 
 function ensureRemoved(pods) {
-  const hint = `raise voters or learners, or run "rollcall members remove" and delete the claims first`;
+  const hint = 'raise voters or learners, or first remove them with `rollcall members remove`';
   const flags = [`--endpoints=${name}:8655`, '--ca=ca.crt', '--token-file=token'];
   let members;
   try {
     members = JSON.parse(rollcall('members', '--output=json', ...flags));
   } catch (error) {
-    throw new Error(`${pods.join(', ')} may still be members: ${hint}\n${error.message}`);
+    throw new Error(
+      `${pods.join(', ')} have volumes and may be members: ${hint} and delete their claims\n${error.message}`,
+    );
   }
   const remaining = pods.filter((pod) => members.some((member) => member.name === pod));
   if (remaining.length > 0) throw new Error(`${remaining.join(', ')} are still members: ${hint}`);
