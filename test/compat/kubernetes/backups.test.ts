@@ -1,15 +1,14 @@
 /**
  * Tests that members can write automatic backups in the deployments under cluster/, where almost
  * everything is read-only. Runs a real member inside the mounts that the systemd unit's settings
- * define, and checks the volumes of the Docker and Kubernetes files.
+ * define, and checks the volumes of the Docker files.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, test } from 'vitest';
-import { parse, parseAllDocuments } from 'yaml';
+import { expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { MAIN } from '../../support/clusters/processes.js';
 import { getUnitSetting } from '../../support/clusters/systemd-unit.js';
 import { tmpfsMissing } from '../../support/fault-injection/small-disk.js';
@@ -71,30 +70,4 @@ test('the Docker image owns the backup directory, and the compose file mounts a 
     expect(volumes).toContain(`backups:${dir}`);
     expect(read('docker/Dockerfile')).toContain(`--owner 10001 --group 10001 ${dir}\n`);
   }
-});
-
-test('the Kubernetes backups component gives each member a volume for backups', (context) => {
-  const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;
-  skipIfMissing(context, hasKubectl ? undefined : 'needs kubectl');
-  const tempDir = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
-  onTestFinished(() => rmSync(tempDir, { recursive: true }));
-  const manifests = join(tempDir, 'kubernetes');
-  cpSync(join(CLUSTER_DIR, 'kubernetes'), manifests, { recursive: true });
-  const overlayDir = join(tempDir, 'own');
-  mkdirSync(overlayDir);
-  const kustomization = {
-    resources: ['../kubernetes/base'],
-    components: ['../kubernetes/backups'],
-  };
-  writeFileSync(join(overlayDir, 'kustomization.yaml'), JSON.stringify(kustomization));
-  const { stdout, stderr } = spawnSync('kubectl', ['kustomize', overlayDir], { encoding: 'utf8' });
-  const statefulSet = parseAllDocuments(stdout)
-    .map((document) => document.toJS())
-    .find(({ kind }) => kind === 'StatefulSet');
-  expect(statefulSet, stderr).toBeDefined();
-  const [{ env, volumeMounts }] = statefulSet.spec.template.spec.containers;
-  const { value } = env.find(({ name }: { name: string }) => name === 'ROLLCALL_BACKUP_DIR');
-  expect(volumeMounts).toContainEqual({ name: 'backups', mountPath: value });
-  const claims = statefulSet.spec.volumeClaimTemplates as readonly { metadata: { name: string } }[];
-  expect(claims.map(({ metadata }) => metadata.name)).toEqual(['data', 'backups']);
 });

@@ -1,29 +1,69 @@
 /**
- * Tests that the manifests in cluster/kubernetes bootstrap a cluster and recover lost members
- * without an operator. Runs their commands, environment and probes as local processes, with
- * addresses and names like those that Kubernetes assigns.
+ * Tests the rendered Helm chart without Kubernetes. The first test runs its commands, environment
+ * and probes as local processes, with addresses and names like those that Kubernetes assigns.
  */
 
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-import { expect, onTestFailed, onTestFinished, test } from 'vitest';
-import { parseAllDocuments } from 'yaml';
+import { beforeAll, beforeEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
+import { packChart } from '../../../scripts/release/chart.mjs';
 import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process-tuning.js';
 import { VERSION } from '../../../src/common/gen/version.js';
 import { connect } from '../../support/client/connect.js';
-import { Pods, readManifests, type StatefulSet } from '../../support/clusters/pods.js';
+import { CHART_DIR, findHelm, type Manifest, renderChart } from '../../support/clusters/helm.js';
+import { Pods, type StatefulSet } from '../../support/clusters/pods.js';
+import { findBlock } from '../../support/docs/blocks.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { describeMissingLoopbackRange } from '../../support/network/loopback.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 
+const TOKEN = `rct_admin.${'a'.repeat(43)}`;
+const read = (path: string) => readFileSync(join(CHART_DIR, path), 'utf8');
+const RULES = read('../prometheus/rollcall.rules.yaml');
+const AGENT = { enabled: true, allowedNetworks: ['10.244.0.0/16'] };
+const ALL_FEATURES = {
+  learners: 2,
+  agent: AGENT,
+  tls: { certManager: true },
+  backups: { enabled: true, className: 'slow' },
+  networkPolicy: { enabled: true },
+  prometheus: { podMonitor: true, rules: RULES, labels: { release: 'prometheus' } },
+  members: {
+    listen: '::',
+    requireSeparateNodes: true,
+    extraEnv: [{ name: 'ROLLCALL_DNS', value: 'true' }],
+    extraPorts: [{ name: 'dns', port: 53, targetPort: 8600, protocol: 'UDP' }],
+    extraVolumes: [{ name: 'corp', configMap: { name: 'corp' } }],
+    extraVolumeMounts: [{ name: 'corp', mountPath: '/etc/corp' }],
+  },
+};
+
+let helm: string | undefined;
+beforeAll(async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-helm-'));
+  helm = await findHelm(dir);
+  return () => rmSync(dir, { recursive: true });
+}, 300_000);
+beforeEach((context) => skipIfMissing(context, helm ? undefined : 'needs helm or micromamba'));
+
+const render = (values = {}, release = 'rollcall', chart = CHART_DIR) =>
+  renderChart(helm!, values, release, chart);
+
+const findManifest = (manifests: readonly Manifest[], kind: string, name = 'rollcall') =>
+  manifests.find((manifest) => manifest.kind === kind && manifest.metadata.name === name)!;
+
+const renderMembers = (values = {}) =>
+  (findManifest(render(values), 'StatefulSet') as StatefulSet).spec;
+
 async function startPods(): Promise<Pods> {
-  const pods = await Pods.create();
+  const pods = await Pods.create(render());
   onTestFinished(() => pods.close());
   onTestFailed(() => void process.stderr.write(pods.logs()));
   const authority = await mintAuthority('rollcall', 1);
@@ -31,10 +71,15 @@ async function startPods(): Promise<Pods> {
     cluster: 'rollcall',
     hosts: ['localhost'],
   });
-  mkdirSync(pods.certificates);
-  const files = { 'ca.crt': authority.cert, 'any.crt': pair.cert, 'any.key': pair.key };
+  mkdirSync(pods.credentials);
+  const files = {
+    'ca.crt': authority.cert,
+    'tls.crt': pair.cert,
+    'tls.key': pair.key,
+    'admin.token': TOKEN,
+  };
   for (const [name, text] of Object.entries(files))
-    writeFileSync(`${pods.certificates}/${name}`, text);
+    writeFileSync(`${pods.credentials}/${name}`, text);
   return pods;
 }
 
@@ -58,7 +103,8 @@ const connectTo = (pods: Pods, addresses: readonly string[]) =>
     addresses.map((address) => `${address}:8655`),
     {
       learnMembers: false,
-      tls: { ca: `${pods.certificates}/ca.crt`, serverName: 'localhost' },
+      token: TOKEN,
+      tls: { ca: `${pods.credentials}/ca.crt`, serverName: 'localhost' },
     },
   );
 
@@ -118,121 +164,144 @@ test("the StatefulSet's pods bootstrap a cluster, replace a lost disk, and survi
 }, 240_000);
 
 test('the StatefulSet sets the environment variables that a member needs', () => {
-  const [statefulSet] = readManifests('members.yaml') as unknown as readonly [StatefulSet];
-  const [{ env }] = statefulSet.spec.template.spec.containers;
+  const [{ env }] = renderMembers().template.spec.containers;
   const environment = Object.fromEntries(env.map(({ name, value }) => [name, value]));
   expect(environment).toMatchObject(MEMBER_ENVIRONMENT);
 });
 
-const runTool = (tool: string, ...args: string[]) => spawnSync(tool, args, { encoding: 'utf8' });
-const skipReasonFor = (tool: string, ...args: string[]) =>
-  runTool(tool, ...args).status === 0 ? undefined : `needs ${tool}`;
+test("the release's archive renders the same as the directory, with the current image and no Secret", () => {
+  expect(parse(read('Chart.yaml'))).toMatchObject({ version: VERSION, appVersion: VERSION });
+  const manifests = render({ agent: AGENT });
+  const archive = packChart(temporaryDirectory(), VERSION);
+  expect(render({ agent: AGENT }, 'rollcall', archive)).toEqual(manifests);
+  const images = JSON.stringify(manifests).match(/(?<="image":")[^"]+/g);
+  expect([...new Set(images)]).toEqual([`rollcall:${VERSION}`]);
+  expect(manifests.map(({ kind }) => kind)).not.toContain('Secret');
+});
 
-const MANIFEST_DIR = fileURLToPath(new URL('../../../cluster/kubernetes', import.meta.url));
-
-/**
- * Returns the manifests that `kubectl apply -k` would send for cluster/kubernetes or for one of its
- * subdirectories.
- */
-function render(subdirectory = ''): readonly Manifest[] {
-  const dir = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  cpSync(MANIFEST_DIR, dir, { recursive: true, filter: (path) => !path.endsWith('certs') });
-  mkdirSync(join(dir, 'certs'));
-  for (const name of ['ca.crt', 'ca.key', 'any.crt', 'any.key'])
-    writeFileSync(join(dir, 'certs', name), name);
-  const { status, stdout, stderr } = runTool('kubectl', 'kustomize', join(dir, subdirectory));
-  expect(status, stderr).toBe(0);
-  return parseAllDocuments(stdout).map((document) => document.toJS());
-}
-
-interface Manifest {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly metadata: { readonly name: string; readonly labels?: Readonly<Record<string, string>> };
-  readonly data?: object;
-  readonly spec: object;
-}
-
-const findManifest = (manifests: readonly Manifest[], kind: string, name = 'rollcall') =>
-  manifests.find((manifest) => manifest.kind === kind && manifest.metadata.name === name);
-
-test("kubectl renders the manifests with the current image version and without the CA's private key", (context) => {
-  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
-  const manifests = render();
-  expect(JSON.stringify(findManifest(manifests, 'StatefulSet'))).toContain(
-    `"image":"rollcall:${VERSION}"`,
-  );
-  expect(JSON.stringify(render('agent'))).toContain(`"image":"rollcall:${VERSION}"`);
-  const secret = findManifest(manifests, 'Secret', 'rollcall-certificate');
-  expect(Object.keys(secret?.data ?? {}).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
+test("members mount their certificate and the admin token, but not the CA's key", () => {
+  const keys = JSON.stringify(renderMembers().template.spec.volumes).match(/(?<="key":")[^"]+/g);
+  expect(keys).toEqual(['ca.crt', 'tls.crt', 'tls.key', 'token']);
 });
 
 test('the manifests pass strict Kubernetes schema validation', (context) => {
-  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
-  skipIfMissing(context, skipReasonFor('kubernetes-validate', '--version'));
-  const allManifests = [...render(), ...render('production'), ...render('agent')];
-  // Skip cert-manager resources, which have their own schema.
-  const builtInManifests = allManifests.filter(
-    ({ apiVersion }) => !apiVersion.startsWith('cert-manager.io/'),
+  const validate = (...args: string[]) =>
+    spawnSync('kubernetes-validate', args, { encoding: 'utf8' });
+  skipIfMissing(
+    context,
+    validate('--version').status === 0 ? undefined : 'needs kubernetes-validate',
   );
-  const dir = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  const file = join(dir, 'all.yaml');
+  // Custom resources have their own schemas.
+  const builtInManifests = [...render(), ...render(ALL_FEATURES)].filter(
+    ({ apiVersion }) => !/^(cert-manager|monitoring)\./.test(apiVersion),
+  );
+  const file = join(temporaryDirectory(), 'all.yaml');
   writeFileSync(file, builtInManifests.map((manifest) => JSON.stringify(manifest)).join('\n---\n'));
-  const { status, stdout, stderr } = runTool('kubernetes-validate', '--strict', file);
+  const { status, stdout, stderr } = validate('--strict', file);
   expect(status, stdout + stderr).toBe(0);
-});
+}, 240_000);
 
-test("the production overlay mounts the cert-manager certificate, which has a member's URI and key usages", async (context) => {
-  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
-  const manifests = render('production');
-  const { spec: certificateSpec } = findManifest(manifests, 'Certificate') as {
-    readonly spec: CertificateSpec;
-  };
-  const { volumes } = (findManifest(manifests, 'StatefulSet') as StatefulSet).spec.template.spec;
-  const { secret } = volumes.find(({ name }) => name === 'certificate')!;
-  expect(secret.secretName).toBe(certificateSpec.secretName);
-  expect(secret.items?.map(({ path }) => path).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
-  expect(certificateSpec.usages).toEqual(['digital signature', 'server auth', 'client auth']);
+test("members mount the cert-manager certificate, which has a member's URI and key usages", async () => {
+  const spec = findManifest(render(ALL_FEATURES), 'Certificate').spec as CertificateSpec;
+  const { volumes } = renderMembers(ALL_FEATURES).template.spec;
+  expect(volumes[0]).toHaveProperty('projected.sources.0.secret.name', spec.secretName);
+  expect(spec.usages).toEqual(['digital signature', 'server auth', 'client auth']);
   const authority = await mintAuthority('rollcall', 1);
-  const memberCertificate = await issueMemberCertificate(authority, 'any', {
+  const { cert } = await issueMemberCertificate(authority, 'any', {
     cluster: 'rollcall',
     hosts: [],
   });
-  const names = new X509Certificate(memberCertificate.cert).subjectAltName!.split(', ');
-  expect(certificateSpec.uris.map((uri) => `URI:${uri}`)).toEqual(
+  const names = new X509Certificate(cert).subjectAltName!.split(', ');
+  expect(spec.uris.map((uri) => `URI:${uri}`)).toEqual(
     names.filter((name) => name.startsWith('URI:')),
   );
 });
 
-/**
- * Returns the host names that clients use for the Kubernetes Service and that members use to reach
- * each other.
- */
-const serviceHostNames = (namespace: string) =>
-  ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.cluster.local`]
+test('the documented, generated and cert-manager certificates cover every host name of the members', () => {
+  const hosts = ['', '.here', '.here.svc', '.here.svc.cluster.local']
     .map((suffix) => `rollcall${suffix}`)
-    .concat(`*.rollcall-members.${namespace}.svc.cluster.local`);
-
-test('the documented and cert-manager certificates cover every host name that clients use for the members', (context) => {
-  const readme = readFileSync(join(MANIFEST_DIR, '..', 'README.md'), 'utf8');
-  const [command = ''] = /rollcall cert member --any(?:.*\\\n)*.*/.exec(readme) ?? [];
-  const documentedHosts = [...command.matchAll(/--host '?([^\s']+)/g)].map(([, host]) => host);
-  expect(documentedHosts).toEqual(serviceHostNames('default'));
-  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
-  const { spec } = findManifest(render('production'), 'Certificate') as {
-    readonly spec: CertificateSpec;
-  };
-  expect(spec.dnsNames).toEqual(expect.arrayContaining(serviceHostNames('rollcall')));
+    .concat('*.rollcall-members.here.svc.cluster.local');
+  const commands = findBlock('docs/operations/kubernetes.md', 'cert member', 'sh');
+  expect(commands.replaceAll('$NAMESPACE', 'here').match(/(?<=--host "?)[^\s"]+/g)).toEqual(hosts);
+  const allHosts = ['localhost', ...hosts];
+  expect(findManifest(render(ALL_FEATURES), 'Certificate')).toHaveProperty(
+    'spec.dnsNames',
+    allHosts,
+  );
+  expect(findManifest(render(), 'Job', 'rollcall-prepare')).toHaveProperty(
+    'spec.template.spec.containers.0.env.0.value',
+    expect.stringContaining(JSON.stringify(allHosts)),
+  );
 });
 
-test('the documented certificate renewal command applies only the Secret', (context) => {
-  const readme = readFileSync(join(MANIFEST_DIR, '..', 'README.md'), 'utf8');
-  const [, key, value] = /--renew && kubectl apply -k \. -l ([^=\s]+)=([a-z]+)/.exec(readme)!;
-  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
-  const selected = render().filter(({ metadata }) => metadata.labels?.[key!] === value);
-  expect(selected.map(({ kind }) => kind)).toEqual(['Secret']);
+test('neither more members nor a renewed certificate restart a pod', () => {
+  const grown = renderMembers({ voters: 5, learners: 2, tls: { extraHosts: ['a.example'] } });
+  expect(grown).toEqual({ ...renderMembers(), replicas: 7 });
+});
+
+test('backups give each member a second volume', () => {
+  const { template, volumeClaimTemplates } = renderMembers(ALL_FEATURES);
+  const [{ env, volumeMounts }] = template.spec.containers;
+  const { value } = env.find(({ name }) => name === 'ROLLCALL_BACKUP_DIR')!;
+  expect(volumeMounts).toContainEqual({ name: 'backups', mountPath: value });
+  expect(volumeClaimTemplates.map(({ metadata }) => metadata.name)).toEqual(['data', 'backups']);
+});
+
+test('the recovery pod has the volume, mount path, image and security context of the first member', () => {
+  const { spec } = parse(read('examples/disk.yaml'));
+  const { template, volumeClaimTemplates } = renderMembers();
+  const claimName = `${volumeClaimTemplates[0]!.metadata.name}-rollcall-0`;
+  expect(spec.volumes[0].persistentVolumeClaim).toEqual({ claimName });
+  const [member] = template.spec.containers;
+  const [container] = spec.containers;
+  expect(container.volumeMounts).toEqual([member.volumeMounts[0]]);
+  expect(container.image).toBe(`rollcall:${VERSION}`);
+  expect(spec.securityContext).toEqual(template.spec.securityContext);
+  expect(container.securityContext).toEqual(member.securityContext);
+});
+
+test('an empty list of network peers admits nobody, although an empty `from` would admit all', () => {
+  const manifests = render({ networkPolicy: { enabled: true, clients: [], http: [] } });
+  const ownPods = { from: [{ podSelector: {} }] };
+  expect(findManifest(manifests, 'NetworkPolicy').spec).toMatchObject({
+    ingress: [ownPods, ownPods],
+  });
+});
+
+test('the PrometheusRule has the rule file unchanged', () => {
+  expect(findManifest(render(ALL_FEATURES), 'PrometheusRule').spec).toEqual(parse(RULES));
+});
+
+test('releases have valid and distinct names, and select only their own pods', () => {
+  const releases = ['a', '1', 'a.b', 'a-b', 'x'.repeat(31), 'x'.repeat(52), 'x'.repeat(53)];
+  const names = releases.flatMap((release) => {
+    const manifests = render(ALL_FEATURES, release);
+    for (const labels of JSON.stringify(manifests).match(/{"app\.kubernetes\.io[^}]+}/g)!)
+      expect(JSON.parse(labels)['app.kubernetes.io/instance']).toBe(release);
+    return manifests.map(({ kind, metadata }) => `${kind}/${metadata.name}`);
+  });
+  // Kubernetes appends 11 characters to the name of a StatefulSet, in a label of at most 63.
+  for (const name of names) expect(name).toMatch(/\/[a-z][a-z0-9-]{0,51}$/);
+  expect(new Set(names).size).toBe(names.length);
+});
+
+test('without voters, the chart runs only the agent', () => {
+  const manifests = render({ voters: 0, agent: { ...AGENT, endpoints: ['10.0.0.1:8655'] } });
+  const lasting = manifests.filter(({ metadata }) => metadata.name !== 'rollcall-prepare');
+  expect(lasting.map(({ kind }) => kind)).toEqual(['DaemonSet']);
+});
+
+test.each([
+  [{ voters: 4 }, 'voters'],
+  [{ voters: 0 }, 'agent.endpoints'],
+  [{ replicas: 5 }, 'replicas'],
+  [{ backups: { enable: true } }, 'enable'],
+  [{ agent: { enabled: true } }, 'agent.allowedNetworks'],
+  [{ tls: { certManager: true, existingSecret: 'own' } }, 'choose one'],
+  [{ tls: { extraHosts: ['a'], existingSecret: 'own' } }, 'tls.extraHosts'],
+  [{ prometheus: { rules: 'rules.yaml' } }, '--set-file'],
+])('the values %j are refused', (values, message) => {
+  expect(() => render(values)).toThrow(message);
 });
 
 interface CertificateSpec {

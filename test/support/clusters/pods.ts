@@ -1,17 +1,16 @@
 /**
- * Emulates the pods of cluster/kubernetes as local processes, applying the arguments, environment,
+ * Emulates the pods of the Helm chart as local processes, applying the arguments, environment,
  * mounts and probes of the manifests as Kubernetes would. Each pod start gets a new address, and
  * its DNS name resolves when the headless service publishes it.
  */
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parseAllDocuments } from 'yaml';
 import { findFreeLoopbackNetwork } from '../network/loopback.js';
 import { Process } from '../system/processes.js';
+import type { Manifest } from './helm.js';
 
-const MANIFESTS = new URL('../../../cluster/kubernetes/base/', import.meta.url);
 const DNS_HOOK = fileURLToPath(new URL('../programs/names-hook.mjs', import.meta.url));
 const NAMESPACE = 'here';
 const LOG_LENGTH = 2_000;
@@ -33,17 +32,10 @@ interface Container {
   readonly env: readonly EnvVariable[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
+  readonly securityContext: object;
   readonly startupProbe: Probe;
   readonly livenessProbe: Probe;
   readonly readinessProbe: Probe;
-}
-
-interface Volume {
-  readonly name: string;
-  readonly secret: {
-    readonly secretName: string;
-    readonly items?: readonly { readonly key: string; readonly path: string }[];
-  };
 }
 
 export interface StatefulSet {
@@ -52,11 +44,13 @@ export interface StatefulSet {
     readonly replicas: number;
     readonly serviceName: string;
     readonly podManagementPolicy: string;
+    readonly volumeClaimTemplates: readonly { readonly metadata: { readonly name: string } }[];
     readonly template: {
       readonly spec: {
         readonly enableServiceLinks?: boolean;
         readonly containers: readonly [Container];
-        readonly volumes: readonly Volume[];
+        readonly volumes: readonly object[];
+        readonly securityContext: object;
       };
     };
   };
@@ -71,11 +65,6 @@ interface Service {
   };
 }
 
-export function readManifests(file: string): readonly { readonly kind: string }[] {
-  const text = readFileSync(new URL(file, MANIFESTS), 'utf8');
-  return parseAllDocuments(text).map((document) => document.toJS());
-}
-
 interface Pod {
   readonly address: string;
   readonly process: Process;
@@ -84,25 +73,25 @@ interface Pod {
 
 export class Pods {
   readonly dir = mkdtempSync(join(tmpdir(), 'rollcall-pods-'));
-  readonly #statefulSet = readManifests('members.yaml')[0] as unknown as StatefulSet;
-  readonly #services = readManifests('services.yaml').filter(
-    ({ kind }) => kind === 'Service',
-  ) as unknown as readonly Service[];
+  readonly #statefulSet: StatefulSet;
+  readonly #services: readonly Service[];
   readonly #allocateAddress: (host: number) => string;
   readonly #running = new Map<string, Pod>();
   #startCount = 0;
 
-  private constructor(allocateAddress: (host: number) => string) {
+  private constructor(manifests: readonly Manifest[], allocateAddress: (host: number) => string) {
+    this.#statefulSet = manifests.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
+    this.#services = manifests.filter(({ kind }) => kind === 'Service') as Service[];
     this.#allocateAddress = allocateAddress;
   }
 
-  static async create(): Promise<Pods> {
-    return new Pods(await findFreeLoopbackNetwork());
+  static async create(manifests: readonly Manifest[]): Promise<Pods> {
+    return new Pods(manifests, await findFreeLoopbackNetwork());
   }
 
-  /** The directory in which the certificate Secret is mounted. */
-  get certificates(): string {
-    return join(this.dir, 'certificate');
+  /** The directory in which the Secrets are mounted. */
+  get credentials(): string {
+    return join(this.dir, 'credentials');
   }
 
   names(count = this.#statefulSet.spec.replicas): string[] {
