@@ -79,7 +79,7 @@ test('a lagging member catches up and then accepts a token that was just created
     },
   );
   trio.advance(300);
-  expect(await pendingIdentity).toEqual({ identity: 'token:web', expiresAt: 0 });
+  expect(await pendingIdentity).toEqual({ identities: ['token:web'], expiresAt: 0 });
 });
 
 test('any number of unauthorized clients costs the cluster at most about ten ReadIndex rounds per second', () => {
