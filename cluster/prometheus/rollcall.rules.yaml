@@ -420,8 +420,8 @@ groups:
           runbook: docs/operations/runbook.md#rollcallcertificateexpiring
 
       - alert: RollcallTokenExpiring
-        # Members decide which tokens count; see "Token expiry" in
-        # docs/operations/access-control.md.
+        # Members decide which tokens count; see "Expiry warnings" in
+        # docs/reference/access-control.md.
         expr: max by (cluster) (rollcall_access_tokens_expiring{job="rollcall"}) > 0
         for: 1m
         labels: { severity: ticket }
