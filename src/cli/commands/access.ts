@@ -378,7 +378,7 @@ async function setIssuer(
   if (keysError === undefined) return;
   throw new Failure(
     `tokens of this issuer cannot be verified yet: a member cannot read the keys of ${url}: ${keysError}`,
-    'members keep retrying; if they cannot reach or trust that server, run this again with --keys @FILE',
+    'members keep retrying; for a private CA, restart them with NODE_EXTRA_CA_CERTS; if they cannot reach that server, run this again with --keys @FILE',
   );
 }
 

@@ -24,7 +24,7 @@ import { getCopyRegion } from '../../../common/model/regions.js';
 import type { ServiceSettings } from '../../../common/model/settings.js';
 import { parseLocalTokenName } from '../../../server/state/commands/rbac-rules.js';
 
-const TEXT = v.string('must be text; put a number in quotes');
+const TEXT = v.string('must be text; write one value, in quotes');
 const COUNT = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(Number.MAX_SAFE_INTEGER));
 
 export const STORAGE_QUOTA_NAME = 'cluster';
