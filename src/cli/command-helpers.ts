@@ -95,7 +95,7 @@ const CONNECTION_ERROR_CODES: ReadonlySet<string> = new Set([
  * at the address, the namespace does not exist, or there is no quorum.
  */
 export async function diagnose(command: Command, client: Client, error: unknown): Promise<unknown> {
-  if (!isRollcallError(error)) return error;
+  if (!isRollcallError(error) || error.reason === 'ISSUER_KEYS_UNAVAILABLE') return error;
   // With TLS, do not probe the endpoints, because the probes use plain connections. The client's
   // own error already describes any TLS failure.
   if (error.code === 'UNAVAILABLE' && findTls() !== undefined) {

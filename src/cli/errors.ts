@@ -275,6 +275,11 @@ export const CAUSES = {
     hint: 'check the files given by --ca, --cert and --key, or by ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
     isUsage: true,
   },
+  issuerUnreachable: {
+    code: 'UNAVAILABLE',
+    reason: 'ISSUER_KEYS_UNAVAILABLE',
+    hint: 'the members are up, but cannot reach or trust the issuer of this JWT: see access.issuer_keys_failed in their log, and use a token meanwhile',
+  },
   tokenExpired: {
     code: 'UNAUTHENTICATED',
     reason: 'TOKEN_EXPIRED',

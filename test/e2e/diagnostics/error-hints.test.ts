@@ -3,6 +3,7 @@
  * `CAUSES` table is reproduced with real members, certificates and disks. Adding a cause without a
  * reproduction here is a compile error.
  */
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -21,6 +22,7 @@ import {
   issueMemberCertificate,
   mintAuthority,
 } from '../../support/security/credentials.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 import { Processes, type ProcessResult } from '../../support/system/processes.js';
 
 const TIMEOUT_MS = 60_000;
@@ -130,6 +132,16 @@ async function saveBackupOnDisk(prepare: (disk: SmallDisk) => void): Promise<Pro
   return runAgainst(plaintextCluster, 'backup', 'save', join(disk.path, 'cluster.backup'));
 }
 
+async function runWithStoppedIssuer(): Promise<ProcessResult> {
+  const issuer = await TestIssuer.start();
+  await issuer.stop();
+  await using client = connect(plaintextCluster.endpoints);
+  await client.admin.access.setIssuer('stopped', { issuer: issuer.url, audience: AUDIENCE });
+  const file = join(plaintextCluster.dir, 'jwt');
+  writeFileSync(file, await issuer.sign());
+  return runAgainst(plaintextCluster, '--token-file', file, 'services');
+}
+
 const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> = {
   unknownRule: () => runAgainst(plaintextCluster, 'access', 'token', 'remove', 'nobody'),
   unknownNamespace: () =>
@@ -159,6 +171,7 @@ const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessR
     const token = files.write('token', 'rct_web.secret');
     return processes.run('--endpoints', '192.0.2.1:8655', '--token-file', token, 'services');
   },
+  issuerUnreachable: runWithStoppedIssuer,
   tokenExpired: async () =>
     runAgainst(plaintextCluster, '--token-file', await writeExpiredToken(), 'services'),
   clientCertificateExpired: runWithExpiredCertificate,
