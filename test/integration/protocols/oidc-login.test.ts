@@ -179,3 +179,11 @@ test('a person with the most groups can write, and so can the next client', asyn
   await harness.call(services.Access.SetRule, { rule }, { authorization: `Bearer ${idToken}` });
   await expect(setRule({ ...rule, name: 'cert:cy' })).resolves.toBeDefined();
 });
+
+test.each([
+  ['openid', null],
+  ['openid offline_access', 'consent'],
+])('the scopes "%s" are requested with the prompt %s', async (signInScopes, prompt) => {
+  await setIssuer({ signInScopes });
+  expect(new URL((await post('start', {})).url).searchParams.get('prompt')).toBe(prompt);
+});
