@@ -2,12 +2,24 @@
 {{- $name := include "rollcall.name" . }}
 {{- $members := .Values.members }}
 {{- $labels := include "rollcall.labels" (list . "member") }}
+{{- $replicas := add .Values.voters .Values.learners | int }}
+{{- $domain := include "rollcall.domain" . }}
+# The first three pods bootstrap a cluster only if every join address reports that it has none. The
+# other pods are named, because the Service omits a pending pod, whose volume may hold a cluster.
+# The list is not in the pod template, so that adding members restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "rollcall.metadata" (list . "-members" "member") | nindent 2 }}
+data:
+  ROLLCALL_JOIN: {{ $domain }}:8656{{ range untilStep 3 $replicas 1 }},{{ $name }}-{{ . }}.{{ $domain }}:8656{{ end }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "rollcall.metadata" (list . "" "member") | nindent 2 }}
 spec:
-  replicas: {{ add .Values.voters .Values.learners }}
+  replicas: {{ $replicas }}
   serviceName: {{ $name }}-members
   updateStrategy:
     type: RollingUpdate
@@ -61,18 +73,19 @@ spec:
             - "--listen={{ $members.listen }}"
             - --advertise=$(POD).$(DOMAIN)
             - --initial-members={{ $name }}-0={{ $name }}-0.$(DOMAIN):8656,{{ $name }}-1={{ $name }}-1.$(DOMAIN):8656,{{ $name }}-2={{ $name }}-2.$(DOMAIN):8656
-            - --join=$(DOMAIN):8656
             - --tls-cert=/etc/rollcall/tls.crt
             - --tls-key=/etc/rollcall/tls.key
             - --tls-ca=/etc/rollcall/ca.crt
             - --initial-admin-token-file=/etc/rollcall/admin.token
+          envFrom:
+            - configMapRef: { name: {{ $name }}-members }
           env:
             - name: POD
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
             - name: DOMAIN
-              value: {{ include "rollcall.domain" . }}
+              value: {{ $domain }}
             # For `kubectl exec rollcall-0 -- rollcall status`.
             - name: ROLLCALL_ENDPOINTS
               value: $(POD).$(DOMAIN):8655

@@ -62,8 +62,8 @@ const findManifest = (manifests: readonly Manifest[], kind: string, name = 'roll
 const renderMembers = (values = {}) =>
   (findManifest(render(values), 'StatefulSet') as StatefulSet).spec;
 
-async function startPods(): Promise<Pods> {
-  const pods = await Pods.create(render());
+async function startPods(values = {}): Promise<Pods> {
+  const pods = await Pods.create(render(values));
   onTestFinished(() => pods.close());
   onTestFailed(() => void process.stderr.write(pods.logs()));
   const authority = await mintAuthority('rollcall', 1);
@@ -161,6 +161,18 @@ test("the StatefulSet's pods bootstrap a cluster, replace a lost disk, and survi
   for (const name of allPods) pods.start(name);
   await untilReady(pods, allPods);
   expect(await fetchMemberIds(pods, 'members')).toEqual(idsAfterReplacement);
+}, 240_000);
+
+test('the first three pods do not bootstrap while another, which may have data, has no address', async (context) => {
+  skipIfMissing(context, describeMissingLoopbackRange());
+  const pods = await startPods({ learners: 1 });
+  const members = pods.names(3).map((name) => pods.start(name));
+  const hasStarted = () => members.some(({ lines }) => lines.length > 0);
+  const isWaiting = () => members.every(({ err }) => err.includes('cannot resolve rollcall-3'));
+  await until(() => hasStarted() || isWaiting(), 'the pods start or wait', TIMEOUT_MS);
+  expect(hasStarted()).toBe(false);
+  pods.start('rollcall-3');
+  await untilReady(pods, pods.names());
 }, 240_000);
 
 test('the StatefulSet sets the environment variables that a member needs', () => {

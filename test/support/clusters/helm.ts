@@ -11,6 +11,7 @@ export interface Manifest {
   readonly kind: string;
   readonly metadata: { readonly name: string };
   readonly spec: object;
+  readonly data?: Readonly<Record<string, string>>;
 }
 
 const isInstalled = (program: string) => spawnSync(program, ['--help']).status === 0;

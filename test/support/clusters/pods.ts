@@ -30,6 +30,7 @@ interface Container {
   /** The command line that the image's entry point runs. */
   readonly args: readonly string[];
   readonly env: readonly EnvVariable[];
+  readonly envFrom?: readonly { readonly configMapRef: { readonly name: string } }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
   readonly securityContext: object;
@@ -75,6 +76,7 @@ export class Pods {
   readonly dir = mkdtempSync(join(tmpdir(), 'rollcall-pods-'));
   readonly #statefulSet: StatefulSet;
   readonly #services: readonly Service[];
+  readonly #configMaps: readonly Manifest[];
   readonly #allocateAddress: (host: number) => string;
   readonly #running = new Map<string, Pod>();
   #startCount = 0;
@@ -82,6 +84,7 @@ export class Pods {
   private constructor(manifests: readonly Manifest[], allocateAddress: (host: number) => string) {
     this.#statefulSet = manifests.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
     this.#services = manifests.filter(({ kind }) => kind === 'Service') as Service[];
+    this.#configMaps = manifests.filter(({ kind }) => kind === 'ConfigMap');
     this.#allocateAddress = allocateAddress;
   }
 
@@ -202,6 +205,12 @@ export class Pods {
     const variables = new Map(
       enableServiceLinks ? this.#services.flatMap(serviceLinkVariables) : [],
     );
+    for (const { configMapRef } of this.#container.envFrom ?? []) {
+      const { data } = this.#configMaps.find(
+        ({ metadata }) => metadata.name === configMapRef.name,
+      )!;
+      for (const [name, value] of Object.entries(data!)) variables.set(name, value);
+    }
     const fields: Readonly<Record<string, string>> = {
       'metadata.name': pod,
       'metadata.namespace': NAMESPACE,
