@@ -28,6 +28,7 @@ const TOKEN = `rct_admin.${'a'.repeat(43)}`;
 const read = (path: string) => readFileSync(join(CHART_DIR, path), 'utf8');
 const RULES = read('../prometheus/rollcall.rules.yaml');
 const AGENT = { enabled: true, allowedNetworks: ['10.244.0.0/16'] };
+const ONLY_AGENT = { voters: 0, agent: { ...AGENT, endpoints: ['10.0.0.1:8655'] } };
 const ALL_FEATURES = {
   learners: 2,
   agent: AGENT,
@@ -298,7 +299,7 @@ test('releases have valid and distinct names, and select only their own pods', (
 });
 
 test('without voters, the chart runs only the agent', () => {
-  const manifests = render({ voters: 0, agent: { ...AGENT, endpoints: ['10.0.0.1:8655'] } });
+  const manifests = render(ONLY_AGENT);
   const lasting = manifests.filter(({ metadata }) => metadata.name !== 'rollcall-prepare');
   expect(lasting.map(({ kind }) => kind)).toEqual(['DaemonSet']);
 });
@@ -311,6 +312,14 @@ test.each([
   [{ agent: { enabled: true } }, 'agent.allowedNetworks'],
   [{ tls: { certManager: true, existingSecret: 'own' } }, 'choose one'],
   [{ tls: { extraHosts: ['a'], existingSecret: 'own' } }, 'tls.extraHosts'],
+  [{ members: { extraEnv: [{ name: 'ROLLCALL_LISTEN', value: '::' }] } }, '--listen'],
+  [
+    { agent: { ...AGENT, extraEnv: [{ name: 'ROLLCALL_AGENT_DATA_DIR', value: '/' }] } },
+    '--data-dir',
+  ],
+  [{ ...ONLY_AGENT, backups: { enabled: true } }, 'apply only to members'],
+  [{ ...ONLY_AGENT, networkPolicy: { enabled: true } }, 'apply only to members'],
+  [{ ...ONLY_AGENT, tls: { existingSecret: 'own' } }, 'apply only to members'],
   [{ prometheus: { rules: 'rules.yaml' } }, '--set-file'],
 ])('the values %j are refused', (values, message) => {
   expect(() => render(values)).toThrow(message);
