@@ -4,8 +4,9 @@
  * have a URI name, and `lookup` finds nothing in tools that only render.
  */
 import { execFileSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 
 const { name, namespace, replicas, hosts, tls, admin } = JSON.parse(process.env.RELEASE);
 const accountToken = readFileSync('/var/run/secrets/kubernetes.io/serviceaccount/token', 'utf8');
@@ -47,8 +48,28 @@ async function createSecret(secretName, files) {
   console.log(`created the Secret ${secretName}`);
 }
 
+/** Throws if a member runs. It would load the new CA, which none of its clients trusts. */
+async function ensureNoCaInUse() {
+  const pods = await Promise.all([0, 1, 2].map((ordinal) => request(`pods/${name}-${ordinal}`)));
+  if (pods.some((pod) => pod?.status.phase === 'Running'))
+    throw new Error(
+      `the Secrets ${tls.name} and ${name}-ca are missing, and clients would not trust a new CA: restore one of them, or set tls.existingSecret`,
+    );
+}
+
+function ensureCertificateHosts() {
+  const certificate = new X509Certificate(readFileSync('tls.crt'));
+  const covers = (host) => (isIP(host) ? certificate.checkIP(host) : certificate.checkHost(host));
+  const missing = hosts.filter((host) => !covers(host));
+  if (missing.length > 0)
+    throw new Error(
+      `the certificate does not cover ${missing.join(', ')}: delete the Secret ${tls.name}, and upgrade again`,
+    );
+}
+
 async function createCertificate() {
   if (!(await loadSecret(`${name}-ca`, ['ca.crt', 'ca.key']))) {
+    await ensureNoCaInUse();
     rollcall('cert', 'init', '--dir=.', '--days=7300');
     await createSecret(`${name}-ca`, { 'ca.crt': 'ca.crt', 'ca.key': 'ca.key' });
   }
@@ -84,6 +105,7 @@ async function prepare() {
   const hasToken = await loadSecret(admin.name, ['token']);
   const surplus = (await listOrdinals()).filter((ordinal) => ordinal >= replicas);
   if (surplus.length > 0) ensureRemoved(surplus.map((ordinal) => `${name}-${ordinal}`));
+  if (tls.isGenerated && hasCertificate) ensureCertificateHosts();
   if (tls.isGenerated && !hasCertificate) await createCertificate();
   if (admin.isGenerated && !hasToken) {
     writeFileSync('token', `rct_admin.${randomBytes(32).toString('base64url')}`);

@@ -30,6 +30,10 @@ rules:
   - { apiGroups: [""], resources: [secrets], verbs: [create] }
   {{- end }}
   - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list] }
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [{{ $name }}-0, {{ $name }}-1, {{ $name }}-2]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -181,6 +181,19 @@ test(
   },
 );
 
+test('an upgrade with unusable Secrets fails with the cause', OPTIONS, async (context) => {
+  skipIfMissing(context, kubernetesMissing);
+  const kube = await KubernetesNamespace.create();
+  await kube.run(`helm install rollcall ${CHART}`);
+  await expect(kube.run(`${UPGRADE} --set 'tls.extraHosts={a.example}'`)).rejects.toThrow(
+    'does not cover a.example:',
+  );
+
+  await kube.run('kubectl delete secret rollcall-ca rollcall-tls');
+  await expect(kube.run(UPGRADE)).rejects.toThrow('would not trust a new CA');
+  expect(await kube.run('kubectl get secrets -o name')).not.toMatch(/\/rollcall-(ca|tls)/);
+});
+
 test(
   'rendered templates with existing Secrets run beside a release with the longest name',
   OPTIONS,
