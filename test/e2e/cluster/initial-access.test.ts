@@ -64,3 +64,24 @@ test.each([
   expect(cluster.member('r1').log).toContain(message);
   expect(cluster.member('r1').log).not.toContain(token);
 });
+
+test('a removed member that waits for the access rules exits', async () => {
+  const dir = temporaryDirectory();
+  writeFileSync(join(dir, 'token'), TOKEN);
+  writeFileSync(join(dir, 'secret'), 's'.repeat(32));
+  const flags = ['--join-secret-file', join(dir, 'secret')];
+  const cluster = await ProcessCluster.create({ members: 3, flags, logLevel: 'info' });
+  await cluster.startAll();
+  await cluster.kill('r3');
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  await client.admin.changeMember('remove', 'r3');
+  await cluster.killAll();
+  cluster.start('r3', { env: { ROLLCALL_INITIAL_ADMIN_TOKEN_FILE: join(dir, 'token') } });
+  await expect
+    .poll(() => cluster.member('r3').log, { timeout: 60_000 })
+    .toContain('waiting for the access rules');
+  cluster.start('r1');
+  cluster.start('r2');
+  expect((await cluster.exited('r3')).code).toBe(4);
+});
