@@ -1,3 +1,13 @@
+{{- define "rollcall.setVoters" -}}
+output=$(rollcall members voters {{ .Values.voters }} 2>&1)
+code=$?
+echo "$output"
+case $output in *UNAUTHENTICATED* | *DENIED*)
+  echo "the cluster refuses the token in the Secret {{ include "rollcall.adminSecret" . }}: replace it as in docs/operations/kubernetes.md, and upgrade again"
+  exit 77
+esac
+exit $code
+{{- end }}
 {{- if .Values.voters }}
 # Sets the number of voters. The leader promotes members once they have caught up.
 apiVersion: batch/v1
@@ -11,10 +21,14 @@ metadata:
 spec:
   # Retries for about ten minutes, because the members may still be starting.
   backoffLimit: 6
+  # A refused token is not retried, so that Helm reports it instead of a timeout.
+  podFailurePolicy:
+    rules:
+      - { action: FailJob, onExitCodes: { operator: In, values: [77] } }
   ttlSecondsAfterFinished: 600
   template:
     metadata:
       labels: {{ include "rollcall.labels" (list . "job") }}
     spec:
-      {{- include "rollcall.adminPod" (list . (print "rollcall members voters " .Values.voters)) | nindent 6 }}
+      {{- include "rollcall.adminPod" (list . (include "rollcall.setVoters" .)) | nindent 6 }}
 {{- end }}

@@ -189,6 +189,15 @@ test('an upgrade with unusable Secrets fails with the cause', OPTIONS, async (co
     'does not cover a.example:',
   );
 
+  const owner = '--token-file /var/lib/rollcall/owner.token';
+  await kube.run(`${CLI} access token create ann --role admin
+    ${CLI} access token remove admin ${owner}
+    kubectl delete secret rollcall-admin`);
+  await expect(kube.run(UPGRADE)).rejects.toThrow('refuses the token in the Secret rollcall-admin');
+  const rotate = findShellBlock(PAGE, '--replace');
+  await kube.run(`${rotate.replace('--replace', `--replace --role admin ${owner}`)}
+    ${UPGRADE}`);
+
   await kube.run('kubectl delete secret rollcall-ca rollcall-tls');
   await expect(kube.run(UPGRADE)).rejects.toThrow('would not trust a new CA');
   expect(await kube.run('kubectl get secrets -o name')).not.toMatch(/\/rollcall-(ca|tls)/);
