@@ -73,7 +73,8 @@ networkPolicy:
     - namespaceSelector:
         matchLabels: { kubernetes.io/metadata.name: monitoring }
 
-# Runs an agent on every node. See docs/guides/containers.md.
+# Runs an agent on every node, which needs the Pod Security level `privileged`.
+# See docs/guides/containers.md.
 agent:
   enabled: false
   # A Secret with ca.crt, agent.token and callers.token.
