@@ -19,13 +19,13 @@ setInterval(() => {
 }, SECOND);
 
 /** How far the member's clock is ahead of the browser's. */
-let memberOffsetMs = 0;
+const memberOffsetMs = signal(0);
 
 export function setMemberTime(time: number): void {
-  memberOffsetMs = time - now();
+  memberOffsetMs.value = time - now();
 }
 
-export const memberClock = computed(() => clock.value + memberOffsetMs);
+export const memberClock = computed(() => clock.value + memberOffsetMs.value);
 
 export type Zone = 'local' | 'utc';
 export const zone = signal<Zone>(loadPreference('zone') === 'utc' ? 'utc' : 'local');
