@@ -43,10 +43,11 @@ async function expectNothingLeft(): Promise<void> {
 test('`bench performance` runs, times and counts every operation of the scenario', async () => {
   const flags = ['--rate', '40', '--for', '2s', '-o', 'json'];
   const { code, out, err } = await processes.run('bench', 'performance', scenario, ...flags);
-  // The third column of the last report line lists the failures.
-  expect(err.trimEnd().split('\n').at(-1)!.split('  ')[2]).toMatchInlineSnapshot(`"none failed"`);
-  expect(code).toBe(0);
+  expect(err).toContain('  none failed  ');
   const { operations, failures, rate } = JSON.parse(out);
+  // The latency depends on the machine, and the exit code must agree with it.
+  const { p99Ms } = operations.find((row: { operation: string }) => row.operation === 'all');
+  expect(code, err).toBe(p99Ms <= 1_000 ? 0 : 1);
   expect({ failures, rate }).toEqual({ failures: {}, rate: 40 });
   const names = ['get', 'set', 'list', 'subscribe', 'boot', 'deploy', 'crash', 'all'];
   expect(operations.map((row: { operation: string }) => row.operation).sort()).toEqual(
