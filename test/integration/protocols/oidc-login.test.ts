@@ -4,6 +4,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { IDENTITIES_MAX } from '../../../src/common/codec/limits.js';
 import { UI_SESSION_HEADER } from '../../../src/common/model/ui-headers.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
+import { OIDC_REQUESTS_MAX } from '../../../src/protocols/http/limits.js';
 import { decryptSession, encryptSession } from '../../../src/protocols/http/oidc-session.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
@@ -50,6 +51,7 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   provider.replaceIdToken = (token) => token;
+  provider.isHung = false;
   await setIssuer();
 });
 afterAll(() => Promise.all([harness.stop(), provider.stop()]));
@@ -186,4 +188,15 @@ test.each([
 ])('the scopes "%s" are requested with the prompt %s', async (signInScopes, prompt) => {
   await setIssuer({ signInScopes });
   expect(new URL((await post('start', {})).url).searchParams.get('prompt')).toBe(prompt);
+});
+
+test('requests to a hung provider are limited and time out, and sessions outlast it', async () => {
+  const session = await signIn();
+  provider.isHung = true;
+  const renewals = Array.from({ length: OIDC_REQUESTS_MAX }, () => post('renew', {}, session));
+  expect(await getOverview(session)).toMatchObject({ status: 200 });
+  const codes = (await Promise.all(renewals)).map(({ code }) => code);
+  expect(new Set(codes)).toEqual(new Set(['OVERLOADED', 'UNAVAILABLE']));
+  provider.isHung = false;
+  expect(await post('renew', {}, session)).toMatchObject({ status: 200 });
 });

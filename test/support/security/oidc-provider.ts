@@ -20,6 +20,8 @@ export async function startOidcProvider(redirectUris: readonly string[]) {
     groupsByUser: new Map<string, readonly string[]>(),
     idTokenSeconds: 3_600,
     isDown: false,
+    /** If true, requests are accepted and get no response. */
+    isHung: false,
     /** Replaces the ID token of each token response, as a faulty provider would. */
     replaceIdToken: (token: string) => token,
     renewalCount: 0,
@@ -54,6 +56,7 @@ export async function startOidcProvider(redirectUris: readonly string[]) {
   });
   const handle = provider.callback();
   server.on('request', (request, response) => {
+    if (control.isHung) return;
     if (control.isDown) response.destroy();
     else if (request.url!.startsWith('/interaction/')) void serveForm(provider, request, response);
     else handle(request, response);
