@@ -77,7 +77,7 @@ addEventListener('hashchange', () => {
   else location.reload();
 });
 
-/** Sets the route before the first render. Another namespace then needs no reload. */
+/** Sets the route before the first render, without the reload that a namespace change causes. */
 export function setInitialRoute(href: string): void {
   history.replaceState(null, '', location.pathname + href);
   hash.value = location.hash;

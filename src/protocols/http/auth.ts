@@ -160,7 +160,7 @@ export class HttpAuthenticator {
   }
 }
 
-/** Pairs the session key of a same-origin request with each of its cookies that has the name. */
+/** Returns a (cookie, key) pair for each session cookie, or none for a cross-origin request. */
 function listSessionSecrets(request: RequestHead, getCookieName: () => string): SessionSecrets[] {
   const { cookie: cookies = '', [UI_SESSION_HEADER]: key } = request.headers;
   if (typeof key !== 'string' || !isSameOrigin(request)) return [];

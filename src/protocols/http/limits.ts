@@ -63,7 +63,7 @@ export const UI_SESSION_IDLE_MS_MAX = 30 * 60_000;
  * shift.
  */
 export const UI_SESSION_MS_MAX = 8 * 3_600_000;
-/** Maximum number of concurrent sign-in requests to providers, which need no credential. */
+/** Maximum number of concurrent requests to providers. Unauthenticated clients can trigger them. */
 export const OIDC_REQUESTS_MAX = 64;
 /** Maximum size of an encrypted session, so that it fits into Node.js's 16 KiB of headers. */
 export const OIDC_SESSION_BYTES_MAX = 13 * 1024;

@@ -162,7 +162,7 @@ test(
   LONG_TEST_MS,
 );
 
-test('groups determine the roles, and a person without a role is told so', async () => {
+test('groups determine the roles, and a person without a role gets an error', async () => {
   const { cli } = await signInToCli('bo');
   expect(await cli.status()).toMatchObject({ code: 0 });
   expect((await cli.run('rollcall access list --context prod')).err).toContain(

@@ -124,7 +124,7 @@ export class JwtAuthenticator {
     return isTrusted ? bearer : new RollcallError('UNAUTHENTICATED', UNVERIFIED_MESSAGE);
   }
 
-  /** Shares one list among the cached tokens of a person, who may have hundreds of groups. */
+  /** Interns an identity list, so that cached tokens do not each retain hundreds of groups. */
   #intern(identities: readonly string[]): readonly string[] {
     const key = identities.join('\n');
     const list = this.#identityLists.get(key) ?? identities;
