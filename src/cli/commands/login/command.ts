@@ -71,6 +71,11 @@ async function login(command: Command, issuer: string | undefined, port: number)
   if (!hasAccess) throw new Failure(describeMissingRole(identities));
   await saveSignIn(context, provider, tokens);
   printText(`signed in to ${context} as ${identities.at(-1)}`);
+  const certificate = identities.find((identity) => identity.startsWith('cert:'));
+  if (certificate !== undefined)
+    note(
+      `commands also have the roles of ${certificate}; to have only your own, use a context without --cert`,
+    );
   if (tokens.refreshToken === '')
     note(
       `${provider.name} issued no refresh token, so the sign-in expires at ${new Date(tokens.expiresAt).toISOString()}`,
