@@ -10,6 +10,7 @@ import { findEndpoints, findTls } from '../client/find-endpoints.js';
 import type { Client } from '../client/index.js';
 import { describeDuration } from '../common/format/units.js';
 import { isRollcallError, type RollcallError } from '../common/model/errors.js';
+import { DEFAULT_NAMESPACE, findTokenNamespace } from '../common/model/namespace.js';
 import { getCommandDeps } from './command-deps.js';
 import { Exit, resolveError } from './errors.js';
 import { getCommandPath, LIST, resolveSubcommand } from './help.js';
@@ -113,6 +114,11 @@ export async function diagnose(command: Command, client: Client, error: unknown)
   }
   if (!['TIMEOUT', 'UNAVAILABLE', 'NO_QUORUM'].includes(error.code)) return error;
   return refineWithMemberStatus(client, error);
+}
+
+/** Returns the namespace of a command whose credentials have these identities. */
+export function resolveNamespace(identities: readonly string[]): string {
+  return process.env.ROLLCALL_NAMESPACE || findTokenNamespace(identities) || DEFAULT_NAMESPACE;
 }
 
 async function refineWithMemberStatus(

@@ -15,6 +15,7 @@ import {
   type AccessMode,
   BUILT_IN_ROLES,
   builtInGrants,
+  findIssuerName,
   serviceOfRole,
   serviceRole,
   VERBS,
@@ -22,9 +23,11 @@ import {
 } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { JWKS_FETCH_MS_MAX } from '../../common/model/limits.js';
+import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
 import { wallMs } from '../command-deps.js';
-import type { Command, Flags } from '../command-helpers.js';
+import { type Command, type Flags, resolveNamespace } from '../command-helpers.js';
 import { CAUSES, EXIT, Exit, Failure, rethrowWithHint, UsageError } from '../errors.js';
+import { warnOfUnknownIssuer } from '../hints/unknown-issuer.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { toIsoTime } from '../json-output.js';
 import { isDataFormat, type Output, parseDurationOrForever, parseName } from '../option-parsers.js';
@@ -315,6 +318,7 @@ interface GrantOptions extends ChangeFlags {
 
 export async function grantRoles(client: Client, options: GrantOptions): Promise<void> {
   const { identity, roles } = options;
+  await checkIssuerName(client, identity);
   await previewDeregistrations(client, { kind: 'holder', name: identity, roles });
   const assignRoles = () => client.admin.access.setRoles(identity, roles, toChangeOptions(options));
   const revision = await withUnknownRoleHint(client, roles, assignRoles).catch(async (error) => {
@@ -323,6 +327,15 @@ export async function grantRoles(client: Client, options: GrantOptions): Promise
     return isUnknown ? rethrowWithHint(CAUSES.unknownToken)(error) : Promise.reject(error);
   });
   printText(`${identity} has role ${roles.join(', ')}, revision ${revision}`);
+}
+
+async function checkIssuerName({ admin: { access } }: Client, identity: string): Promise<void> {
+  if (findIssuerName(identity) === undefined) return;
+  if (resolveNamespace((await access.signInInfo()).identities) !== DEFAULT_NAMESPACE) return;
+  const issuers = (await access.rules()).flatMap(({ kind, name }) =>
+    kind === 'issuer' ? name : [],
+  );
+  warnOfUnknownIssuer(identity, issuers);
 }
 
 /** Whether `identity` names a single token of this namespace that does not exist. */

@@ -292,3 +292,27 @@ test('the holder of a JWT cannot lock itself out', async () => {
   await apply(issuer('a', 'other'));
   expect(await apply(role('a'))).toBe('created Role a\n');
 });
+
+test('apply and grant report a binding whose issuer does not exist', async () => {
+  const { apply, run } = await setUp();
+  const issuer = 'kind: Issuer\nname: corp\nissuer: https://a.test\naudience: a\n---\n';
+  expect(await apply(issuer + binding('group:corp:a', 'caller'))).not.toContain('no effect');
+  for (const [identity, isUnknown] of [
+    ['group:crop:dev', true],
+    ['jwt:crop:*', true],
+    ['jwt:corp:ann', false],
+    ['jwt:co*', false],
+    ['cert:crop', false],
+  ] as const)
+    for (const output of [
+      await apply(binding(identity, 'caller')),
+      await run(`access grant ${identity} caller`),
+    ])
+      expect(/no effect.*did you mean corp\?/.test(output), output).toBe(isUnknown);
+  await run('namespace create team');
+  vi.stubEnv('ROLLCALL_NAMESPACE', 'team');
+  expect(await apply(binding('group:corp:a', 'caller'))).not.toContain('no effect');
+  expect(await run('access grant group:corp:b caller')).not.toContain('no effect');
+  vi.unstubAllEnvs();
+  expect(await apply(binding('group:corp:a', 'caller'), '--prune')).toContain('no effect');
+});

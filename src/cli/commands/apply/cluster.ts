@@ -11,10 +11,11 @@ import {
   SERVICES_ROOT,
 } from '../../../common/codec/instance.js';
 import { ignoreErrorCodes, RollcallError } from '../../../common/model/errors.js';
-import { DEFAULT_NAMESPACE, findTokenNamespace } from '../../../common/model/namespace.js';
+import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
 import { lastPathSegment, ROOT } from '../../../common/model/path.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
 import { NO_SETTINGS, type ServiceSettings, withFields } from '../../../common/model/settings.js';
+import { resolveNamespace } from '../../command-helpers.js';
 import { Failure } from '../../errors.js';
 import { note } from '../../output.js';
 import { changeSettings, readSettings } from '../../service-settings.js';
@@ -47,8 +48,7 @@ export async function readClusterState(
   getClient: GetClient,
 ): Promise<ClusterState> {
   const author = await client.admin.access.explain({ verb: 'admin', path: ROOT });
-  const scope =
-    process.env.ROLLCALL_NAMESPACE || findTokenNamespace(author.identities) || DEFAULT_NAMESPACE;
+  const scope = resolveNamespace(author.identities);
   const isLimited = scope !== DEFAULT_NAMESPACE || Boolean(process.env.ROLLCALL_NAMESPACE);
   const namespaces = isLimited
     ? [{ name: scope, nodes: 0, sessions: 0 }]

@@ -3,8 +3,10 @@ import { diffLines } from 'diff';
 import type { Client } from '../../../client/index.js';
 import { count } from '../../../common/format/units.js';
 import { builtInGrants } from '../../../common/model/access.js';
+import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
 import { type Command, type Flags, openClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
+import { warnOfUnknownIssuer } from '../../hints/unknown-issuer.js';
 import { note, printLine, printText } from '../../output.js';
 import { checkStorageReserve } from '../quota.js';
 import { type GetClient, readClusterState, writeChange } from './cluster.js';
@@ -28,6 +30,9 @@ export function runApply(command: Command, client: Client, flags: ApplyFlags): P
     if (prune && declarations.length === 0)
       throw new Failure(`${file} has no resources, so --prune would delete all`, 'check the path');
     const changes = planChanges(declarations, state, prune);
+    const declared = declarations.map(({ resource }) => resource);
+    if (state.scope === DEFAULT_NAMESPACE)
+      warnOfUnknownIssuers(declared, prune ? [] : state.resources);
     if (changes.length === 0) return printText('no changes');
     for (const { action, resource } of changes)
       if (resource.kind === 'StorageQuota' && action !== 'delete' && !flags.force)
@@ -49,6 +54,14 @@ export function runApply(command: Command, client: Client, flags: ApplyFlags): P
       printChange(`${action}d`, change);
     }
   });
+}
+
+function warnOfUnknownIssuers(declared: readonly Resource[], kept: readonly Resource[]): void {
+  const issuers = [...declared, ...kept].flatMap(({ kind, name }) =>
+    kind === 'Issuer' ? name : [],
+  );
+  for (const { kind, name } of declared)
+    if (kind === 'RoleBinding') warnOfUnknownIssuer(name, issuers);
 }
 
 export function runExport(
