@@ -5,7 +5,6 @@
 import { afterAll, expect, test } from 'vitest';
 import { olderBuildPatches } from '../../support/clusters/patched-build.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
-import { until } from '../../support/fault-injection/drill.js';
 import { SmallDisk, tmpfsMissing } from '../../support/fault-injection/small-disk.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/fault-injection/strace.js';
 import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
@@ -48,17 +47,12 @@ async function runDoctor(cluster: ProcessCluster): Promise<string[]> {
 }
 
 /** Waits until every pattern matches one of the findings. */
-function waitForFindings(
+async function waitForFindings(
   cluster: ProcessCluster,
   ...patterns: readonly RegExp[]
-): Promise<unknown> {
-  return until(
-    async () => {
-      const found = await runDoctor(cluster);
-      return patterns.every((pattern) => found.some((line) => pattern.test(line))) && found;
-    },
-    `the findings ${patterns.join(', ')}`,
-  );
+): Promise<void> {
+  const findings = patterns.map((pattern) => expect.stringMatching(pattern));
+  await expect.poll(() => runDoctor(cluster)).toEqual(expect.arrayContaining(findings));
 }
 
 test(
