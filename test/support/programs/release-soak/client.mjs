@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, isRollcallError } from 'rollcall-client';
 
 const KEYS = 200;
-/** Fills the watch history (64 MiB) in 15 minutes, before the periods whose memory use is compared. */
+/** Fills the watch history (32 MiB) in 8 minutes, before the periods whose memory use is compared. */
 const VALUE_BYTES = 6_144;
 const PAUSE_MS = 50;
 
