@@ -100,7 +100,7 @@ async function runCanaryRollout(
   const traffic = new Traffic(discoveries);
   const { code, err } = await rolloutProcess.ended;
   expect([code, err]).toEqual([1, mentioning('version=8')]);
-  await until(() => weights().every((weight) => weight === undefined), 'the rollback');
+  await until(() => weights().every((weight) => weight === '0'), 'the rollback');
   const durationMs = performance.now() - startedAtMs;
   traffic.stop();
   for (const discovery of discoveries)
