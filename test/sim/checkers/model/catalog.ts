@@ -66,6 +66,7 @@ function claimExistingId(
   }: { readonly work: ModelApplyContext; readonly observedOutcome: Outcome | undefined },
 ): Outcome {
   const { kind, childCount } = existing.stat;
+  if (body.ifFree && !isSuspect(existing, work, observedOutcome)) return rejection('ID_IN_USE');
   if (kind === 'container' || kind === 'ttl') return rejection('NODE_EXISTS');
   if (childCount > 0) return rejection('NOT_EMPTY');
   if (!body.takeover && isInUse(body, existing, { work, observedOutcome }))
@@ -74,6 +75,18 @@ function claimExistingId(
   if (problem !== undefined) return problem;
   const stat = work.takeOver(existing, body.data, body.owner);
   return registeredOutcome(existing.path, stat, { tookOver: true, work });
+}
+
+/** Without session state, the model trusts the observed outcome for an ephemeral instance. */
+function isSuspect(
+  { stat: { owner } }: TreeNode,
+  { state: { sessions } }: ModelApplyContext,
+  observedOutcome: Outcome | undefined,
+): boolean {
+  if (sessions !== undefined) return sessions.get(owner)?.isPlaceholder === true;
+  return (
+    owner !== 0 && !(observedOutcome?.type === 'refused' && observedOutcome.code === 'ID_IN_USE')
+  );
 }
 
 function isInUse(

@@ -1,6 +1,6 @@
 /**
  * Workload of a server that registers itself, updates its state and weight, drains and deregisters.
- * It tolerates other servers taking over its ID.
+ * Other servers may take over its ID, and it must then register again once the ID is free.
  */
 import type { Registration } from '../../../../src/client/index.js';
 import type { Machine } from './machine.js';
@@ -16,6 +16,8 @@ export class RegisteringServer implements Workload {
   readonly #sessionOptions: { readonly sessionTimeoutMs: number; readonly graceMs: number };
   #registration: Registration | undefined;
   #isBusy = false;
+  /** When the catalog last had an instance with this ID. */
+  #idInUseAtMs = 0;
 
   constructor(machine: Machine) {
     const { random } = machine;
@@ -27,6 +29,13 @@ export class RegisteringServer implements Workload {
       graceMs: random.pick([0, 300, 1_000, 2_000]),
     };
     this.#register();
+    machine.every(ID_POLL_MS, () => {
+      if (machine.nodeAt(this.#path) !== undefined) this.#idInUseAtMs = machine.atMs;
+    });
+  }
+
+  get #path(): string {
+    return `/services/${SERVICE}/${this.#id}`;
   }
 
   tick(): void {
@@ -55,13 +64,21 @@ export class RegisteringServer implements Workload {
       : [];
     const registration = this.#registration;
     if (registration === undefined || registration.signal.aborted) return violations;
+    if (registration.state === 'REPLACED' && this.#mayAwaitId(registration)) return violations;
     if (registration.state !== 'REGISTERED' && !this.#isBrieflySuspended(registration))
       return [...violations, `is ${registration.state} at the end of the run`];
     const { instance } = registration;
-    const stat = this.#machine.nodeAt(`/services/${SERVICE}/${this.#id}`)?.stat;
+    const stat = this.#machine.nodeAt(this.#path)?.stat;
     if (stat?.incarnation === instance.incarnation) return violations;
     const text = `reports incarnation ${instance.incarnation} as registered, but the catalog has ${stat?.incarnation}`;
     return [...violations, text];
+  }
+
+  /** Returns whether another registration has the ID, or had it until the last retry. */
+  #mayAwaitId({ instance }: Registration): boolean {
+    if (this.#machine.nodeAt(this.#path)?.stat.incarnation === instance.incarnation) return false;
+    const retryMs = this.#sessionOptions.sessionTimeoutMs / 3 + CALL_OPTIONS.timeoutMs;
+    return this.#machine.ageMs(this.#idInUseAtMs) <= retryMs + ID_POLL_MS;
   }
 
   /**
@@ -111,4 +128,5 @@ export class RegisteringServer implements Workload {
  * network round trip, and clock drift.
  */
 const TOUCH_ROUND_TRIP_MS_MAX = 600;
+const ID_POLL_MS = 100;
 const CALL_OPTIONS = { timeoutMs: 1_000 };
