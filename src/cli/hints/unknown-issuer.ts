@@ -1,9 +1,9 @@
-/** Warns of a role binding whose issuer does not exist. It is valid: the issuer may be added later. */
+/** Warns of a role binding with an unknown issuer. This is no error: the issuer may be added later. */
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
 import { findIssuerName } from '../../common/model/access.js';
 import { note } from '../output.js';
 
-/** `issuers` has the names of all issuers, which only a command in the default namespace can list. */
+/** `issuers` must name every issuer of the cluster. Only the default namespace can list them. */
 export function warnOfUnknownIssuer(identity: string, issuers: readonly string[]): void {
   const issuer = findIssuerName(identity);
   if (issuer === undefined || issuer.endsWith('*') || issuers.includes(issuer)) return;
