@@ -28,6 +28,7 @@ import {
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { connectRaw } from '../../support/protocols/grpc/raw-stream.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import {
   createWorkDir,
   findCommands,
@@ -75,7 +76,7 @@ class RawClient {
   call<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<EpochResponse<Res>> {
     const { path, requestSerialize, responseDeserialize } = method;
     const encoded = requestSerialize(message);
-    const options = { deadline: Date.now() + 10_000 };
+    const options = { deadline: Date.now() + WAIT_TIMEOUT_MS };
     return new Promise((resolve, reject) => {
       let clusterEpoch = '';
       connectRaw(this.#address)

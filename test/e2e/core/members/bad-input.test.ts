@@ -16,6 +16,7 @@ import { seed, until } from '../../../support/fault-injection/drill.js';
 import { createSeededRandom } from '../../../support/fault-injection/tcp-proxy.js';
 import { LiveInstances } from '../../../support/load/live-instances.js';
 import { WriteLoad } from '../../../support/load/write-load.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 import { RawLink } from '../../../support/transport/raw-link.js';
 
 const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
@@ -79,7 +80,7 @@ function dial(address: string): GrpcClient {
 /** Makes a unary gRPC call with a raw body and returns its status code. */
 function call(target: GrpcClient, path: string, body: Buffer): Promise<status> {
   return new Promise((resolve) => {
-    const deadline = Date.now() + 5_000;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     target.makeUnaryRequest(path, passThrough, passThrough, body, { deadline }, (error) =>
       resolve(error?.code ?? status.OK),
     );

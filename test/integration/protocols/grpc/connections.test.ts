@@ -8,6 +8,7 @@ import { afterEach, expect, test } from 'vitest';
 import { codec, ERROR_TRAILER, services } from '../../../../src/common/rpc/service-definitions.js';
 import { CONNECTIONS_REFUSED_AT_ONCE_MAX } from '../../../../src/protocols/grpc-common/limits.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 const cleanups: (() => unknown)[] = [];
 
@@ -32,7 +33,7 @@ function createClient(harness: Harness): Client {
 function requestStatus(client: Client): Promise<ServiceError | undefined> {
   const { path, requestSerialize, responseDeserialize } = services.Cluster.Status;
   return new Promise((resolve) => {
-    const deadline = { deadline: Date.now() + 5_000 };
+    const deadline = { deadline: Date.now() + WAIT_TIMEOUT_MS };
     client.makeUnaryRequest(
       path,
       requestSerialize,
