@@ -87,7 +87,7 @@ async function listOrdinals() {
 
 function ensureRemoved(pods) {
   const hint = 'raise voters or learners, or first remove them with `rollcall members remove`';
-  const flags = [`--endpoints=${name}:8655`, '--ca=ca.crt', '--token-file=token'];
+  const flags = ['--ca=ca.crt', '--token-file=token'];
   let members;
   try {
     members = JSON.parse(rollcall('members', '--output=json', ...flags));

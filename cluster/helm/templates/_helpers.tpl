@@ -80,6 +80,16 @@ resources:
   limits: { memory: 512Mi }
 {{- end }}
 
+{{/*
+The client addresses of the first pods, for the CLI. It tries each endpoint once, and the client
+Service also routes to members that are down.
+*/}}
+{{- define "rollcall.jobEndpoints" -}}
+{{- range until (int (max 1 .Values.voters)) -}}
+{{ if . }},{{ end }}{{ include "rollcall.name" $ }}-{{ . }}.{{ include "rollcall.domain" $ }}:8655
+{{- end }}
+{{- end }}
+
 {{/* A pod that runs a shell command as the administrator. Takes the root context and the command. */}}
 {{- define "rollcall.adminPod" -}}
 {{- $root := first . -}}
@@ -92,7 +102,7 @@ containers:
     {{- include "rollcall.jobResources" $root | nindent 4 }}
     args: [sh, -c, {{ last . | quote }}]
     env:
-      - { name: ROLLCALL_ENDPOINTS, value: "{{ include "rollcall.name" $root }}:8655" }
+      - { name: ROLLCALL_ENDPOINTS, value: "{{ include "rollcall.jobEndpoints" $root }}" }
       - { name: ROLLCALL_CA, value: /etc/rollcall/ca.crt }
       - { name: ROLLCALL_TOKEN_FILE, value: /etc/rollcall/token }
     volumeMounts:

@@ -73,6 +73,8 @@ spec:
           env:
             - name: RELEASE
               value: {{ toJson $release | quote }}
+            - name: ROLLCALL_ENDPOINTS
+              value: {{ include "rollcall.jobEndpoints" . | quote }}
             - name: NODE_EXTRA_CA_CERTS
               value: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
           volumeMounts:

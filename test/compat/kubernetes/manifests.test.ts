@@ -331,3 +331,17 @@ interface CertificateSpec {
   readonly usages: readonly string[];
   readonly uris: readonly string[];
 }
+
+test.for([
+  ['Job', 'rollcall-prepare'],
+  ['Job', 'rollcall-voters'],
+  ['Pod', 'rollcall-test'],
+] as const)('the %s %s can fail over from a member that is down', ([kind, name]) => {
+  const value = [0, 1, 2]
+    .map((ordinal) => `rollcall-${ordinal}.rollcall-members.here.svc.cluster.local:8655`)
+    .join();
+  expect(findManifest(render(), kind, name)).toHaveProperty(
+    `${kind === 'Job' ? 'spec.template.' : ''}spec.containers.0.env`,
+    expect.arrayContaining([{ name: 'ROLLCALL_ENDPOINTS', value }]),
+  );
+});
