@@ -246,7 +246,7 @@ export class ReferenceTree {
         const serviceNode = this.nodes.get(`/services/${body.service}`);
         const needed = action === 'deregister' ? 8 : 2;
         if (serviceNode !== undefined && !this.#hasPermission(serviceNode, needed)) return 'DENIED';
-        if (action === 'lift' && !this.overrides.delete(key)) return 'done';
+        if (action === 'lift' && !this.#endOverride(key)) return 'done';
         if (action !== 'lift')
           this.overrides.set(key, { action, who: actor, until, revision: this.#revision });
         this.#addAuditEntry(action === 'lift' ? 'undrain' : action, key);
@@ -260,7 +260,7 @@ export class ReferenceTree {
       case 'expireOverride': {
         const key = `${body.service}/${body.id}`;
         if (this.overrides.get(key)?.revision !== body.revision) return 'done';
-        this.overrides.delete(key);
+        this.#endOverride(key);
         this.#addAuditEntry('overrideExpired', key);
         return 'done';
       }
@@ -455,6 +455,14 @@ export class ReferenceTree {
     const { address, owner } = node;
     const details = { address, session: owner, revision: this.#revision };
     this.departures.push({ service, id, reason, who, ...details });
+  }
+
+  /** Returns false if there is no override. Its end counts as a change of the service's children. */
+  #endOverride(key: string): boolean {
+    if (!this.overrides.delete(key)) return false;
+    const path = `/services/${key}`;
+    if (this.nodes.has(path)) this.#parentOf(path).childrenRevision = this.#revision;
+    return true;
   }
 
   #addAuditEntry(action: string, subject: string): void {
