@@ -28,7 +28,12 @@ const FULL = {
   replaced: 1000,
   deploySeconds: 60,
   instances: [1000, 10_000, 100_000, 1_000_000],
-  estates: [{ instances: 20_000 }, { instances: 20_000, hasChecks: true }, { instances: 100_000 }],
+  estates: [
+    { instances: 20_000 },
+    { instances: 20_000, hasChecks: true },
+    { instances: 20_000, clients: 2_000 },
+    { instances: 100_000 },
+  ],
   registered: 15_000,
   millicores: 200,
   hangSeconds: 15,

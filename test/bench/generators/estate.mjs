@@ -15,12 +15,15 @@ let failures = [];
 let polls = [];
 let readers = new AbortController();
 
-/** With `hasChecks`, each instance has a check, and the service `s0` runs on every host. */
-async function register({ sdk, endpoints, instances, hasChecks }) {
+/**
+ * With `hasChecks`, each instance has a check, and the service `s0` runs on every host. With
+ * `clients`, that many clients share the instances, and each discovers three services.
+ */
+async function register({ sdk, endpoints, instances, hasChecks, clients: clientCount }) {
   const { connect } = await import(sdk);
-  const clients = Array.from({ length: Math.ceil(instances / INSTANCES_PER_CLIENT) }, () =>
-    connect(endpoints, { timeoutMs: 60_000 }),
-  );
+  const perClient = clientCount === undefined ? INSTANCES_PER_CLIENT : instances / clientCount;
+  const clients = [];
+  const getClient = (i) => (clients[i] ??= connect(endpoints, { timeoutMs: 60_000 }));
   const hosts = instances / INSTANCES_PER_HOST;
   const registerOne = async (i) => {
     const service = `s${hasChecks && i < hosts ? 0 : Math.floor(i / INSTANCES_PER_SERVICE)}`;
@@ -29,7 +32,7 @@ async function register({ sdk, endpoints, instances, hasChecks }) {
       address: `10.1.${host >> 8}.${host & 255}`,
       port: 2000 + Math.floor(i / hosts),
     };
-    const client = clients[Math.floor(i / INSTANCES_PER_CLIENT)];
+    const client = getClient(Math.floor(i / perClient));
     const registration = await client.register(service, target, {
       id: `i-${i}`,
       tags: { v: '7' },
@@ -39,6 +42,15 @@ async function register({ sdk, endpoints, instances, hasChecks }) {
   };
   for (let first = 0; first < instances; first += CONCURRENCY)
     await Promise.all(Array.from({ length: CONCURRENCY }, (_, i) => registerOne(first + i)));
+  if (clientCount !== undefined) await discoverServices(clients, instances / INSTANCES_PER_SERVICE);
+}
+
+/** A tenth of the clients discover `s0`, which changes. The other subscriptions are spread evenly. */
+async function discoverServices(clients, services) {
+  for (const [i, client] of clients.entries()) {
+    const numbers = [i % 10 === 0 ? 0 : i, i + 1, i + 2];
+    await Promise.all(numbers.map((n) => client.discover(`s${n % services}`).ready()));
+  }
 }
 
 /** Resolves with the response's headers once its body has been read, or with none on a failure. */

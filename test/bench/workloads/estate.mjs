@@ -40,8 +40,13 @@ export const estate = {
   cases: ({ estates }) => estates.flatMap(createCases),
 };
 
+function describeCatalog({ instances, hasChecks, clients }) {
+  if (clients !== undefined) return `${instances} of ${clients} clients`;
+  return `${instances} ${hasChecks ? 'with checks' : 'instances'}`;
+}
+
 function createCases(catalog) {
-  const name = `${catalog.instances} ${catalog.hasChecks ? 'with checks' : 'instances'}`;
+  const name = describeCatalog(catalog);
   const metrics = FIGURES.map(({ phase, key, label, ...figure }) => ({
     ...figure,
     label: `${name}, ${label}`,
