@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, expect, inject, test } from 'vitest';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import {
+  type ClusterUnderLoad,
   expectNoWritesLost,
   startLoadOn,
 } from '../../support/fault-injection/cluster-under-load.js';
@@ -64,6 +65,18 @@ function generateCrashPoints(
   });
 }
 
+/** The tests share a cluster. Nodes that remained would make each restart slower than the last. */
+async function verifyAndDeleteWrites(fixture: ClusterUnderLoad): Promise<void> {
+  await expectNoWritesLost(fixture);
+  const { client, load } = fixture;
+  // There can be more nodes than one recursive delete allows.
+  for (;;) {
+    const { nodes } = await client.list(load.parent, { limit: 1_000 });
+    if (nodes.length === 0) return;
+    await Promise.all(nodes.map(({ path }) => client.delete(path)));
+  }
+}
+
 let reachedCount = 0;
 
 for (const role of ['leader', 'follower'] as const) {
@@ -74,7 +87,7 @@ for (const role of ['leader', 'follower'] as const) {
       skipIfMissing(context, straceSkipReason);
       const fixture = await startLoadOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
       if (await crashWhileRunning(fixture, role, { calls: syscalls, nth })) reachedCount++;
-      await expectNoWritesLost(fixture);
+      await verifyAndDeleteWrites(fixture);
     },
   );
 }
@@ -86,7 +99,7 @@ test.for(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0))(
     skipIfMissing(context, straceSkipReason);
     const fixture = await startLoadOn(cluster, { parent: `/start-${i}`, bytes: 200 });
     if (await crashDuringStartup(fixture, { calls: syscalls, nth })) reachedCount++;
-    await expectNoWritesLost(fixture);
+    await verifyAndDeleteWrites(fixture);
   },
 );
 
