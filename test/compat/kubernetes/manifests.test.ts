@@ -336,7 +336,7 @@ test.for([
   ['Job', 'rollcall-prepare'],
   ['Job', 'rollcall-voters'],
   ['Pod', 'rollcall-test'],
-] as const)('the %s %s can fail over from a member that is down', ([kind, name]) => {
+] as const)('the %s %s lists each member as an endpoint', ([kind, name]) => {
   const value = [0, 1, 2]
     .map((ordinal) => `rollcall-${ordinal}.rollcall-members.here.svc.cluster.local:8655`)
     .join();
