@@ -73,9 +73,7 @@ async function collect({ total }) {
 /** Connects one client to each member, and opens its session. */
 async function openRegistrars({ sdk, endpoints }) {
   registrars = await Promise.all(endpoints.map((endpoint) => open(endpoint, sdk)));
-  await Promise.all(
-    registrars.map((client, i) => client.register('other', 1 + i, { signals: false })),
-  );
+  await Promise.all(registrars.map((client, i) => client.register('other', 1 + i)));
 }
 
 async function change({ changes, pauseMs }) {
