@@ -61,7 +61,9 @@ async function loadBuild(checkout) {
     unbundledMain: toPath('cli/main.js'),
     sdk,
     connect,
-    environment: MEMBER_ENVIRONMENT,
+    // A checkout's code cache depends on which commands have run in it. Without the cache, the
+    // members of two builds start under the same conditions.
+    environment: { ...MEMBER_ENVIRONMENT, NODE_DISABLE_COMPILE_CACHE: '1' },
   };
 }
 
