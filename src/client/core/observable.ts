@@ -106,13 +106,10 @@ export class Notifier {
     for (const wake of waiters) wake();
   }
 
-  async wait(): Promise<void> {
-    if (this.#isPending) this.#isPending = false;
-    else {
-      await new Promise<void>((resolve) => {
-        this.#waiters.push(resolve);
-      });
-    }
+  wait(): Promise<void> {
+    if (!this.#isPending) return new Promise((resolve) => this.#waiters.push(resolve));
+    this.#isPending = false;
+    return Promise.resolve();
   }
 }
 

@@ -209,10 +209,7 @@ export class TreeWatch implements api.Watch {
   [Symbol.asyncIterator](): AsyncIterator<api.WatchEvent, undefined> {
     this.#claimConsumer();
     return {
-      next: async () => {
-        const value = await this.#buffer.take(() => this.#resume());
-        return value === undefined ? ITERATOR_DONE : { done: false, value };
-      },
+      next: () => this.#buffer.take(() => this.#resume()),
       return: async () => {
         this.#stop();
         return ITERATOR_DONE;
@@ -345,19 +342,17 @@ export class EventBuffer {
     this.#notifier.notify();
   }
 
-  /**
-   * Returns the next event, or undefined if the buffer has ended. Calls `onEmpty` before waiting.
-   */
-  async take(onEmpty: () => void): Promise<api.WatchEvent | undefined> {
+  /** Returns the next event, or the end of the buffer. Calls `onEmpty` before waiting. */
+  async take(onEmpty: () => void): Promise<IteratorResult<api.WatchEvent, undefined>> {
     for (;;) {
       const entry = this.#entries.shift();
       if (entry !== undefined) {
         this.#bytes -= entry.bytes;
-        return entry.event;
+        return { done: false, value: entry.event };
       }
       if (this.#end !== undefined) {
         if (this.#end.error !== undefined) throw this.#end.error;
-        return undefined;
+        return ITERATOR_DONE;
       }
       onEmpty();
       await this.#notifier.wait();

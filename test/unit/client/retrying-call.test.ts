@@ -342,8 +342,8 @@ describe('the buffer of a watch', () => {
     const buffer = new EventBuffer(4);
     buffer.push(live);
     buffer.end();
-    expect(await buffer.take(() => undefined)).toBe(live);
-    expect(await buffer.take(() => undefined)).toBeUndefined();
+    expect(await buffer.take(() => undefined)).toEqual({ done: false, value: live });
+    expect(await buffer.take(() => undefined)).toEqual({ done: true });
   });
 
   test('a failed event buffer yields its remaining events before it throws the error', async () => {
@@ -360,7 +360,7 @@ describe('the buffer of a watch', () => {
     const waiting = [buffer.take(() => undefined), buffer.take(() => undefined)];
     await new Promise((resolve) => setImmediate(resolve));
     buffer.end();
-    expect(await Promise.all(waiting)).toEqual([undefined, undefined]);
+    expect(await Promise.all(waiting)).toEqual([{ done: true }, { done: true }]);
   });
 
   test('push returns false when the event buffer overflows by count or by bytes', () => {
