@@ -99,6 +99,15 @@ export function disableBytecodeFlushing(): void {
 }
 
 /**
+ * Compiles functions with V8's baseline compiler on their first call. Joins, failures and elections
+ * are rare, so their code would stay in the interpreter for a long time. Call it only after
+ * startup, whose machine code would take up to 10 MB.
+ */
+export function enableEagerBaselineCompilation(): void {
+  setFlagsFromString('--always-sparkplug');
+}
+
+/**
  * Disables V8's allocation-site pretenuring. In a burst, requests wait for their commit long enough
  * to look long-lived, and V8 would then allocate later ones in the old generation, where only a full
  * collection frees them.

@@ -27,6 +27,7 @@ import {
   capConnectionsToFileLimit,
   disableBytecodeFlushing,
   disablePretenuring,
+  enableEagerBaselineCompilation,
   excludeMemoryFromCoreDumps,
   limitYoungGeneration,
   setHeapGrowth,
@@ -160,6 +161,7 @@ async function serveUntilStopped(
   printLine(formatReadyLine(options));
   setHeapGrowth();
   disablePretenuring();
+  enableEagerBaselineCompilation();
   if (options.backups !== undefined)
     void createBackupSchedule(member, options.backups, options.name, logger).run(stopSignal);
   const failure = await Promise.race([member.failed, waitForAbort(stopSignal)]);
