@@ -101,7 +101,7 @@ export function disableBytecodeFlushing(): void {
 /**
  * Compiles functions with V8's baseline compiler on their first call. Joins, failures and elections
  * are rare, so their code would stay in the interpreter for a long time. Call it only after
- * startup, whose machine code would take up to 10 MB.
+ * startup, because compiling the startup code too would use up to 10 MB more memory.
  */
 export function enableEagerBaselineCompilation(): void {
   setFlagsFromString('--always-sparkplug');

@@ -342,7 +342,7 @@ export class EventBuffer {
     this.#notifier.notify();
   }
 
-  /** Returns the next event, or the end of the buffer. Calls `onEmpty` before waiting. */
+  /** Returns the next event, or `done` if the buffer has ended. Calls `onEmpty` before waiting. */
   async take(onEmpty: () => void): Promise<IteratorResult<api.WatchEvent, undefined>> {
     for (;;) {
       const entry = this.#entries.shift();
