@@ -18,7 +18,8 @@ export async function findUntrustedWriter(
   opened: Stats,
 ): Promise<string | undefined> {
   const uid = process.geteuid?.();
-  if (uid === undefined) return 'its permissions cannot be verified on this platform';
+  if (uid === undefined)
+    return 'its permissions cannot be verified on Windows: use an HTTP, TCP or gRPC check';
   const names = resolve(path).split('/');
   let current = '/';
   let stats = await lstat(current);

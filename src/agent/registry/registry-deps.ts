@@ -1,10 +1,11 @@
 /** What the registry needs from its host. The simulator replaces it with a host in memory. */
 
-import { readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises';
+import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
+import { uptime } from 'node:os';
 import { dirname } from 'node:path';
 import { CHECK_TIMERS, type Check, type CheckTimers } from '../../common/health/check-loop.js';
 import type { Random } from '../../common/lib/environment.js';
-import { syncDirectory, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
+import { renamePath, syncDirectory, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
 import {
   makeDirectory,
   PRIVATE_DIR_MODE,
@@ -35,11 +36,19 @@ export interface RegistryDeps {
   readonly files: FileSystem;
   readonly random: Random;
   readonly checkTimers: CheckTimers;
-  /** Returns an ID that changes when the host reboots, or an empty string if it has none. */
+  /** Returns an ID that changes when the host reboots. */
   readBootId(): Promise<string>;
   /** Returns whether an address or name belongs to this host, as opposed to a NAT gateway. */
   isLocalAddress(address: string): Promise<boolean>;
   loadCheck(probe: Probe | CommandProbe): Promise<Check>;
+}
+
+/**
+ * Identifies the boot on systems without a boot ID. A change of the clock can look like a reboot,
+ * which only makes the checks run again.
+ */
+function estimateBootMinute(): string {
+  return String(Math.floor((Date.now() / 1_000 - uptime()) / 60));
 }
 
 export const systemRegistryDeps: RegistryDeps = {
@@ -48,13 +57,13 @@ export const systemRegistryDeps: RegistryDeps = {
     read: (path) => readFile(path, 'utf8'),
     write: (path, text) => writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text)),
     remove: (path) => rm(path, { force: true }).then(() => syncDirectory(dirname(path))),
-    rename,
+    rename: renamePath,
     readModifiedMs: async (path) => (await stat(path)).mtimeMs,
     setModifiedMs: (path, timeMs) => utimes(path, new Date(timeMs), new Date(timeMs)),
   },
   random: systemRandom,
   checkTimers: { ...CHECK_TIMERS, after: (ms, run) => startRunningTimer(CHECK_TIMERS, ms, run) },
-  readBootId: () => readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => ''),
+  readBootId: () => readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(estimateBootMinute),
   isLocalAddress,
   // An agent that has only TTL checks does not load the probes.
   async loadCheck(probe) {

@@ -3,8 +3,9 @@
  * tree, and prints a summary.
  */
 
+import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdtemp, open, rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -150,12 +151,11 @@ function isCopyIntoSelf(rootPath: string, targetRoot: string | undefined): boole
  * used because the tree may not fit in memory.
  */
 async function* spoolToDisk(nodes: AsyncIterable<PortableNode>): AsyncGenerator<PortableNode> {
-  const tempDir = await mkdtemp(join(tmpdir(), 'rollcall-import-'));
-  const path = join(tempDir, 'nodes.jsonl');
+  const path = join(tmpdir(), `rollcall-import-${randomUUID()}.jsonl`);
   const file = await open(path, 'wx+', 0o600);
   try {
     // Unlink the open file now, so that nothing is left behind however this process exits.
-    await rm(tempDir, { recursive: true });
+    await rm(path);
     for await (const node of nodes) await file.write(`${formatNodeLine(node)}\n`);
     const lines = createReadStream('', { fd: file, start: 0, autoClose: false });
     for await (const line of splitLines(lines)) yield parseNodeLine(Buffer.from(line!).toString());

@@ -60,6 +60,11 @@ export async function runMember(flags: ServeFlags): Promise<void> {
   if (reachabilityWarning !== undefined)
     logger.warn({ event: 'config.unreachable' }, reachabilityWarning);
   warnAboutExposure(options, logger);
+  if (process.platform !== 'linux' && !flags.exitWithParent)
+    logger.warn(
+      { event: 'member.unsupported_platform', platform: process.platform },
+      'acknowledged writes may not survive a power failure on this operating system: run production members on Linux',
+    );
   const member = await start(options, logger, stopSignal);
   await serveUntilStopped(member, options, logger, stopSignal);
 }

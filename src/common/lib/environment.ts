@@ -124,6 +124,7 @@ export const LOG_EVENTS = {
   'member.forked': 'The leader contradicts committed entries. The member stops and keeps its data.',
   'member.restarted': 'The member is restarting in the same process after it was fenced.',
   'member.superseded': 'The cluster was recovered without this member, which stops permanently.',
+  'member.unsupported_platform': 'The member does not run on Linux, so it is only for development.',
   'overload.ended': 'This member has not been overloaded for 30 seconds.',
   'overload.started': 'This member has been overloaded for five seconds.',
   'owner_token.write_failed':

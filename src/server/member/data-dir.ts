@@ -5,10 +5,11 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatToken } from '../../common/codec/api-token.js';
 import type { Logger } from '../../common/lib/environment.js';
+import { renamePath } from '../../common/lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE, restrictToOwner } from '../../common/lib/fs/directories.js';
 import { OWNER_TOKEN } from '../../common/model/access.js';
 import { RollcallError } from '../../common/model/errors.js';
@@ -92,7 +93,7 @@ export async function writeOwnerToken(
   const tempPath = `${path}.new`;
   try {
     await writeFile(tempPath, `${formatToken(OWNER_TOKEN, secret)}\n`, { mode: PRIVATE_FILE_MODE });
-    await rename(tempPath, path);
+    await renamePath(tempPath, path);
     return createHash('sha256').update(secret).digest('hex');
   } catch (error) {
     logger.warn(

@@ -7,9 +7,9 @@
  * all of the new data. The rename to `next-…` is the commit point; the next process to open the
  * directory finishes the remaining steps.
  */
-import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory } from '../../common/lib/fs/atomic-write.js';
+import { renamePath, syncDirectory } from '../../common/lib/fs/atomic-write.js';
 import { PRIVATE_DIR_MODE } from '../../common/lib/fs/directories.js';
 import { lockDirectory } from './data-dir-lock.js';
 
@@ -53,7 +53,7 @@ export async function replaceData(
   newDataDir: string,
   timestamp: string,
 ): Promise<string | undefined> {
-  await rename(newDataDir, join(directory, `${STAGED_PREFIX}${timestamp}`));
+  await renamePath(newDataDir, join(directory, `${STAGED_PREFIX}${timestamp}`));
   await syncDirectory(directory);
   return finishSwap(directory);
 }
@@ -96,7 +96,7 @@ async function finishSwap(directory: string): Promise<string | undefined> {
   );
   if (stagedName !== undefined) {
     await moveData(directory, oldDataDir!);
-    await rename(join(directory, stagedName), installingDir!);
+    await renamePath(join(directory, stagedName), installingDir!);
   }
   await moveData(installingDir!, directory);
   await rm(installingDir!, { recursive: true });
@@ -116,7 +116,7 @@ function findInstallingDir(names: readonly string[]): string | undefined {
 async function moveData(sourceDir: string, targetDir: string): Promise<void> {
   const names = (await readdir(sourceDir)).filter(isMemberDataFile);
   if (names.length > 0) await mkdir(targetDir, { recursive: true, mode: PRIVATE_DIR_MODE });
-  for (const name of names) await rename(join(sourceDir, name), join(targetDir, name));
+  for (const name of names) await renamePath(join(sourceDir, name), join(targetDir, name));
   if (names.length > 0) await syncDirectory(targetDir);
   await syncDirectory(sourceDir);
 }

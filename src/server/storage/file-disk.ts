@@ -5,10 +5,10 @@
  * which fsyncs the directory. Nothing is retried: the caller must stop after a failed write.
  */
 import { constants, write, writev } from 'node:fs';
-import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../common/lib/environment.js';
-import { ignoreNotFound, syncDirectory } from '../../common/lib/fs/atomic-write.js';
+import { ignoreNotFound, renamePath, syncDirectory } from '../../common/lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../../common/lib/fs/directories.js';
 
 /**
@@ -33,7 +33,7 @@ export function createFileDisk(directory: string): Disk {
       ),
     list: async () => (await readdir(directory)).sort(),
     exists: (name) => pathExists(resolvePath(name)),
-    rename: (from, to) => rename(resolvePath(from), resolvePath(to)),
+    rename: (from, to) => renamePath(resolvePath(from), resolvePath(to)),
     remove: (name) => rm(resolvePath(name)),
     syncDirectory: () => syncDirectory(directory),
   };

@@ -4,11 +4,11 @@
  * into LevelDB's memory as they arrive; the write itself and all reads run on LevelDB's threads.
  * Existing files are verified before LevelDB opens them.
  */
-import { readdir, rename, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BatchOperation, Level } from 'level';
 import { assert } from '../../common/lib/assert.js';
-import { syncDirectory } from '../../common/lib/fs/atomic-write.js';
+import { renamePath, syncDirectory } from '../../common/lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_DIR_MODE } from '../../common/lib/fs/directories.js';
 import { type Compactable, Compactor } from './level/compactor.js';
 import { verifyLevelFiles } from './level/verify-checksums.js';
@@ -63,7 +63,7 @@ export function createLevelDatabases(directory: string): StateDatabases {
       for (const name of previouslyDamaged)
         await rm(resolvePath(name), { recursive: true, force: true });
       for (const name of names)
-        await rename(resolvePath(name), resolvePath(`${DAMAGED_PREFIX}${name}`));
+        await renamePath(resolvePath(name), resolvePath(`${DAMAGED_PREFIX}${name}`));
       await syncDirectory(directory);
     },
     remove: async (name) => {

@@ -18,9 +18,15 @@ import {
   stat,
 } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 const TEMP_SUFFIX_BYTES = 6;
 const ROOT_UID = 0;
+const IS_WINDOWS = process.platform === 'win32';
+/** The errors with which Windows reports that a file is open in another process. */
+const SHARING_VIOLATIONS = ['EPERM', 'EACCES', 'EBUSY'];
+const RENAME_RETRY_MS = 50;
+const RENAME_ATTEMPTS_MAX = IS_WINDOWS ? 40 : 1;
 
 /**
  * Writes a file atomically and resolves with the result of `write` once it is durable. `mode` is
@@ -39,12 +45,28 @@ export async function writeFileAtomic<T>(
   const tempPath = `${target}.unfinished-${process.pid}-${randomBytes(TEMP_SUFFIX_BYTES).toString('hex')}`;
   try {
     const result = await writeNewFile(tempPath, { mode, ownerStats: existingStats }, write);
-    await rename(tempPath, target);
+    await renamePath(tempPath, target);
     await syncDirectory(dirname(target));
     return result;
   } catch (error) {
     await rm(tempPath, { force: true }).catch(() => {});
     throw error;
+  }
+}
+
+/**
+ * Renames a file or directory, and replaces a file at `to`. Windows refuses that while a reader or a
+ * virus scanner has either one open, so it is retried there for two seconds.
+ */
+export async function renamePath(from: string, to: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await rename(from, to);
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (attempt === RENAME_ATTEMPTS_MAX || !SHARING_VIOLATIONS.includes(code)) throw error;
+      await sleep(RENAME_RETRY_MS);
+    }
   }
 }
 
@@ -96,8 +118,10 @@ export async function ignoreNotFound<T>(operation: Promise<T>): Promise<T | unde
 
 /**
  * Syncs a directory, which makes its entries (but not the file contents) survive a power failure.
+ * Does nothing on Windows, which rejects it with EPERM.
  */
 export async function syncDirectory(path: string): Promise<void> {
+  if (IS_WINDOWS) return;
   const directory = await open(path, 'r');
   try {
     await directory.sync();

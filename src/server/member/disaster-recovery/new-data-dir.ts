@@ -105,7 +105,9 @@ async function validateOutputDir(
   }
   // If the path does not exist yet, resolve symlinks through its nearest existing ancestor.
   let existingAncestor = resolve(outputDir);
-  while (!existsSync(existingAncestor)) existingAncestor = dirname(existingAncestor);
+  // On Windows even the root, a drive, may not exist.
+  while (!existsSync(existingAncestor) && existingAncestor !== dirname(existingAncestor))
+    existingAncestor = dirname(existingAncestor);
   const realAncestor = await realpath(existingAncestor);
   for (const dir of protectedDirs.filter((candidate) => existsSync(candidate))) {
     const protectedPath = await realpath(dir);

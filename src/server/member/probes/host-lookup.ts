@@ -22,9 +22,13 @@ export interface HostLookupDeps {
   createDnsClient(): DnsClient;
 }
 
+/** The directory that contains `etc`. */
+const SYSTEM_ROOT =
+  process.platform === 'win32' ? `${process.env.SystemRoot}/System32/drivers` : '';
+
 const SYSTEM_DEPS: HostLookupDeps = {
   nowMs: () => performance.now(),
-  readText: (path) => readFile(path, 'utf8').catch(() => ''),
+  readText: (path) => readFile(SYSTEM_ROOT + path, 'utf8').catch(() => ''),
   createDnsClient: () => new Resolver({ timeout: 1_000, tries: 2 }),
 };
 
