@@ -7,7 +7,8 @@
  * only if no other user can write to it.
  */
 import { lstatSync, readFileSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { homedir } from 'node:os';
+import { dirname, join, sep } from 'node:path';
 import type { TlsOptions } from './types.js';
 
 const ENDPOINT_DEFAULT = '127.0.0.1:8655';
@@ -37,7 +38,10 @@ function findEndpointFile(startDir: string, warn: (reason: string) => void): str
     const file = join(configDir, 'endpoint');
     const content = readText(file);
     if (content !== undefined && content.trim() !== '') {
-      const distrustReason = checkOwnership(configDir) ?? checkOwnership(file);
+      const distrustReason =
+        process.platform === 'win32'
+          ? checkLocation(directory, startDir)
+          : (checkOwnership(configDir) ?? checkOwnership(file));
       if (distrustReason === undefined) return content;
       warn(
         `ignored ${file}: ${distrustReason}. To use its endpoints anyway, set ROLLCALL_ENDPOINTS`,
@@ -62,7 +66,6 @@ export function readText(path: string): string | undefined {
  */
 function checkOwnership(path: string): string | undefined {
   const trustedUids = getTrustedUids();
-  if (trustedUids === undefined) return undefined;
   const { uid, mode } = statSync(path);
   const foreignUid = [lstatSync(path).uid, uid].find((ownerUid) => !trustedUids.includes(ownerUid));
   if (foreignUid !== undefined) return `${path} belongs to another user (uid ${foreignUid})`;
@@ -70,12 +73,20 @@ function checkOwnership(path: string): string | undefined {
 }
 
 /**
- * Returns the trusted UIDs: the current user, root, and the invoking user under sudo. Returns
- * undefined on systems without UIDs.
+ * Replaces `checkOwnership` on Windows, where Node.js cannot read access lists and any user may
+ * create a directory in the root of a drive. It trusts the current directory and the user's profile.
  */
-function getTrustedUids(): readonly number[] | undefined {
-  const uid = process.getuid?.();
-  if (uid === undefined) return undefined;
+function checkLocation(directory: string, startDir: string): string | undefined {
+  const isInProfile = (directory + sep)
+    .toLowerCase()
+    .startsWith(join(homedir(), sep).toLowerCase());
+  if (directory === startDir || isInProfile) return undefined;
+  return `it is outside ${homedir()}, and its owner cannot be verified on Windows`;
+}
+
+/** Returns the trusted UIDs: the current user, root, and the invoking user under sudo. */
+function getTrustedUids(): readonly number[] {
+  const uid = process.getuid?.() ?? 0;
   const invokingUid = uid === 0 ? Number(process.env.SUDO_UID ?? 0) : uid;
   return [uid, 0, invokingUid];
 }
