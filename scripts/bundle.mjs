@@ -26,12 +26,12 @@ const CLI_ENTRY_POINTS = {
 };
 
 /**
- * Packages that are bundled into the CLI, with their dependencies: commander and the gRPC stack.
- * Loading their 120 files took a quarter of the time of a command. valibot is one large file, of
- * which tree shaking leaves a member a small part.
+ * Packages that are bundled into the CLI, with their dependencies: commander, cross-spawn and the
+ * gRPC stack. Loading their files took a quarter of the time of a command. valibot is one large
+ * file, of which tree shaking leaves a member a small part.
  */
 const BUNDLED_PACKAGES =
-  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase|valibot)(\/|$)/;
+  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase|valibot|cross-spawn|which|isexe|path-key|shebang-(command|regex))(\/|$)/;
 
 /** Matches the pure modules, which import no package and which a member needs nearly all of. */
 const CORE_MODULE_PATTERN =

@@ -37,6 +37,7 @@ import { fetchDirectly } from './fetch-without-proxy.js';
 import { identifyListener } from './hints/connection-failure.js';
 import { MEMBER_ENVIRONMENT } from './member/process-tuning.js';
 import { openDataDir } from './member/start-failure.js';
+import { IS_WINDOWS } from './windows.js';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
 /**
@@ -684,12 +685,18 @@ export class SupervisedProcess {
     return this.#child?.kill(signal) ?? false;
   }
 
+  /** Requests a graceful stop. On Windows it closes stdin, because SIGTERM would kill the child. */
+  terminate(): void {
+    if (IS_WINDOWS) this.#child?.stdin?.end();
+    else this.kill('SIGTERM');
+  }
+
   /** Stops the child permanently and resolves when it has exited. */
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+  async stop(): Promise<void> {
     this.#stopping = true;
     clearTimeout(this.#timer);
     if (this.#child === undefined) return;
-    this.#child.kill(signal);
+    this.terminate();
     const killTimer = setTimeout(() => this.#child?.kill('SIGKILL'), STOP_TIMEOUT_MS);
     await this.#exited;
     clearTimeout(killTimer);

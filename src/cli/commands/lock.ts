@@ -27,6 +27,7 @@ import {
   parsePositiveInteger,
 } from '../option-parsers.js';
 import { note, printable } from '../output.js';
+import { refuseOnWindows } from '../windows.js';
 
 /**
  * Timeout for releasing the lock. An unreachable cluster must not block the exit: the lock is
@@ -112,6 +113,7 @@ interface LockCommandRequest extends LockRequest {
 }
 
 async function runLock(command: Command, request: LockCommandRequest): Promise<void> {
+  refuseOnWindows('lockCommand');
   rejectNumericLockName(request);
   execInitShellIfPid1();
   let identity: string | undefined;

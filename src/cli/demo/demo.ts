@@ -510,13 +510,13 @@ class WebServers {
   }
 
   /**
-   * Sends SIGTERM to the next server in round-robin order and returns its ID. The server is
+   * Gracefully stops the next server in round-robin order and returns its ID. The server is
    * restarted automatically.
    */
   stopOne(): string {
     const id = SERVER_IDS[this.#nextToStop]!;
     this.#nextToStop = (this.#nextToStop + 1) % SERVER_IDS.length;
-    this.#processes.get(id)?.kill('SIGTERM');
+    this.#processes.get(id)?.terminate();
     return id;
   }
 

@@ -8,6 +8,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../client/index.js';
+import { IS_WINDOWS } from '../windows.js';
 import { clockMs, type ServerStep } from './server-lifecycle-message.js';
 
 /**
@@ -41,6 +42,8 @@ const pendingRegistration = client.register('web', target, {
 });
 let isShuttingDown = false;
 process.once('SIGTERM', () => shutDown('sigterm'));
+// See `SupervisedProcess.terminate`.
+if (IS_WINDOWS) process.stdin.once('end', () => shutDown('sigterm')).resume();
 process.once('disconnect', () => shutDown('orphaned'));
 await pendingRegistration;
 reportStep('joined');

@@ -4,10 +4,9 @@
  * signal is forwarded.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process';
-import { constants } from 'node:os';
-import type { Writable } from 'node:stream';
 import { createRepeatSignalDetector } from '../../client/lifecycle/signals.js';
+import { IS_WINDOWS } from '../windows.js';
+import { startGuarded } from './guarded-command.js';
 import {
   defaultSignalEffect,
   forwardedSignals,
@@ -54,6 +53,8 @@ export async function runProgram(
       if (isTerminating) return;
       isTerminating = true;
       await beforeTerminate?.(signal);
+      // The console has sent its event to the program too. A signal would kill it as it stops.
+      if (IS_WINDOWS) return;
     }
     program.signal(signal, isForProcessGroup(signal));
   };
@@ -102,6 +103,7 @@ function predictSignalEffect(
   pid: number | undefined,
   signal: NodeJS.Signals,
 ): 'none' | 'stop' | 'end' {
+  if (IS_WINDOWS) return defaultSignalEffect(signal);
   const handling = pid === undefined ? undefined : readSignalDisposition(pid, signal);
   if (handling === 'ignored') return 'none';
   if (signal === 'SIGINT' || signal === 'SIGTERM') return 'end';
@@ -113,92 +115,4 @@ function predictSignalEffect(
   // If it is unknown whether the program handles the signal, do not treat it as a termination: it
   // may be a reload request, which must not drain the server.
   return effect === 'end' && handling === undefined ? 'none' : effect;
-}
-
-/**
- * Shell script that starts a watchdog and then execs COMMAND. Descriptor 3 is the watchdog's pipe,
- * which COMMAND does not inherit. `$$` is the PID that COMMAND will have.
- */
-const WATCHDOG_SCRIPT = [
-  // Node.js resets signal dispositions for child processes, so ignore SIGHUP again under nohup.
-  ...(ignoresHangup() ? ['trap "" HUP'] : []),
-  '( trap "" HUP INT QUIT TERM',
-  '  read -r _ <&3 && exit 0',
-  '  kill -s TERM -- "-$$"; sleep 2; kill -s KILL -- "-$$"',
-  ') </dev/null >/dev/null 2>&1 &',
-  'exec 3<&-',
-  'exec "$@"',
-].join('\n');
-
-export interface GuardedCommand {
-  /** The process ID, or undefined if the command could not be started. */
-  readonly pid: number | undefined;
-  /**
-   * Resolves to the exit code, or to 128 plus the signal number if a signal killed the command.
-   * Never rejects.
-   */
-  readonly exited: Promise<number>;
-  /** The signal that killed the command, or undefined if it is still running or exited normally. */
-  readonly exitSignal: NodeJS.Signals | undefined;
-  /**
-   * Sends a signal to COMMAND only, as a shell or init would. With `toProcessGroup`, its children
-   * get the signal too.
-   */
-  signal(name: NodeJS.Signals, toProcessGroup?: boolean): void;
-}
-
-/**
- * Starts COMMAND so that it cannot outlive this process. Node has no parent-death signal
- * (PR_SET_PDEATHSIG), so a small shell script forks a watchdog that holds one end of a pipe, and
- * then execs COMMAND (same PID, so signals and the exit code are COMMAND's own).
- *
- * If this process dies for any reason, the pipe closes and the watchdog sends COMMAND's process
- * group SIGTERM, then SIGKILL two seconds later. After a normal exit this process writes a line,
- * and the watchdog quits.
- *
- * COMMAND has its own process group, so Ctrl-C reaches only this process, which can drain before
- * forwarding it. `input`, if given, is COMMAND's standard input; by default it is inherited.
- */
-export function startGuarded(
-  command: readonly string[],
-  environment: NodeJS.ProcessEnv,
-  input?: string,
-): GuardedCommand {
-  const child = spawn('/bin/sh', ['-c', WATCHDOG_SCRIPT, 'rollcall', ...command], {
-    detached: true,
-    env: environment,
-    stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit', 'pipe'],
-  });
-  // Ignore write errors: the command does not have to read its input.
-  child.stdin?.on('error', () => {});
-  child.stdin?.end(input);
-  return {
-    pid: child.pid,
-    exited: waitForExit(child),
-    get exitSignal() {
-      return child.signalCode ?? undefined;
-    },
-    signal: (name, toProcessGroup = false) => {
-      if (toProcessGroup) signalGroup(child, name);
-      else child.kill(name);
-    },
-  };
-}
-
-function signalGroup({ pid, exitCode, signalCode }: ChildProcess, name: NodeJS.Signals): void {
-  if (pid === undefined || exitCode !== null || signalCode !== null) return;
-  process.kill(-pid, name);
-}
-
-function waitForExit(child: ChildProcess): Promise<number> {
-  const pipe = child.stdio[3] as Writable | null | undefined;
-  // Ignore write errors: the watchdog may already have been killed with the process group.
-  pipe?.on('error', () => {});
-  return new Promise((resolve) => {
-    child.once('error', () => resolve(126));
-    child.once('exit', (code, signal) => {
-      pipe?.end('done\n');
-      resolve(code ?? 128 + constants.signals[signal!]);
-    });
-  });
 }

@@ -47,6 +47,8 @@ const IGNORED_BY_DEFAULT: ReadonlySet<SignalName> = new Set<SignalName>([
   'SIGCONT',
   'SIGURG',
   'SIGWINCH',
+  // Ctrl-T on macOS.
+  'SIGINFO',
 ]);
 const STOP_SIGNALS: ReadonlySet<SignalName> = new Set<SignalName>([
   'SIGTSTP',

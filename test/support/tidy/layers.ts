@@ -170,7 +170,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     imports: 'model gen lib/time storage transport api member protocols client',
     packages: 'node:',
   },
-  cli: { imports: CLI, packages: 'commander diff mustache yaml node:' },
+  cli: { imports: CLI, packages: 'commander cross-spawn diff mustache yaml node:' },
   'cli/import': { imports: `${CLI} protocols/zookeeper/jute`, packages: 'commander valibot node:' },
   'cli/commands/agent': { imports: `${CLI} storage agent`, packages: 'commander node:' },
   'cli/commands/apply': {

@@ -1,6 +1,7 @@
 /**
  * The agent's control socket, through which `rollcall agent reload` and `leave` reach it. It is a
  * Unix socket in the private data directory, so only the agent's user and root can connect.
+ * Windows has none, because Node.js can neither set nor verify the owner of a named pipe.
  */
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
@@ -10,6 +11,7 @@ import { text } from 'node:stream/consumers';
 import { isRollcallError } from '../../../common/model/errors.js';
 import { messageWithoutCode } from '../../../common/rpc/error-conversion.js';
 import { Failure, UsageError } from '../../errors.js';
+import { IS_WINDOWS, refuseOnWindows } from '../../windows.js';
 
 export type ControlAction = 'reload' | 'leave';
 
@@ -33,7 +35,8 @@ export function describeError(error: unknown): string {
 export async function listenForControl(
   dataDir: string,
   run: (action: ControlAction) => Promise<void>,
-): Promise<{ close(): void }> {
+): Promise<{ close(): void } | undefined> {
+  if (IS_WINDOWS) return undefined;
   const path = getSocketPath(dataDir);
   await rm(path, { force: true });
   const server = createServer(({ method, url }, response) => {
@@ -50,6 +53,7 @@ export async function listenForControl(
 
 /** Runs the action in the agent of the data directory, and waits until it has finished. */
 export async function sendControl(dataDir: string, action: ControlAction): Promise<void> {
+  refuseOnWindows('agentControl');
   const options = { socketPath: getSocketPath(dataDir), method: 'POST', path: `/${action}` };
   const [response] = (await once(request({ ...options, agent: false }).end(), 'response').catch(
     ({ code }: NodeJS.ErrnoException) => {

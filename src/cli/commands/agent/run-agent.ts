@@ -48,7 +48,7 @@ export async function runAgent(
     logger.info({ cause: stopSignal.reason }, 'stopping');
     await agent.close();
   } finally {
-    control.close();
+    control?.close();
     await lock.release();
   }
 }

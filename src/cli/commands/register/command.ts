@@ -32,6 +32,7 @@ import {
   parsePositiveInteger,
 } from '../../option-parsers.js';
 import { note, printLine } from '../../output.js';
+import { IS_WINDOWS } from '../../windows.js';
 import {
   acceptsConnections,
   choosePort,
@@ -276,6 +277,8 @@ async function runAndRegister(
     },
     () => undefined,
   );
+  if (IS_WINDOWS)
+    note(`rollcall: on Windows, Ctrl-C stops ${commandLine[0]} without waiting for the drain`);
   const programExit = await runProgram(commandLine, {
     environment: { ...process.env, PORT: String(target.port) },
     terminateSignal: rejectionSignal,

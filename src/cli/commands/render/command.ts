@@ -11,6 +11,7 @@ import {
 import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';
+import { IS_WINDOWS } from '../../windows.js';
 import type { Rendering } from './render-loop.js';
 
 const TEMPLATE_HELP = `
@@ -79,8 +80,11 @@ async function runRender(
   });
 }
 
+/** The colon between TEMPLATE and OUT. On Windows, that of a drive letter belongs to its path. */
+const PATH_SEPARATOR = IS_WINDOWS ? /(?<!(?:^|:)[a-z]):|:(?![\\/])/i : ':';
+
 async function loadRendering(templateArg: string): Promise<Rendering> {
-  const [path = '', outputPath, ...extraParts] = templateArg.split(':');
+  const [path = '', outputPath, ...extraParts] = templateArg.split(PATH_SEPARATOR);
   if (path === '' || outputPath === '' || extraParts.length > 0)
     throw new UsageError(
       `"${templateArg}" is not TEMPLATE or TEMPLATE:OUT`,

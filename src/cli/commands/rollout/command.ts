@@ -29,6 +29,7 @@ import { isDataFormat, parseDurationOption, parseName } from '../../option-parse
 import { note, printLine, printObject, printText } from '../../output.js';
 import { requireSettings } from '../../service-settings.js';
 import { warnOfUnweightedCallers } from '../../unweighted-callers.js';
+import { parseShellCommand } from '../../windows.js';
 import { parseVersion } from '../split.js';
 import { warnAboutDeniedReports } from '../traffic.js';
 import {
@@ -292,7 +293,7 @@ function createLimitParser(exclusiveMin: number, max: number): (text: string) =>
  */
 function parseCommand(text: string): string {
   if (text.trim() === '') throw new InvalidArgumentError('Expected a command.');
-  return text;
+  return parseShellCommand(text);
 }
 
 function parseSteps(text: string): readonly number[] {

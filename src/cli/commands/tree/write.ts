@@ -34,6 +34,7 @@ import {
 import { note, printable, printResult, printText } from '../../output.js';
 import { listNodes } from '../../paginated-listing.js';
 import { readPayload } from '../../values/node-data.js';
+import { refuseOnWindows } from '../../windows.js';
 
 /** The version and revision of a node after a write. */
 interface WriteResult {
@@ -223,7 +224,10 @@ export function splitCommand(positionals: readonly string[], argv: readonly stri
 }
 
 async function runCreate(command: Command, request: CreateRequest): Promise<void> {
-  if (request.commandLine.length > 0) execInitShellIfPid1();
+  if (request.commandLine.length > 0) {
+    refuseOnWindows('ephemeralCommand');
+    execInitShellIfPid1();
+  }
   const { path, text, flags } = request;
   if (request.commandLine.length > 0 && isDataFormat(flags.output ?? 'table'))
     throw new UsageError('-o cannot be used with a command, which owns standard output', 'omit -o');

@@ -18,6 +18,7 @@ import {
   parseName,
 } from '../../option-parsers.js';
 import { paintEvent, printEvent, printLine } from '../../output.js';
+import { parseShellCommand } from '../../windows.js';
 import type { HookOptions } from './hooks.js';
 
 const LEAVE_REASONS_HELP = `
@@ -60,7 +61,11 @@ export function addWatch(program: Command): void {
     .child('watch', 'stream the instance events of a service, or run a command on each')
     .argument('<service>', 'name of the service', parseName)
     .argument('[command...]', 'after --: the command for --exec')
-    .option('--exec [command]', 'run a shell command, or the one after --, on every change')
+    .option(
+      '--exec [command]',
+      'run a shell command, or the one after --, on every change',
+      parseShellCommand,
+    )
     .addOption(
       new Option('--debounce <duration>', 'run only after no change for this long')
         .argParser(parseDurationOption)

@@ -16,14 +16,14 @@ import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../../common/model/client-limits.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
 import { EXIT } from '../../errors.js';
-import { type GuardedCommand, startGuarded } from '../../exec/run-program.js';
+import { type CommandLine, type GuardedCommand, startGuarded } from '../../exec/guarded-command.js';
 import { waitForAbort } from '../../exec/signals.js';
 import { type InstanceJson, toInstanceJson } from '../../json-output.js';
 import { note } from '../../output.js';
 import { type ServiceEvent, type ServiceUpdate, watchService } from './service-updates.js';
 
 export interface HookOptions {
-  readonly command: HookCommand;
+  readonly command: CommandLine;
   /** Whether to run the command for every change, instead of only for the latest state. */
   readonly each: boolean;
   readonly debounceMs: number;
@@ -284,12 +284,6 @@ export function getEndpointUrls(
 }
 
 /**
- * A hook command: either an argument vector that is executed directly, or a string that runs in the
- * shell.
- */
-type HookCommand = readonly string[] | string;
-
-/**
  * Input for a hook command: `variables` are added to this process's environment, and `text` is its
  * entire standard input.
  */
@@ -311,7 +305,7 @@ const KILL_GRACE_MS = 5_000;
  * signal number if a signal killed it, or 124 on timeout.
  */
 export async function runHook(
-  command: HookCommand,
+  command: CommandLine,
   input: HookInput = {},
   timeoutMs = HOOK_MS_DEFAULT,
 ): Promise<number> {
@@ -336,19 +330,18 @@ export async function runHook(
  * environment is too large.
  */
 function trySpawn(
-  command: HookCommand,
+  command: CommandLine,
   { variables = {}, text = '' }: HookInput,
 ): GuardedCommand | undefined {
-  const argv = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
   try {
-    return startGuarded(argv, { ...process.env, ...variables }, text);
+    return startGuarded(command, { ...process.env, ...variables }, text);
   } catch {
     return undefined;
   }
 }
 
 /** Describes a failed hook command, for example "./reload.sh exited with code 3". */
-export function describeFailedHook(command: HookCommand, code: number, timeoutMs: number): string {
+export function describeFailedHook(command: CommandLine, code: number, timeoutMs: number): string {
   const line = typeof command === 'string' ? command : command.join(' ');
   const timeoutNote = `: timed out (--exec-timeout is ${describeDuration(timeoutMs)})`;
   return `${line} exited with code ${code}${code === EXIT.timeout ? timeoutNote : ''}`;

@@ -3,7 +3,7 @@
  * short-lived shells.
  */
 import { expect, it } from 'vitest';
-import { startGuarded } from '../../../../src/cli/exec/run-program.js';
+import { startGuarded } from '../../../../src/cli/exec/guarded-command.js';
 
 const runShell = (script: string, environment: NodeJS.ProcessEnv = process.env) =>
   startGuarded(['sh', '-c', script], environment);
