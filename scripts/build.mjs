@@ -84,8 +84,19 @@ export function linkCommand() {
   if (readLinkTarget(link) === relativeTarget) return;
   mkdirSync(dirname(link), { recursive: true });
   rmSync(link, { force: true });
-  if (process.platform === 'win32') writeFileSync(`${link}.cmd`, `@node "${target}" %*\r\n`);
+  if (process.platform === 'win32') writeWindowsShims(link, relativeTarget);
   else symlinkSync(relativeTarget, link);
+}
+
+/** Writes scripts instead of the symbolic link, for which Windows requires a privilege. */
+function writeWindowsShims(link, relativeTarget) {
+  writeFileSync(`${link}.cmd`, `@node "%~dp0${relativeTarget}" %*\r\n`);
+  // npx looks for the name without an extension, and Git Bash runs it.
+  const posixTarget = relativeTarget.replaceAll('\\', '/');
+  writeFileSync(link, `#!/bin/sh\nexec node "$(dirname "$0")/${posixTarget}" "$@"\n`);
+  // The `start` script needs `exec`, or a POSIX shell would not pass on npm's signals. cmd.exe has
+  // no such command, and finds this one in npm's PATH.
+  writeFileSync(join(dirname(link), 'exec.cmd'), '@%*\r\n');
 }
 
 function readLinkTarget(link) {

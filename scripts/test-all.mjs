@@ -2,6 +2,7 @@
  * `npm run test:all` and `npm run test:release`: run the tests in parts, and record each result, so
  * that an interrupted or failed run resumes. Exit with 0 only once every part has passed.
  */
+import './require-posix.mjs';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

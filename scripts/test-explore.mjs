@@ -2,6 +2,7 @@
  * `npm run test:explore`: runs the randomized tests with fresh seeds for a given time, and appends
  * each failure to the fixed cases, so that the repeatable tiers fail until it is fixed.
  */
+import './require-posix.mjs';
 import './setup.mjs';
 import { randomInt } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';

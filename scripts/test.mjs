@@ -3,6 +3,7 @@
  * needed, runs one tier, and ends with the line "N passed, N failed, N skipped". CONTRIBUTING.md
  * describes the tiers and the options.
  */
+import './require-posix.mjs';
 import './setup.mjs';
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';

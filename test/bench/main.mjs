@@ -3,6 +3,7 @@
  * another system. Progress goes to stderr and results to stdout. All child processes are stopped on
  * any exit.
  */
+import '../../scripts/require-posix.mjs';
 import { mkdirSync } from 'node:fs';
 import { cpus, loadavg } from 'node:os';
 import { fileURLToPath } from 'node:url';
