@@ -74,6 +74,7 @@ export const SLICES = {
   'compat/node': {},
   'compat/operations': { debian: ['iproute2', 'systemd', 'curl'] },
   'compat/packages': {},
+  'compat/platforms': { debian: ['wine', 'wine64', 'binutils-mingw-w64-x86-64'] },
   'compat/production': {
     debian: [
       'iproute2',

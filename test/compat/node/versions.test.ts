@@ -7,7 +7,7 @@ import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { hasCommand } from '../../support/system/languages.js';
 import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 
-test.for([22, 24])(
+test.for([22, 24, 26])(
   'the unit, protocol and smoke tests pass on Node.js %i',
   { timeout: 15 * MINUTE_MS },
   async (version, context) => {
