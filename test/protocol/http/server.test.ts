@@ -59,6 +59,9 @@ test('closing the HTTP listener does not wait for a client that never finishes i
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
   await new Promise<void>((resolve) => socket.once('connect', resolve));
   socket.write('GET /livez HTTP/1.1\r\n');
+  // A round trip on another connection lets the listener read those bytes. Until then, Node.js 26
+  // considers the connection idle and resets it at once.
+  await fetch(`http://${server.address}/livez`);
   await server.close(20);
   await closed;
 });
