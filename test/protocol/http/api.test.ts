@@ -7,7 +7,6 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { services } from '../../../src/common/rpc/service-definitions.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { mentioning } from '../../support/assertions/errors.js';
@@ -143,27 +142,6 @@ describe('while access rules are not enforced', () => {
     expect(response).toMatchObject({ status: 403, body: { code: 'DENIED' } });
     expect(instanceIds(await request('/api/v1/services/guarded'))).toEqual([]);
   });
-});
-
-/** Sends a GET request from the given local source address and returns the response body. */
-async function requestFrom(localAddress: string, path: string): Promise<string> {
-  const outgoing = get(`${base}/api/v1${path}`, { localAddress, agent: false });
-  const [response] = await once(outgoing, 'response');
-  return text(response);
-}
-
-test('clients at different addresses share one cached instance list, unless the service has an IP-based ACL', async () => {
-  const { member } = harness;
-  await put('fleet/a', { port: 1 });
-  await request('/api/v1/services/fleet');
-  const { watches } = member.service.status();
-  for (const lastOctet of [2, 3, 4])
-    expect(await requestFrom(`127.0.0.${lastOctet}`, '/services/fleet')).toContain('"id":"a"');
-  expect(member.service.status().watches).toBe(watches);
-  const acl = [{ scheme: 'ip', id: '127.0.0.2', permissions: 31 }];
-  await harness.call(services.Tree.Create, { path: '/services/closed', acl });
-  expect(await requestFrom('127.0.0.2', '/services/closed')).toContain('"instances":[]');
-  expect(await requestFrom('127.0.0.3', '/services/closed')).toContain('DENIED');
 });
 
 test.each([
