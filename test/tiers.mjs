@@ -9,7 +9,8 @@ export const RESULTS_DIR = join(import.meta.dirname, '..', '.test-results');
 
 /**
  * The directories under test/ that may contain test files, and what their tests may use. Tests
- * without `realTime` wait only for events, use fixed seeds, and are never retried or skipped.
+ * without `realTime` wait only for events, use fixed seeds, and are never retried or skipped. They
+ * must also pass on macOS, whose only loopback addresses are 127.0.0.1 and ::1.
  */
 export const FOLDERS = {
   unit: { sockets: false, processes: false, realTime: false },

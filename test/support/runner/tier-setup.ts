@@ -23,17 +23,34 @@ const violations: string[] = [];
 const restorers: (() => void)[] = [];
 
 /**
- * Replaces a method with one that throws. The violation is also recorded, because the code under
- * test may catch the error.
+ * Makes a method throw, by default for all arguments. The violation is also recorded, because the
+ * code under test may catch the error.
  */
-function forbid<Owner extends object>(owner: Owner, method: keyof Owner, message: string): void {
+function forbid<Owner extends object>(
+  owner: Owner,
+  method: keyof Owner,
+  message: string,
+  isForbidden: (args: unknown[]) => boolean = () => true,
+): void {
   const original = owner[method];
-  owner[method] = (() => {
+  owner[method] = function (this: Owner, ...args: unknown[]) {
+    if (!isForbidden(args)) return Reflect.apply(original as () => unknown, this, args);
     violations.push(message);
     throw new Error(message);
-  }) as never;
+  } as never;
   restorers.push(() => {
     owner[method] = original;
+  });
+}
+
+/** Returns whether an argument or an option is an address in 127.0.0.0/8 other than 127.0.0.1. */
+function hasLinuxOnlyAddress(args: unknown[]): boolean {
+  // `net.connect` passes its arguments to the socket as one array.
+  return args.flat().some((arg) => {
+    const { host, address, localAddress } = Object(arg);
+    return [arg, host, address, localAddress].some(
+      (value) => typeof value === 'string' && /^(::ffff:)?127\.(?!0\.0\.1$)[\d.]+$/.test(value),
+    );
   });
 }
 
@@ -53,6 +70,12 @@ if (!FOLDERS[folder].sockets) {
   forbid(net.Server.prototype, 'listen', message);
   forbid(net.Socket.prototype, 'connect', message);
   forbid(dgram.Socket.prototype, 'bind', message);
+} else if (!FOLDERS[folder].realTime) {
+  const message = `tests in test/${folder} may use only the loopback addresses of macOS, 127.0.0.1 and ::1: move the test to test/integration`;
+  forbid(net.Server.prototype, 'listen', message, hasLinuxOnlyAddress);
+  forbid(net.Socket.prototype, 'connect', message, hasLinuxOnlyAddress);
+  for (const method of ['bind', 'connect', 'send'] as const)
+    forbid(dgram.Socket.prototype, method, message, hasLinuxOnlyAddress);
 }
 syncBuiltinESMExports();
 
