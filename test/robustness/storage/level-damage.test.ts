@@ -10,6 +10,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, test } from 'vitest';
 import {
@@ -33,7 +34,9 @@ const SEEDS = 120;
 const MEGABYTES_MAX = 400;
 
 test('damage to any LevelDB file at any offset is detected, or leaves the state readable and correct', async () => {
-  const script = new URL('../../support/programs/damaged-state.mjs', import.meta.url).pathname;
+  const script = fileURLToPath(
+    new URL('../../support/programs/damaged-state.mjs', import.meta.url),
+  );
   const dir = await mkdtemp(join(tmpdir(), 'rollcall-damaged-'));
   const child = spawn(process.execPath, [script, dir, '1', String(SEEDS + 1)]);
   onTestFinished(async () => {

@@ -2,7 +2,9 @@
  * Runs `storage-main.ts` in a separate process, isolated from the test:
  * `node storage.mjs MODE DIRECTORY`.
  */
+
+import { fileURLToPath } from 'node:url';
 import { runnerImport } from 'vite';
 
-const path = new URL('./storage-main.ts', import.meta.url).pathname;
+const path = fileURLToPath(new URL('./storage-main.ts', import.meta.url));
 await runnerImport(path, { configFile: false, logLevel: 'silent' });

@@ -4,6 +4,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openStorage } from '../../../../src/server/storage/open-storage.js';
 import { errorWith } from '../../../support/assertions/errors.js';
@@ -22,7 +23,7 @@ describe('storage in a real directory', () => {
   });
 
   function start(mode: 'hold' | 'write'): ChildProcess {
-    const script = new URL('../../../support/programs/storage.mjs', import.meta.url).pathname;
+    const script = fileURLToPath(new URL('../../../support/programs/storage.mjs', import.meta.url));
     const child = spawn(process.execPath, [script, mode, directory], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
