@@ -3,6 +3,7 @@
  * is killed in the middle of a job. Fails if a job is lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { connect } from 'rollcall';
 import { start, startCluster } from '../rolling-restart/children.mjs';
 import { Jobs } from './jobs.mjs';
@@ -10,7 +11,7 @@ import { Jobs } from './jobs.mjs';
 const WORKERS = 3;
 const CONCURRENCY = 2;
 const JOBS = 30;
-const WORKER = new URL('./worker.mjs', import.meta.url).pathname;
+const WORKER = fileURLToPath(new URL('./worker.mjs', import.meta.url));
 
 const print = (text) => process.stdout.write(`${text}\n`);
 function check(passed, description) {

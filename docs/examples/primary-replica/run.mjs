@@ -5,6 +5,7 @@
  * Fails if a confirmed write is lost, or if a client writes to an older primary after a newer one.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { connect } from 'rollcall';
 import { Redis } from '../redis/resp.mjs';
@@ -18,7 +19,7 @@ const WRITERS = 8;
 const STEADY_LOAD_MS = 500;
 const BATCH_SIZE = 500;
 const READY_TIMEOUT_MS = 15_000;
-const SIDECAR_PROGRAM = new URL('./node.mjs', import.meta.url).pathname;
+const SIDECAR_PROGRAM = fileURLToPath(new URL('./node.mjs', import.meta.url));
 const FAILURE_KINDS = ['kill', 'pause', 'behind', 'sidecar', 'machine'];
 /** How long the replicas are paused before their primary is killed, so that they lag behind it. */
 const REPLICA_LAG_MS = 100;

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 
 const END_WITH_PARENT = new URL('./end-with-parent.mjs', import.meta.url).href;
 
@@ -23,7 +24,7 @@ export async function start(program, args = []) {
 
 /** Starts a test cluster in a child process. Returns its endpoints and a function that stops it. */
 export async function startCluster() {
-  const program = new URL('./cluster.mjs', import.meta.url).pathname;
+  const program = fileURLToPath(new URL('./cluster.mjs', import.meta.url));
   const { child, line, ended } = await start(program);
   const stop = async () => {
     child.kill('SIGKILL');

@@ -4,6 +4,7 @@
  * shard moved or was lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { describeMissingTools, RedisServer } from '../redis/server.mjs';
 import { start, startCluster } from '../rolling-restart/children.mjs';
@@ -11,7 +12,7 @@ import { Caller } from './caller.mjs';
 
 const SERVICE = 'cache';
 const CALLERS = 3;
-const SIDECAR = new URL('./sidecar.mjs', import.meta.url).pathname;
+const SIDECAR = fileURLToPath(new URL('./sidecar.mjs', import.meta.url));
 
 function readOptions() {
   const options = {
