@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { get } from 'node:http';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/protocols/http/limits.js';
@@ -202,8 +202,13 @@ test('a connection with an API request counts as a client and is not evicted by 
   const waiting = get(`${base}/api/v1/services/crowd?after=1&wait=60s`, { agent: false });
   const pendingResponse = once(waiting, 'response');
   await until(() => connections.authorizedCount > before, 'the connection is counted as a client');
-  const probes = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => connect(port, '127.0.0.1'));
-  await Promise.all(probes.map((probe) => once(probe, 'connect')));
+  const probes: Socket[] = [];
+  // Connect one at a time, because the listen backlog of macOS holds only 128 connections.
+  while (probes.length < 2 * HTTP_CONNECTIONS_MAX) {
+    const probe = connect(port, '127.0.0.1');
+    probes.push(probe);
+    await once(probe, 'connect');
+  }
   await put('crowd/a', { port: 1 });
   const [response] = await pendingResponse;
   expect(JSON.parse(await text(response)).instances).toHaveLength(1);

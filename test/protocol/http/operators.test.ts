@@ -5,7 +5,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../support/client/connect.js';
-import { HttpHarness } from '../../support/protocols/http/harness.js';
+import { HttpHarness, type HttpResponse } from '../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {
@@ -84,9 +84,8 @@ test('the REST pick endpoint returns one UP instance, chosen by weight', async (
     address: 'h',
     state: 'STARTING',
   });
-  const picked = await Promise.all(
-    Array.from({ length: 200 }, () => http.request('/services/pool/pick')),
-  );
+  const picked: HttpResponse[] = [];
+  while (picked.length < 200) picked.push(await http.request('/services/pool/pick'));
   const count = (id: string) => picked.filter(({ body }) => body.id === id).length;
   expect(count('a') + count('b')).toBe(200);
   expect(count('a')).toBeGreaterThan(count('b'));

@@ -36,11 +36,16 @@ const instance = (id: string, fields: Partial<Instance> = {}): Instance =>
 test('destroys the oldest busy retired pools when their number exceeds the limit', async () => {
   const pools = new Pools({}, () => {});
   const abortedIndexes: number[] = [];
-  const requests = Array.from({ length: RETIRED_POOLS_MAX + 2 }, async (_, i) => {
+  const requests: Promise<unknown>[] = [];
+  const untilInFlight = () =>
+    until(() => receivedRequests === requests.length, 'all requests are in flight');
+  for (let i = 0; i < RETIRED_POOLS_MAX + 2; i++) {
     const pool = pools.poolFor(instance(`i${i}`));
-    await pool.request({ path: '/', method: 'GET' }).catch(() => abortedIndexes.push(i));
-  });
-  await until(() => receivedRequests === requests.length, 'all requests are in flight');
+    requests.push(pool.request({ path: '/', method: 'GET' }).catch(() => abortedIndexes.push(i)));
+    // The listen backlog of macOS holds only 128 connections.
+    if (requests.length % 100 === 0) await untilInFlight();
+  }
+  await untilInFlight();
   pools.retainOnly([]);
   await until(() => abortedIndexes.length === 2, 'two requests are aborted');
   expect(abortedIndexes.sort()).toEqual([0, 1]);
