@@ -21,6 +21,8 @@ beforeEach(() => {
   tempDir = mkdtempSync(join(tmpdir(), 'rollcall-private-'));
   mkdirSync(dataPath('state'), { recursive: true });
   writeFileSync(dataPath('log'), 'values');
+  // On macOS a directory inherits its parent's group, and only a user in that group may set setgid.
+  chownSync(dataPath(''), process.getuid!(), process.getgid!());
   chmodSync(dataPath(''), 0o2775);
   chmodSync(dataPath('state'), 0o755);
   chmodSync(dataPath('log'), 0o644);
