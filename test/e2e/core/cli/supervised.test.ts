@@ -25,7 +25,7 @@ function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
     onExit: (exitDescription, delayMs) => record(`${exitDescription} ${delayMs}`),
     ...options,
   });
-  onTestFinished(() => child.stop('SIGKILL'));
+  onTestFinished(() => child.stop());
   const waitForEvents = async (n: number) => {
     while (events.length < n) await new Promise<void>((wake) => waiters.push(wake));
     return events;
