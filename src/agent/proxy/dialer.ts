@@ -11,8 +11,8 @@ import {
   parseHostPort,
   parseIp,
 } from '../../common/lib/net/address.js';
+import { startRunningTimer } from '../../common/lib/time/running-time.js';
 import { appendResourceLimitHint } from '../../common/model/error-classification.js';
-import { startRunningTimer } from '../running-time.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import type { Endpoint } from './request-target.js';

@@ -2,9 +2,9 @@
 
 import type { Logger, Time } from '../../common/lib/environment.js';
 import { parseHostName } from '../../common/lib/net/address.js';
+import { RunningClock } from '../../common/lib/time/running-time.js';
 import type { InheritedSockets } from '../../common/rpc/inherited-sockets.js';
 import type { AgentContext, NetworkAccess } from '../context.js';
-import { RunningClock } from '../running-time.js';
 import { Dialer } from './dialer.js';
 import { ProxyMetrics } from './metrics.js';
 import { ServiceTable } from './services.js';

@@ -12,9 +12,9 @@ import {
   PRIVATE_FILE_MODE,
 } from '../../common/lib/fs/directories.js';
 import { systemRandom } from '../../common/lib/system-random.js';
+import { startRunningTimer } from '../../common/lib/time/running-time.js';
 import type { Probe } from '../../common/model/health-check.js';
 import type { AgentContext } from '../context.js';
-import { startRunningTimer } from '../running-time.js';
 import { isLocalAddress } from './own-host.js';
 import type { CommandProbe } from './service-definition.js';
 

@@ -1,8 +1,8 @@
 /**
- * Time without the periods in which the agent was paused or its event loop was blocked. An instance
- * is judged by this time, because the agent could not have seen its response in those periods.
+ * Time without the periods in which this process was paused or its event loop was blocked. Timeouts
+ * for an instance use this time, because its response could not have been read in those periods.
  */
-import type { Cancel, Time } from '../common/lib/environment.js';
+import type { Cancel, Time } from '../environment.js';
 
 /** A pause counts as at most this long. A call takes a few iterations of the event loop. */
 const TICK_MS = 100;
