@@ -2,6 +2,9 @@
  * One request or TCP connection across its attempts. The SDK's load balancer picks the instance of
  * each attempt, enforces the retry budget, and receives each result.
  */
+
+import type { Socket } from 'node:net';
+import { getDeadPeerDetector } from '../../client/discovery/dead-peer-detector.js';
 import type { AcquireOptions, CallResult, Instance, PickHandle } from '../../client/index.js';
 import { findResourceLimitHint, wasLastAttempt } from '../../common/model/error-classification.js';
 import { LOAD_TIMEOUT_MS } from './limits.js';
@@ -79,6 +82,11 @@ export class Call {
       () => this.#startAttempt(false),
       (error: unknown) => this.#fail(toProxyError(error)),
     );
+  }
+
+  /** Has a new connection of the current attempt closed if its instance becomes unreachable. */
+  trackSocket(socket: Socket): void {
+    getDeadPeerDetector(this.service.discovery).track(this.instance!, socket, socket);
   }
 
   /** Reports the result of the current attempt. Only the first report counts. */

@@ -191,6 +191,7 @@ export class Exchange implements CallHandler {
     this.#cancelConnect = this.#runtime.dialer.connect(endpoint, timeoutMs, (result) => {
       if (result instanceof ProxyError) return this.#failAttempt(result, 'unsent');
       this.#pool?.adopt(result);
+      this.#call?.trackSocket(result);
       this.#send(result, false);
     });
   }
@@ -282,7 +283,7 @@ export class Exchange implements CallHandler {
       this.#isIdempotent &&
       this.#body?.isReplayable !== false &&
       CONNECTION_BROKEN_CODES.includes(error.code ?? '');
-    if (isRepeatable && mayBeStale) {
+    if (isRepeatable && mayBeStale && !this.#pool!.isRetired) {
       // The instance probably closed the idle connection, which is not a failure.
       this.#dropUpstream();
       return this.#connect(this.#pool!.endpoint, limits.CONNECT_TIMEOUT_MS);

@@ -86,6 +86,7 @@ export class Tunnel implements CallHandler {
         return this.#call === undefined ? this.fail(result) : this.#call.retry(result, 'unsent');
       if (this.#client.destroyed) return void result.destroy();
       this.#call?.report('ok');
+      this.#call?.trackSocket(result);
       this.#upstream = result;
       this.#handler.onConnected();
       splice(this.#client, result);

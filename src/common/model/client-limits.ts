@@ -101,13 +101,6 @@ export const PICK_KINDS_MAX = 64;
  * come from responses. The least recently used one is evicted.
  */
 export const REDIRECT_HOSTS_MAX = 256;
-/**
- * Maximum number of draining connection pools for deregistered instances. Beyond this, the oldest
- * pool is destroyed.
- */
-export const RETIRED_POOLS_MAX = 256;
-/** How long a draining connection pool may wait for its in-flight requests. */
-export const RETIRED_POOL_MS_MAX = 300_000;
 
 // Limits of the client's disk cache of last known instances.
 /**

@@ -30,6 +30,7 @@ const ADAPTER: Layer = {
   types: MEMBER_TYPES,
   packages: 'node:',
 };
+const DEAD_PEER_DETECTOR = 'client/discovery/dead-peer-detector.ts';
 const SDK = 'model codec catalog gen rpc security lib health/local lifecycle';
 const CLI = `${SDK} health client format cli protocols/* member/diagnostics`;
 
@@ -114,11 +115,15 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'client/health': { imports: 'model catalog client/balancers', types: 'client/api' },
   regions: { imports: 'model codec catalog api client', packages: 'node:' },
   'integrations/grpc': {
-    imports: 'model catalog rpc lifecycle',
+    imports: `model catalog rpc lifecycle ${DEAD_PEER_DETECTOR}`,
     types: 'client',
-    packages: '@grpc/grpc-js',
+    packages: GRPC,
   },
-  'integrations/http': { imports: 'model catalog', types: 'client', packages: 'undici node:' },
+  'integrations/http': {
+    imports: `model catalog lib/time ${DEAD_PEER_DETECTOR}`,
+    types: 'client',
+    packages: 'undici node:',
+  },
   'integrations/metrics': { imports: 'model', types: 'client', packages: 'prom-client' },
   'integrations/opentelemetry': {
     imports: 'model',
@@ -151,7 +156,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'valibot node:',
   },
   'agent/proxy': {
-    imports: 'model health/* codec catalog rpc security client/discovery integrations/http agent/*',
+    imports:
+      'model health/* codec catalog rpc security lib/time client/discovery integrations/http agent/*',
     types: 'client',
     packages: 'prom-client node:',
   },

@@ -1,11 +1,11 @@
 /**
  * One connection pool per instance that has received requests. When an instance deregisters,
  * drains, moves or changes its role, its pool is retired: it gets no new requests and closes after
- * its last one. Retired pools are limited in number and time, and one that exceeds a limit is
- * destroyed.
+ * its last one. The caller's requests in flight therefore bound the number of retired pools.
  */
-import { errors, Pool } from 'undici';
-import { RETIRED_POOL_MS_MAX, RETIRED_POOLS_MAX } from '../../../common/model/client-limits.js';
+import type { Socket } from 'node:net';
+import { type buildConnector, Client, errors, Pool } from 'undici';
+import { getDeadPeerDetector } from '../../discovery/dead-peer-detector.js';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';
 import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './address.js';
 
@@ -17,15 +17,15 @@ interface PoolEntry {
 export type PoolWatcher = (pool: Pool) => void;
 
 export class Pools {
-  readonly #options: Pool.Options;
+  readonly #getOptions: (instance: Instance) => Pool.Options;
   readonly #onOpen: PoolWatcher;
   readonly #byId = new Map<string, PoolEntry>();
   readonly #activeKeys = createActivePoolKeys();
-  /** The retired pools that are still draining, oldest first. */
+  /** The retired pools that are still draining. */
   readonly #retired = new Map<Pool, Promise<void>>();
 
-  constructor(options: Pool.Options, onOpen: PoolWatcher) {
-    this.#options = options;
+  constructor(getOptions: (instance: Instance) => Pool.Options, onOpen: PoolWatcher) {
+    this.#getOptions = getOptions;
     this.#onOpen = onOpen;
   }
 
@@ -34,7 +34,7 @@ export class Pools {
     const entry = this.#byId.get(instance.id);
     if (entry?.registrationKey === registrationKey) return entry.pool;
     if (entry !== undefined) this.#retire(instance.id, entry);
-    const pool = new Pool(getOrigin(getHttpAddress(instance)), this.#options);
+    const pool = new Pool(getOrigin(getHttpAddress(instance)), this.#getOptions(instance));
     this.#onOpen(pool);
     this.#byId.set(instance.id, { registrationKey, pool });
     return pool;
@@ -61,22 +61,27 @@ export class Pools {
 
   #retire(id: string, { pool }: PoolEntry): void {
     this.#byId.delete(id);
-    const timer = setTimeout(() => this.#destroyPool(pool), RETIRED_POOL_MS_MAX).unref();
-    const onClosed = (): void => {
-      clearTimeout(timer);
-      this.#retired.delete(pool);
-    };
+    const onClosed = (): void => void this.#retired.delete(pool);
     // `close()` rejects if the pool is destroyed in the meantime.
     this.#retired.set(pool, pool.close().then(onClosed, onClosed));
-    const [oldestPool] = this.#retired.keys();
-    if (this.#retired.size > RETIRED_POOLS_MAX) this.#destroyPool(oldestPool!);
   }
+}
 
-  #destroyPool(pool: Pool): void {
-    this.#retired.delete(pool);
-    // Ignore errors: the pool's requests fail on their own, and there is no one else to notify.
-    pool.destroy().catch(() => undefined);
-  }
+/** A pool passes its `factory` the connector that it has built from all its options. */
+function withSocketListener(
+  options: Pool.Options,
+  onSocket: (socket: Socket) => void,
+): Pool.Options {
+  const factory = (origin: URL, clientOptions: Client.Options) => {
+    const connect: buildConnector.connector = (target, callback) =>
+      (clientOptions.connect as buildConnector.connector)(target, (...result) => {
+        if (result[1]) onSocket(result[1]);
+        callback(...result);
+      });
+    const withConnector = { ...clientOptions, connect };
+    return options.factory?.(origin, withConnector) ?? new Client(origin, withConnector);
+  };
+  return { ...options, factory };
 }
 
 /**
@@ -88,7 +93,12 @@ export class ServicePools extends Pools {
   readonly #subscription: Disposable;
 
   constructor(discovery: Discovery, options: Pool.Options, onOpen: PoolWatcher) {
-    super(options, onOpen);
+    const detector = getDeadPeerDetector(discovery);
+    super(
+      (instance) =>
+        withSocketListener(options, (socket) => detector.track(instance, socket, socket)),
+      onOpen,
+    );
     this.discovery = discovery;
     this.#subscription = discovery.subscribe(({ state, instances }) => {
       this.retainOnly(state === 'CLOSED' ? [] : instances);

@@ -3,6 +3,8 @@
  * only the final status, which is the same for a cancelled stream and for a call that hung, so this
  * wraps the subchannel on which the call is created.
  */
+
+import type { Http2Session, Http2Stream } from 'node:http2';
 import type { experimental } from '@grpc/grpc-js';
 
 type Subchannel = experimental.SubchannelInterface;
@@ -20,7 +22,8 @@ export class CallObserver {
     return performance.now() - this.#halfClosedAtMs;
   }
 
-  wrap(subchannel: Subchannel): Subchannel {
+  /** `onSession` receives the call's connection. */
+  wrap(subchannel: Subchannel, onSession: (session: Http2Session) => void): Subchannel {
     const real = subchannel.getRealSubchannel();
     const createCall: RealSubchannel['createCall'] = (
       metadata,
@@ -41,6 +44,8 @@ export class CallObserver {
         { ...listener, onReceiveMetadata },
         ...rest,
       );
+      const session = (call as { readonly http2Stream?: Http2Stream }).http2Stream?.session;
+      if (session !== undefined) onSession(session);
       const halfClose = call.halfClose.bind(call);
       call.halfClose = () => {
         this.#halfClosedAtMs = performance.now();

@@ -10,6 +10,7 @@ import { parseVersionPolicy } from '../../../../common/catalog/version-policy.js
 import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
 import { classifyGrpcStatus } from '../../../../common/model/error-classification.js';
 import { isRollcallError } from '../../../../common/model/errors.js';
+import { getDeadPeerDetector } from '../../../discovery/dead-peer-detector.js';
 import type * as api from '../../../index.js';
 import type { GrpcJs } from '../shared-discovery.js';
 import { CallObserver } from './call-observer.js';
@@ -186,7 +187,11 @@ export class RollcallPicker implements experimental.Picker {
     const observer = new CallObserver();
     return {
       ...result,
-      subchannel: result.subchannel && observer.wrap(result.subchannel),
+      subchannel:
+        result.subchannel &&
+        observer.wrap(result.subchannel, (session) =>
+          getDeadPeerDetector(this.config.view).track(pickHandle.instance, session, session.socket),
+        ),
       onCallStarted: () => this.#pendingPicks.markStarted(pickHandle),
       onCallEnded: (code: number) => {
         try {
