@@ -63,7 +63,12 @@ async function abortLate(
 
 function sendWithNode(port: number, agent: http.Agent | false = false): Send {
   return (name) => {
-    const request = openRequest(port, { agent, method: 'POST', path: `/${name}` });
+    const request = openRequest(port, {
+      agent,
+      ...(agent && { host: 'web' }),
+      method: 'POST',
+      path: `/${name}`,
+    });
     request.on('response', (response) => name === 'unread' || response.resume());
     if (name === 'upload') request.write('x');
     else request.end();
@@ -176,7 +181,7 @@ test('a CONNECT request is classified by the status of its response', async () =
   await fixture.register('web', await listen(server));
   const view = await fixture.client.discover('web').ready();
   const results = watchResults(view);
-  openRequest(80, { agent: createAgent(view), method: 'CONNECT', path: 'a:1' })
+  openRequest(80, { agent: createAgent(view), host: 'web', method: 'CONNECT', path: 'a:1' })
     .on('connect', (_, socket) => socket.destroy())
     .end();
   const { socket } = await createDispatcher(view).connect({

@@ -1,15 +1,38 @@
-/** Derives an instance's HTTP address, and rewrites its redirect locations. */
+/** Validates the target of a request, derives an instance's HTTP address, and rewrites redirects. */
 
 import { InstanceKeys } from '../../../common/catalog/instance-keys.js';
 import { getRole } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
 import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
+import { invalidArgument } from '../../../common/model/errors.js';
 import { TLS_PROTOCOLS } from '../../../common/model/instance.js';
 import type { Instance } from '../../index.js';
 
 /** The headers that a redirect to another origin drops, as in the Fetch standard and undici. */
 export const CREDENTIAL_HEADERS = ['authorization', 'proxy-authorization', 'cookie'];
+
+/** Returns the host name of an HTTP origin, or any other text unchanged. */
+export function parseOriginHost(origin: string): string {
+  return /^https?:\/\/([^/:]+)(?::\d+)?\/?$/i.exec(origin)?.[1] ?? origin;
+}
+
+/** Returns the service of an origin such as `http://web.rollcall`. */
+export function parseServiceOrigin(origin: string): string | undefined {
+  return /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i.exec(origin)?.[1];
+}
+
+/**
+ * Returns INVALID_ARGUMENT unless the host of a request's URL names the service of its view. The
+ * request may carry credentials that only one of the two should receive.
+ */
+export function validateViewHost(service: string, host: string): Error | undefined {
+  const [name, target] = [service.toLowerCase(), host.toLowerCase()];
+  if (target === name || target === `${name}.rollcall`) return undefined;
+  return invalidArgument(
+    `cannot call ${host} with a view of ${service}: use http://${service}.rollcall without an HTTP proxy, and a separate HTTP client for other hosts`,
+  );
+}
 
 export interface HttpAddress {
   readonly isSecure: boolean;

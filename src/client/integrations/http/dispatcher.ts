@@ -119,7 +119,8 @@ export class ServiceDispatcher extends Dispatcher {
 /**
  * Creates an undici Dispatcher that sends requests for `http://SERVICE.rollcall` to the service's
  * instances. Given a client, it reaches every service by name, and other hosts as usual. Given a
- * `Discovery`, it reaches only that service, and leaves the `Discovery` open when it closes.
+ * `Discovery`, it reaches only that service, also as `http://SERVICE`, and leaves the `Discovery`
+ * open when it closes.
  *
  * @throws {RollcallError} INVALID_ARGUMENT for an unknown option.
  * @example

@@ -6,13 +6,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { check, validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import type { Client, Discovery } from '../../index.js';
-import { CREDENTIAL_HEADERS, getHttpAddress, prependBasePath, rewriteLocation } from './address.js';
+import {
+  CREDENTIAL_HEADERS,
+  getHttpAddress,
+  parseServiceOrigin,
+  prependBasePath,
+  rewriteLocation,
+} from './address.js';
 import type { ServicePools } from './connection-pools.js';
 import { FetchAttempt, type FetchRequest, HAS_DISPATCHERS, sendOnce } from './fetch-attempt.js';
 import { StreamBody, toFetchBody } from './fetch-body.js';
 import { DISPATCHER_OPTION_SCHEMA, type DispatcherOptions } from './options.js';
 import { RetryState } from './retry-policy.js';
-import { isClient, parseServiceOrigin, ServiceRouter } from './service-router.js';
+import { isClient, ServiceRouter } from './service-router.js';
 
 const REDIRECTS_MAX = 20;
 /** `fetch` accepts higher statuses than the Response constructor does. */
@@ -34,8 +40,9 @@ const REQUEST_OPTIONS = [
 
 /**
  * Creates a `fetch` function that load-balances over a service's instances. Given a `Discovery`, it
- * takes paths, and rejects a URL of any other host with INVALID_ARGUMENT. Given a client, it takes
- * URLs such as `http://orders.rollcall/`. Its sockets close with the `Discovery` or client.
+ * takes paths and the hosts `SERVICE` and `SERVICE.rollcall`, and rejects any other host with
+ * INVALID_ARGUMENT. Given a client, it takes URLs such as `http://orders.rollcall/`. Its sockets
+ * close with the `Discovery` or client.
  *
  * @throws {RollcallError} INVALID_ARGUMENT for an unknown option, or for `pool` on Bun and Deno.
  * @example
@@ -119,7 +126,8 @@ async function followRedirects(
   const { redirect = 'follow' } = firstRequest.init;
   for (let request = firstRequest, count = 0; ; count++) {
     const { origin, href } = request.url;
-    const hop = await (parseServiceOrigin(origin) === undefined
+    const hop = await (origin !== firstRequest.url.origin &&
+    parseServiceOrigin(origin) === undefined
       ? sendToHost(request)
       : sendToService(request, router.resolve(origin)!, options));
     const { response, location } = hop;

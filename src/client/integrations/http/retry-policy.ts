@@ -1,15 +1,14 @@
-/** Decides for the dispatcher and `createFetch` whether, and where, a request is sent again. */
+/** Decides for all HTTP integrations whether, and where, a request is sent again. */
 import { Readable } from 'node:stream';
 import {
   findResourceLimitHint,
   wasConnectionBroken,
   wasLastAttempt,
 } from '../../../common/model/error-classification.js';
-import type { PickHandle, PickOptions } from '../../index.js';
-import type { ServicePools } from './connection-pools.js';
-
+import type { Discovery, PickHandle, PickOptions } from '../../index.js';
 import type { DispatcherOptions } from './options.js';
 
+export const CONNECT_TIMEOUT_MS = 2_000;
 const DEFAULT_MAX_ATTEMPTS = 3;
 /** Error codes caused by the caller's request, which would fail on any instance. */
 const CALLER_ERROR_CODES: ReadonlySet<string> = new Set([
@@ -51,14 +50,18 @@ export function isInstanceAtFault(body: unknown, { error }: AttemptFailure): boo
 
 /** The attempts of one request. */
 export class RetryState {
-  readonly #service: ServicePools;
+  readonly #service: Pick<Discovery, 'acquire'>;
   readonly #options: DispatcherOptions;
   readonly #pickOptions: PickOptions;
   readonly #triedIds: string[] = [];
   /** The number of attempts that failed before anything was sent. */
   #connectFailures = 0;
 
-  constructor(service: ServicePools, options: DispatcherOptions, pickOptions: PickOptions = {}) {
+  constructor(
+    service: Pick<Discovery, 'acquire'>,
+    options: DispatcherOptions,
+    pickOptions: PickOptions = {},
+  ) {
     this.#service = service;
     this.#options = options;
     this.#pickOptions = pickOptions;

@@ -2,17 +2,10 @@
 import type { Pool } from 'undici';
 import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import { DISPATCHER_SERVICES_MAX } from '../../../common/model/client-limits.js';
-import { invalidArgument } from '../../../common/model/errors.js';
 import type { Client, Discovery } from '../../index.js';
+import { parseOriginHost, parseServiceOrigin, validateViewHost } from './address.js';
 import { type PoolWatcher, ServicePools } from './connection-pools.js';
-
-const CONNECT_TIMEOUT_MS = 2_000;
-const SERVICE_HOST = /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i;
-
-/** Returns the service that an origin names, if any. */
-export function parseServiceOrigin(origin: string): string | undefined {
-  return SERVICE_HOST.exec(origin)?.[1];
-}
+import { CONNECT_TIMEOUT_MS } from './retry-policy.js';
 
 export function isClient(source: Client | Discovery): source is Client {
   return 'discover' in source;
@@ -36,16 +29,15 @@ export class ServiceRouter {
 
   /**
    * Returns the service for an origin, or undefined for an ordinary host. A router for a `Discovery`
-   * throws INVALID_ARGUMENT for every other origin, because callers give it that service's credentials.
+   * throws INVALID_ARGUMENT for every other origin.
    */
   resolve(origin: string): ServicePools | undefined {
     const source = this.#source;
-    const name = parseServiceOrigin(origin);
-    // URL hosts are lowercase.
-    if (!isClient(source) && name?.toLowerCase() !== source.service.toLowerCase())
-      throw invalidArgument(
-        `cannot call ${origin} with a view of ${source.service}: use http://${source.service}.rollcall, or pass the client instead of the view`,
-      );
+    const error = isClient(source)
+      ? undefined
+      : validateViewHost(source.service, parseOriginHost(origin));
+    if (error !== undefined) throw error;
+    const name = isClient(source) ? parseServiceOrigin(origin) : source.service;
     return name === undefined ? undefined : (this.#services.get(name) ?? this.#open(name));
   }
 

@@ -83,7 +83,7 @@ test("a view's dispatcher rejects another host", async () => {
   const { fixture, other } = await startFetchTargets();
   const request = { origin: `http://${other}`, path: '/', method: 'GET' };
   await expect(createDispatcher(fixture.discovery).request(request)).rejects.toEqual(
-    errorWith('INVALID_ARGUMENT', other),
+    errorWith('INVALID_ARGUMENT', '127.0.0.1'),
   );
 });
 
@@ -100,7 +100,9 @@ test('after a redirect, an Agent reaches only that URL of the host, and without 
   const [host, port] = other.split(':');
   const options = { agent, host, port, headers: { authorization: 'Bearer example' } };
   expect(await getText({ ...options, path: '/a' })).toBe('other GET /a');
-  expect(await getText({ ...options, path: '/b' })).toBe('GET /api/b authorized');
+  await expect(getText({ ...options, path: '/b' })).rejects.toEqual(
+    errorWith('INVALID_ARGUMENT', host!),
+  );
 });
 
 test('createFetch passes the table of inputs', async () => {

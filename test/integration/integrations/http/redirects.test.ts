@@ -129,9 +129,9 @@ test('an Agent rewrites the Location header so that callers can follow redirects
     return fetchFollowingRedirects(new URL(location, url));
   };
   const followRedirect = (to: string) =>
-    fetchFollowingRedirects(new URL(`http://orders/go/302?to=${to}`));
+    fetchFollowingRedirects(new URL(`http://web/go/302?to=${to}`));
   expect(await followRedirect('/api/target')).toBe('GET /api/target');
   expect(await followRedirect('../../target')).toBe('GET /target');
   expect(await followRedirect(`http://127.0.0.1:${otherServer.port}/x`)).toBe('other');
-  expect(await followRedirect('http://orders/target')).toBe('GET /api/target');
+  expect(await followRedirect('http://web/target')).toBe('GET /api/target');
 });

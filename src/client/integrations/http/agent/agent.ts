@@ -1,39 +1,29 @@
 /**
  * An Agent for `node:http` and `node:https` that picks an instance for each request and pools
  * sockets per instance. Sockets to an instance that left, is draining or changed its role are
- * closed once idle. It never retries a request; wrap the request in `Discovery.run` for that.
+ * closed once idle.
  */
-import { errorMonitor } from 'node:events';
-import {
-  Agent,
-  type AgentOptions as BaseOptions,
-  type ClientRequest,
-  type IncomingMessage,
-} from 'node:http';
+import { Agent, type AgentOptions as BaseOptions, type ClientRequest } from 'node:http';
 import { connect as connectTcp, isIP, type NetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
 import { REDIRECT_HOSTS_MAX } from '../../../../common/model/client-limits.js';
-import {
-  appendResourceLimitHint,
-  classifyError,
-  classifyHttpStatus,
-  wasAborted,
-  wasTimedOut,
-} from '../../../../common/model/error-classification.js';
+import { getDeadPeerDetector } from '../../../discovery/dead-peer-detector.js';
 import type * as api from '../../../index.js';
 import {
   CREDENTIAL_HEADERS,
   createActivePoolKeys,
   getHttpAddress,
   getPoolKey,
-  prependBasePath,
-  rewriteLocation,
-  rewriteLocationHeaders,
+  parseServiceOrigin,
   validateRequestTarget,
+  validateViewHost,
 } from '../address.js';
-import { ResponseWait } from '../response-wait.js';
+import { RetryState } from '../retry-policy.js';
+import { Exchange } from './exchange.js';
+import { failRequest } from './node-internals.js';
+import { PendingConnection } from './pending-connection.js';
 
 /**
  * Options for `createAgent`: those of `http.Agent`, plus TLS options for instances that use HTTPS.
@@ -50,7 +40,8 @@ export interface AgentOptions extends BaseOptions, Pick<ConnectionOptions, 'ca' 
  * additions.
  */
 interface SocketOptions extends ConnectionOptions {
-  readonly poolKey?: string;
+  /** Absent for a redirect to another host. */
+  readonly instance?: api.Instance;
   readonly isSecure?: boolean;
 }
 
@@ -92,31 +83,34 @@ export class ServiceAgent extends Agent implements NodeAgent {
   /** Called by Node.js for each new request. */
   addRequest(request: ClientRequest, options: SocketOptions): void {
     const isSecure = request.protocol === 'https:';
-    const pathError = validateRequestTarget(request.method, request.path);
-    if (pathError !== undefined) return failRequest(request, new TypeError(pathError));
     if (!request.headersSent && this.#redirectTargets.has(options, request.path)) {
       // The Agent cannot tell a followed redirect from another request for the same URL.
       for (const name of CREDENTIAL_HEADERS) request.removeHeader(name);
       return this.#send(request, { ...options, isSecure });
     }
-    if (this.#discovery.state !== 'PENDING') return this.#assign(request, options);
-    this.#discovery.ready({ min: 0 }).then(
-      () => this.#assign(request, options),
-      (error: Error) => failRequest(request, error),
-    );
+    const hostError = validateViewHost(this.#discovery.service, options.host ?? '');
+    if (hostError !== undefined) return failRequest(request, hostError);
+    const pathError = validateRequestTarget(request.method, request.path);
+    if (pathError !== undefined) return failRequest(request, new TypeError(pathError));
+    if (this.#discovery.state === 'PENDING') this.#assignWhenLoaded(request, options);
+    else this.#assign(request, options);
   }
 
   /**
    * Returns the socket pool name. Sockets are shared only within one registration of one instance.
    */
   override getName(options: SocketOptions = {}): string {
-    return `${super.getName(options as never)}:${options.poolKey ?? ''}`;
+    return `${super.getName(options as never)}:${options.instance ? getPoolKey(options.instance) : options.isSecure}`;
   }
 
   override createConnection(options: SocketOptions): Duplex {
-    const { isSecure = false, poolKey = '' } = options;
+    const { isSecure = false, instance } = options;
     const socket = isSecure ? connectTls(options) : connectTcp(options as NetConnectOpts);
-    this.#poolKeyBySocket.set(socket, poolKey);
+    if (instance === undefined) return socket;
+    this.#poolKeyBySocket.set(socket, getPoolKey(instance));
+    new PendingConnection(socket, getHttpAddress(instance).authority, () =>
+      getDeadPeerDetector(this.#discovery).track(instance, socket, socket),
+    );
     return socket;
   }
 
@@ -132,26 +126,45 @@ export class ServiceAgent extends Agent implements NodeAgent {
     super.destroy();
   }
 
+  #assignWhenLoaded(request: ClientRequest, options: SocketOptions): void {
+    // Node.js does not notify an Agent when a request without a socket is aborted.
+    const controller = new AbortController();
+    const { destroy } = request;
+    request.destroy = (error) => {
+      controller.abort();
+      return destroy.call(request, error);
+    };
+    this.#discovery.ready({ min: 0, signal: controller.signal }).then(
+      () => this.#assign(request, options),
+      (error: Error) => failRequest(request, request.destroyed ? undefined : error),
+    );
+  }
+
   #assign(request: ClientRequest, options: SocketOptions): void {
-    let pickHandle: api.PickHandle;
+    let retries: RetryState;
     try {
-      pickHandle = this.#discovery.acquire(this.#pick(request));
+      retries = new RetryState(this.#discovery, {}, this.#pick(request));
     } catch (error) {
       return failRequest(request, error as Error);
     }
-    this.#redirectTargets.trackRedirect(request, options, pickHandle.instance);
-    const errorMessage = directToInstance(request, pickHandle.instance, options.host ?? '');
-    if (errorMessage !== undefined) {
-      pickHandle.report('cancelled');
-      return failRequest(request, new Error(errorMessage));
-    }
-    reportOnCompletion(request, pickHandle, this.#isFailure, () => this.#isDestroyed);
-    this.#send(request, { ...options, ...getSocketOptions(pickHandle.instance) });
+    new Exchange(request, {
+      retries,
+      host: options.host!,
+      isFailure: this.#isFailure,
+      isAgentDestroyed: () => this.#isDestroyed,
+      sendTo: (instance) => this.#send(request, { ...options, ...getSocketOptions(instance) }),
+      onRedirect: (location) => this.#redirectTargets.add(options, location),
+    }).start();
   }
 
   #send(request: ClientRequest, options: SocketOptions): void {
     const baseAgent = Agent.prototype as unknown as NodeAgent;
-    baseAgent.addRequest.call(this, request, options);
+    try {
+      baseAgent.addRequest.call(this, request, options);
+    } catch (error) {
+      // Invalid TLS options throw, and a retry has no caller that could catch that.
+      failRequest(request, error as Error);
+    }
   }
 
   #onInstanceSet({ state, instances }: api.InstanceSet): void {
@@ -166,8 +179,9 @@ export class ServiceAgent extends Agent implements NodeAgent {
 
 /**
  * Creates a load-balancing Agent for `node:http`, `node:https` and libraries that accept an Agent.
- * The host in a request's URL is ignored, unless an instance has redirected the caller to that
- * URL.
+ * The host in a request's URL must be `SERVICE` or `SERVICE.rollcall`. Any other fails with
+ * INVALID_ARGUMENT, unless an instance has redirected the caller to that URL. A request that could not
+ * connect, or not within 2 s, goes to another instance. One that was sent is never repeated.
  *
  * @example
  * ```ts
@@ -183,34 +197,7 @@ function getSocketOptions(instance: api.Instance): SocketOptions {
   const { isSecure } = getHttpAddress(instance);
   const servername = isIP(address) === 0 ? address : '';
   const tls = isSecure ? { servername } : {};
-  return { host: address, port, poolKey: getPoolKey(instance), isSecure, ...tls };
-}
-
-/**
- * Points a request at an instance by prepending its base path and replacing the service name in the
- * Host header. Returns an error message if that is not possible.
- */
-function directToInstance(
-  request: ClientRequest,
-  instance: api.Instance,
-  serviceHost: string,
-): string | undefined {
-  const { authority, base } = getHttpAddress(instance);
-  const errorMessage =
-    'requests to an instance with a base path must pass headers as an object, not an array';
-  if (request.headersSent) return base === '' ? undefined : errorMessage;
-  request.path = prependBasePath(getHttpAddress(instance), request.path);
-  const host = request.getHeader('host');
-  const isServiceHost =
-    typeof host === 'string' && (host === serviceHost || host.startsWith(`${serviceHost}:`));
-  if (isServiceHost) request.setHeader('host', authority);
-  return undefined;
-}
-
-/** Fails a request in the same way as Node.js does when it cannot create a socket. */
-function failRequest(request: ClientRequest, error: Error): void {
-  const nodeRequest = request as unknown as { onSocket(socket: undefined, error: Error): void };
-  nodeRequest.onSocket(undefined, error);
+  return { host: address, port, instance, isSecure, ...tls };
 }
 
 interface HostAndPort {
@@ -220,8 +207,7 @@ interface HostAndPort {
 
 /**
  * Remembers the external URLs that a service has redirected to. Libraries that follow redirects
- * (axios, got, follow-redirects) reuse the same Agent, which would otherwise ignore the new host
- * and send the request back to the service.
+ * (axios, got, follow-redirects) reuse the same Agent, which would otherwise reject the new host.
  */
 class RedirectTargets {
   readonly #targets = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
@@ -230,96 +216,16 @@ class RedirectTargets {
     return this.#targets.get(toHostKey(requestedHost) + path.split('?', 1)[0]) === true;
   }
 
-  /**
-   * Rewrites the response's Location header before the caller sees it, and records an external
-   * host. `requested` is the host that the caller used for the service.
-   */
-  trackRedirect(request: ClientRequest, requestedHost: HostAndPort, instance: api.Instance): void {
-    const instanceAddress = getHttpAddress(instance);
-    const path = prependBasePath(instanceAddress, request.path);
-    const rewrite = (location: string) => rewriteLocation(location, instanceAddress, path);
-    request.prependOnceListener('response', (response: IncomingMessage) => {
-      const { location } = response.headers;
-      if (location === undefined) return;
-      response.headers.location = rewrite(location);
-      response.rawHeaders = rewriteLocationHeaders(response.rawHeaders, rewrite);
-      const host = getRedirectHostKey(response.headers.location);
-      if (host !== undefined && host !== toHostKey(requestedHost))
-        this.#targets.set(host + new URL(response.headers.location).pathname, true);
-    });
+  /** Records a location, unless it is a path, the host of the request, or a service. */
+  add(requestedHost: HostAndPort, location: string): void {
+    if (!URL.canParse(location)) return;
+    const { origin, protocol, hostname, port, pathname } = new URL(location);
+    const host = toHostKey({ host: hostname, port: port || (protocol === 'https:' ? 443 : 80) });
+    if (host !== toHostKey(requestedHost) && parseServiceOrigin(origin) === undefined)
+      this.#targets.set(host + pathname, true);
   }
 }
 
 function toHostKey({ host = '', port = '' }: HostAndPort): string {
   return `${host.replace(/^\[|\]$/g, '').toLowerCase()} ${port}`;
-}
-
-/** Returns the host key of an absolute URL, or undefined for a path within the service. */
-function getRedirectHostKey(location: string): string | undefined {
-  if (!URL.canParse(location)) return undefined;
-  const { protocol, hostname, port } = new URL(location);
-  return toHostKey({ host: hostname, port: port || (protocol === 'https:' ? 443 : 80) });
-}
-
-/**
- * Reports the result of a `node:http` request to the load balancer, exactly once. The listeners do
- * not change behavior: an unhandled response is still drained, and an unhandled error is still
- * thrown.
- */
-function reportOnCompletion(
-  request: ClientRequest,
-  pickHandle: api.PickHandle,
-  isFailure: AgentOptions['isFailure'],
-  isAgentDestroyed: () => boolean,
-): void {
-  const startedAtMs = performance.now();
-  let latencyMs: number | undefined;
-  let statusResult: api.CallResult = 'cancelled';
-  let hasTimedOut = false;
-  const wait = new ResponseWait();
-  let isReported = false;
-  const report = (result: api.CallResult): void => {
-    if (isReported) return;
-    isReported = true;
-    pickHandle.report(result, latencyMs);
-  };
-  const classifyAbort = (): api.CallResult => {
-    if (hasTimedOut) return 'error';
-    const isBlockedByCaller = !request.writableEnded || request.socket?.isPaused() === true;
-    return wait.classifyAbort(pickHandle, isBlockedByCaller || isAgentDestroyed());
-  };
-  request.once('finish', () => request.destroyed || wait.restart());
-  request.once('response', (response) => {
-    latencyMs = performance.now() - startedAtMs;
-    if (request.listenerCount('response') === 0) response.resume();
-    try {
-      statusResult = classifyHttpStatus(response.statusCode!, isFailure);
-    } catch (error) {
-      // The application's `isFailure` callback threw, which must not interrupt the HTTP parser.
-      process.nextTick(() => {
-        throw error;
-      });
-    }
-    wait.onHeaders(statusResult, response.headers);
-    const socket = response.socket.on('data', wait.restart).on('resume', wait.restart);
-    request.once('close', () => socket.off('data', wait.restart).off('resume', wait.restart));
-  });
-  request.once('timeout', () => {
-    hasTimedOut = true;
-  });
-  // Use errorMonitor to report before the caller's handler runs, because it may retry immediately.
-  request.once(errorMonitor, (error) => {
-    appendResourceLimitHint(error);
-    // A request that was destroyed before it failed was aborted by its caller.
-    const isAborted = (request.destroyed && !wasTimedOut(error)) || wasAborted(error);
-    report(isAborted ? classifyAbort() : classifyError(error));
-  });
-  request.once('close', () => {
-    // An upgrade or CONNECT has a response but no `response` event, and a listener for its own
-    // event would keep Node.js from closing an unwanted connection.
-    const { res: response } = request as { readonly res?: IncomingMessage | null };
-    if (response && latencyMs === undefined) report(classifyHttpStatus(response.statusCode!));
-    else if (response?.complete) report(statusResult);
-    else report(request.socket?.readableEnded ? 'error' : classifyAbort());
-  });
 }
