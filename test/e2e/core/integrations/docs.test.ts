@@ -45,7 +45,7 @@ afterAll(async () => {
 test.each([
   ['createDispatcher(', '200 orders of /today\n'],
   ['createFetch(', '200 orders of /today\n'],
-  ['createAgent(', 'orders of /today'],
+  ['http.get(', 'orders of /today'],
 ])(
   'the integrations guide example that uses %s calls the service and exits',
   async (marker, expectedOutput) => {
