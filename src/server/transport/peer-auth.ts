@@ -188,7 +188,7 @@ export class PeerAuthenticator {
     const fields = { cluster, memberId: self.id, name: self.name, expectedName, hasSecret };
     try {
       const peer = await run(handshake, encodeIntroduction({ ...fields, nonce }));
-      return { socket: handshake.detach(), peer };
+      return { socket: await handshake.detach(), peer };
     } catch (error) {
       handshake.end(error);
       throw error;
@@ -368,6 +368,7 @@ export class PeerHandshake {
    */
   #receivedFrame: Frame | undefined;
   #failure: Error | undefined;
+  #lastWrite: Promise<unknown> = Promise.resolve();
   #wake: () => void = () => {};
 
   constructor(socket: Socket, timeoutMs: number) {
@@ -382,7 +383,7 @@ export class PeerHandshake {
   }
 
   send(kind: FrameKind, payload: Uint8Array): void {
-    this.#socket.write(encodeFrame(kind, [payload]));
+    this.#lastWrite = new Promise((done) => this.#socket.write(encodeFrame(kind, [payload]), done));
   }
 
   /**
@@ -402,9 +403,18 @@ export class PeerHandshake {
     return frame;
   }
 
-  /** Ends the handshake and returns the paused socket to the caller. */
-  detach(): Socket {
+  /**
+   * Ends the handshake and resolves with the paused socket, once the last frame has been written.
+   * Node.js's HTTP/2 requires a socket without a pending write. Rejects like `receive`.
+   */
+  async detach(): Promise<Socket> {
     this.#socket.pause();
+    if (this.#failure === undefined)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+        void this.#lastWrite.then(() => resolve());
+      });
+    if (this.#failure !== undefined) throw this.#failure;
     this.#removeListeners();
     return this.#socket;
   }

@@ -81,7 +81,7 @@ describe('a peer whose certificate is valid only for its own name', () => {
       );
       await handshake.receive();
       handshake.send('proof', new Uint8Array());
-      const socket = handshake.detach();
+      const socket = await handshake.detach();
       const helloFields = {
         clusterEpoch: initialEpoch(CLUSTER),
         memberId: memberId('a'),

@@ -143,5 +143,5 @@ test('a peer authentication frame that arrived during a local event-loop stall d
   );
   blockEventLoop(500);
   expect((await handshake.receive()).kind).toBe('proof');
-  handshake.detach();
+  handshake.end(undefined);
 });
