@@ -42,6 +42,8 @@ function prepareOutputDir(outDir) {
     );
   rmSync(outDir, { recursive: true, force: true });
   mkdirSync(outDir, { recursive: true });
+  // Mark the directory now, so that the files of a failed run do not block the next one.
+  writeFileSync(join(outDir, CHECKSUMS_FILE), '');
 }
 
 /** Returns the changelog section for this version, or the "Unreleased" section if there is none. */
@@ -73,10 +75,12 @@ function generateSbom() {
 }
 
 function computeChecksums(outDir) {
-  const lines = readdirSync(outDir).map((file) => {
-    const sum = createHash('sha256').update(readFileSync(join(outDir, file)));
-    return `${sum.digest('hex')}  ${file}\n`;
-  });
+  const lines = readdirSync(outDir)
+    .filter((file) => file !== CHECKSUMS_FILE)
+    .map((file) => {
+      const sum = createHash('sha256').update(readFileSync(join(outDir, file)));
+      return `${sum.digest('hex')}  ${file}\n`;
+    });
   return lines.join('');
 }
 
