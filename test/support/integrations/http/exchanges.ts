@@ -20,6 +20,8 @@ export const exchangePlans = fc.record({
   download: chunkSizes,
   framing: fc.constantFrom('length', 'chunked', 'trailers', 'close'),
   hasEarlyHints: fc.boolean(),
+  /** A callback becomes a listener before the Agent sees the request, and `once` after it. */
+  listener: fc.constantFrom('callback', 'once'),
   reader: fc.constantFrom('prompt', 'late', 'slow'),
   ending: fc.oneof(
     { weight: 1, arbitrary: fc.constant('complete' as const) },
@@ -116,20 +118,24 @@ export type Driver = (run: Run) => Promise<void>;
 
 export function driveNodeHttp(target: http.RequestOptions): Driver {
   return async (run) => {
-    const { method, path, ending, uploadMode } = run.plan;
+    const { method, path, ending, uploadMode, listener } = run.plan;
     const headers = {
       ...target.headers,
       'x-test': 'a',
       ...(ending === 'upgrade' && { connection: 'upgrade', upgrade: 'echo' }),
       ...(hasUpload(run.plan) && uploadMode === 'continue' && { expect: '100-continue' }),
     } as http.OutgoingHttpHeaders;
-    const request = http.request({
-      ...target,
-      method,
-      path,
-      headers,
-      signal: run.controller.signal,
-    });
+    let onResponse!: (response: http.IncomingMessage) => void;
+    const request = http.request(
+      {
+        ...target,
+        method,
+        path,
+        headers,
+        signal: run.controller.signal,
+      },
+      listener === 'callback' ? (response) => onResponse(response) : undefined,
+    );
     const events: string[] = [];
     run.client.push(events);
     for (const event of ['socket', 'continue', 'information', 'finish', 'close'])
@@ -139,10 +145,9 @@ export function driveNodeHttp(target: http.RequestOptions): Driver {
     try {
       const [response, socket, head] = await new Promise<[http.IncomingMessage, Duplex?, Buffer?]>(
         (resolve, reject) => {
-          request
-            .once('response', (...args) => resolve(args))
-            .once('upgrade', (...args) => resolve(args))
-            .on('error', reject);
+          onResponse = (...args) => resolve(args);
+          if (listener === 'once') request.once('response', onResponse);
+          request.once('upgrade', (...args) => resolve(args)).on('error', reject);
         },
       );
       run.client.push(response.statusCode, response.statusMessage, response.headers['set-cookie']);
