@@ -9,12 +9,14 @@ import { exitWithSignal, keepIgnoringHangup } from './exec/signals.js';
 import { ALL_FLAG, hasHelpFlag, normalizeHelpCommand, validateHelpArgs } from './help.js';
 import { handleOutputErrors, printFailure } from './output.js';
 import { createProgram } from './program.js';
+import { rejectConvertedPaths } from './windows.js';
 
 handleOutputErrors();
 keepIgnoringHangup();
 const args = normalizeHelpCommand(process.argv.slice(2));
 const program = await createProgram(args);
 try {
+  rejectConvertedPaths(args);
   const isHelp = hasHelpFlag(args);
   if (isHelp) validateHelpArgs(program, args);
   await program.parseAsync(isHelp ? args.filter((arg) => arg !== ALL_FLAG) : args, {

@@ -21,7 +21,7 @@ const REFUSALS = {
   ],
   shellVariable: [
     '%ROLLCALL_…% is not supported in a command on Windows: cmd.exe would run characters of the value as commands',
-    'run a program that reads the variable from its environment',
+    'run a program, not a batch file, that reads the variable from its environment',
   ],
 } as const;
 
@@ -35,4 +35,21 @@ export function refuseOnWindows(feature: keyof typeof REFUSALS): void {
 export function parseShellCommand(text: string): string {
   if (/%ROLLCALL_/i.test(text)) refuseOnWindows('shellVariable');
   return text;
+}
+
+/**
+ * Rejects an argument such as `/health` that Git Bash has converted to a path in its own directory,
+ * because a request or a registration would silently use the wrong one.
+ */
+export function rejectConvertedPaths(args: readonly string[]): void {
+  const { MSYSTEM, EXEPATH } = process.env;
+  if (!IS_WINDOWS || !MSYSTEM || !EXEPATH) return;
+  const root = EXEPATH.replaceAll('\\', '/').replace(/\/bin$/, '');
+  const ownArgs = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+  const converted = ownArgs.find((arg) => arg.includes(`${root}/`));
+  if (converted === undefined) return;
+  throw new UsageError(
+    `Git Bash has converted ${converted.replace(root, '')} to ${converted}`,
+    'run `export MSYS_NO_PATHCONV=1` first',
+  );
 }

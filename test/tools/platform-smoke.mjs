@@ -39,8 +39,8 @@ async function waitFor(check, describeFailure) {
   assert.fail(describeFailure());
 }
 
-function startNode(args, cwd = dir, endpoints = ENDPOINTS) {
-  const env = { ...process.env, ROLLCALL_ENDPOINTS: endpoints };
+function startNode(args, cwd = dir, variables = {}) {
+  const env = { ...process.env, ROLLCALL_ENDPOINTS: ENDPOINTS, ...variables };
   const child = spawn(process.execPath, args, { cwd, env });
   let output = '';
   for (const stream of [child.stdout, child.stderr])
@@ -139,7 +139,9 @@ test('dev restarts on its data after it was killed, also if one member lost its 
   await startDev();
   for (const endpoint of ENDPOINTS.split(','))
     assert.match(
-      await startNode([CLI, 'tree', 'get', '/kept'], dir, endpoint).waitForExit(),
+      await startNode([CLI, 'tree', 'get', '/kept'], dir, {
+        ROLLCALL_ENDPOINTS: endpoint,
+      }).waitForExit(),
       /before the restart/,
     );
 });
@@ -220,15 +222,26 @@ test('a hook that hangs is terminated', async () => {
   await watch.kill();
 });
 
-test('backups, exports and certificates are written and read again', async () => {
+test('backups and exports are written and read again', async () => {
   await run('backup', 'save', 'backup');
   await run('backup', 'restore', 'backup', '--to', 'restored');
   const importer = start('tree', 'import', '-', '--to', '/copy');
   importer.stdin.end(/^\{.*\}\n/ms.exec(await run('tree', 'export', '/kept'))[0]);
   await importer.waitForExit();
   assert.match(await run('tree', 'get', '/copy'), /before the restart/);
+});
+
+test('three members form a cluster over TLS', async () => {
+  for (const program of programs) await program.kill();
+  await waitUntilClosed(MEMBER_PORTS.flatMap((port) => [port, port + 1, port + 2]));
   await run('cert', 'init');
-  await run('cert', 'client', 'web');
+  for (const port of MEMBER_PORTS) await run('cert', 'member', `m${port}`, '--host', '127.0.0.1');
+  const peers = MEMBER_PORTS.map((port) => `m${port}=127.0.0.1:${port + 1}`).join();
+  const members = MEMBER_PORTS.map((port) => {
+    const flags = `--name m${port} --data-dir m${port} --client-port ${port} --http-port ${port + 2}`;
+    return start('serve', '--tls-dir', 'certs', '--initial-members', peers, ...flags.split(' '));
+  });
+  for (const member of members) await member.waitForOutput(/^ready /m);
 });
 
 if (process.platform === 'win32') describe('on Windows', addWindowsTests);
@@ -264,10 +277,19 @@ function addWindowsTests() {
       const script = `process.env.USERPROFILE = process.argv[2];
         console.log(require(process.argv[1]).findConfiguredEndpoints(console.log));`;
       const module = join(root, 'dist', 'client', 'find-endpoints.js');
-      return startNode(['-e', script, module, home], join(dir, 'data'), '').waitForExit();
+      return startNode(['-e', script, module, home], join(dir, 'data'), {
+        ROLLCALL_ENDPOINTS: '',
+      }).waitForExit();
     };
+    writeFile('.rollcall/endpoint', ENDPOINTS);
     assert.match(await find(dir), new RegExp(ENDPOINTS));
     assert.match(await find(join(dir, 'data')), /cannot be verified on Windows.*\nundefined/);
+  });
+
+  test('a path that Git Bash has converted is refused', async () => {
+    const gitBash = { MSYSTEM: 'MINGW64', EXEPATH: 'C:\\Git\\bin' };
+    const call = startNode([CLI, 'call', 'hello', 'C:/Git/health'], dir, gitBash);
+    assert.match(await call.waitForExit([2]), /MSYS_NO_PATHCONV/);
   });
 
   test('npm test refers to WSL', async () => {
