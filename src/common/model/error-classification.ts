@@ -70,11 +70,15 @@ export const IDEMPOTENT_METHODS: ReadonlySet<string> = new Set([
   'PUT',
   'DELETE',
 ]);
-/** Error codes that mean that the connection was lost. */
+/** Error codes that mean that an established connection was lost. */
 export const CONNECTION_BROKEN_CODES: readonly string[] = [
   'ECONNRESET',
   'ECONNABORTED',
   'EPIPE',
+  // TCP gives up with the last ICMP error that it has received, or else with a timeout.
+  'ETIMEDOUT',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
   'UND_ERR_SOCKET',
 ];
 
@@ -215,7 +219,9 @@ export function wasConnectFailure(error: unknown): boolean {
   return matchesErrorChain(
     error,
     (fields) =>
-      CONNECT_FAILURE_CODES.has(fields.code) ||
+      (CONNECT_FAILURE_CODES.has(fields.code) &&
+        fields.syscall !== 'read' &&
+        fields.syscall !== 'write') ||
       wasNotConnected(fields) ||
       matchesDenoError(fields, DENO_CONNECT_FAILURE),
   );
