@@ -84,9 +84,14 @@ export class Call {
     );
   }
 
-  /** Has a new connection of the current attempt closed if its instance becomes unreachable. */
+  /** Starts dead peer detection for a new connection of the current attempt. */
   trackSocket(socket: Socket): void {
-    getDeadPeerDetector(this.service.discovery).track(this.instance!, socket, socket);
+    getDeadPeerDetector(this.service.discovery).track(
+      this.instance!,
+      socket,
+      socket,
+      this.#options.connectOnly,
+    );
   }
 
   /** Reports the result of the current attempt. Only the first report counts. */

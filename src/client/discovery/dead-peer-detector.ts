@@ -18,8 +18,9 @@ import type { Instance } from '../../common/model/instance.js';
 import type { Discovery, InstanceSet } from '../types.js';
 
 const PROBE_TIMEOUT_MS = 5_000;
-/** Some servers block a client after many connections without a request, as MySQL does after 100. */
-const PROBE_BACKOFF = { baseMs: 1_000, maxMs: 24 * 3_600_000 };
+const PROBE_BACKOFF = { baseMs: 1_000, maxMs: 5_000 };
+/** Databases may block a client after many connections without a request, as MySQL does after 100. */
+const TUNNEL_PROBE_BACKOFF = { baseMs: 1_000, maxMs: 24 * 3_600_000 };
 
 /** A socket, or an HTTP/2 session. */
 export interface Connection {
@@ -43,6 +44,7 @@ export interface DeadPeerDetectorDeps {
 interface Peer {
   readonly instance: Instance;
   readonly sockets: Map<Connection, SocketState>;
+  readonly backoff: typeof PROBE_BACKOFF;
   /** Set while a probe runs or is scheduled. */
   cancelProbe?: Cancel | undefined;
 }
@@ -62,10 +64,14 @@ export class DeadPeerDetector {
     discovery.subscribe((instanceSet) => this.#onInstanceSet(instanceSet));
   }
 
-  /** Monitors an established connection until it closes. A second call for it has no effect. */
-  track(instance: Instance, connection: Connection, socket: SocketState): void {
+  /**
+   * Monitors an established connection until it closes. A second call for it has no effect.
+   * `isTunnel`: its protocol is unknown.
+   */
+  track(instance: Instance, connection: Connection, socket: SocketState, isTunnel = false): void {
+    const backoff = isTunnel ? TUNNEL_PROBE_BACKOFF : PROBE_BACKOFF;
     const key = getKey(instance);
-    const peer: Peer = this.#peers.get(key) ?? { instance, sockets: new Map() };
+    const peer: Peer = this.#peers.get(key) ?? { instance, backoff, sockets: new Map() };
     if (peer.sockets.has(connection) || connection.destroyed) return;
     this.#peers.set(key, peer);
     peer.sockets.set(connection, socket);
@@ -108,7 +114,7 @@ export class DeadPeerDetector {
     const bytesRead = countBytesRead(peer);
     const scheduleNext = (): void => {
       peer.cancelProbe?.();
-      const delayMs = exponentialDelayMs(PROBE_BACKOFF, count);
+      const delayMs = exponentialDelayMs(peer.backoff, count);
       peer.cancelProbe = time.after(delayMs, () => this.#probe(peer, count + 1));
     };
     if (remoteAddress === undefined || remotePort === undefined) return scheduleNext();

@@ -26,7 +26,7 @@ const leave = (reason: string) => ({
   changes: [{ type: 'leave', instance: A, reason }],
 });
 
-function setUp() {
+function setUp(isTunnel = false) {
   const time = new TestTime();
   const host = { isAlive: false, probes: 0 };
   let publish!: (instanceSet: object) => void;
@@ -42,7 +42,7 @@ function setUp() {
   const detector = new DeadPeerDetector({ subscribe }, { time, probe });
   const sockets = [A, A, B].map((peer) => {
     const socket = new TestSocket();
-    detector.track(peer, socket, socket);
+    detector.track(peer, socket, socket, isTunnel);
     return socket;
   });
   const closedAfter = async (ms: number) => {
@@ -83,8 +83,17 @@ test('idle connections, which their pool closes, cause no probe', async () => {
   expect([await closedAfter(60_000), host.probes]).toEqual([0, 0]);
 });
 
-test('a reachable server keeps its connections and is probed rarely, until it loses power', async () => {
+test('a reachable server keeps its connections, until 10 s after it loses power', async () => {
   const { host, publish, closedAfter } = setUp();
+  host.isAlive = true;
+  publish(leave('expired'));
+  expect(await closedAfter(600_000)).toBe(0);
+  host.isAlive = false;
+  expect(await closedAfter(10_000)).toBe(2);
+});
+
+test('the server of a tunnel is probed at doubling intervals', async () => {
+  const { host, publish, closedAfter } = setUp(true);
   host.isAlive = true;
   publish(leave('expired'));
   expect([await closedAfter(3_600_000), host.probes]).toEqual([0, 12]);
