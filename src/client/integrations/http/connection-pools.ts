@@ -15,17 +15,20 @@ interface PoolEntry {
 }
 
 export type PoolWatcher = (pool: Pool) => void;
+type SocketListener = (instance: Instance, socket: Socket) => void;
 
 export class Pools {
-  readonly #getOptions: (instance: Instance) => Pool.Options;
+  readonly #options: Pool.Options;
+  readonly #onSocket: SocketListener | undefined;
   readonly #onOpen: PoolWatcher;
   readonly #byId = new Map<string, PoolEntry>();
   readonly #activeKeys = createActivePoolKeys();
   /** The retired pools that are still draining. */
   readonly #retired = new Map<Pool, Promise<void>>();
 
-  constructor(getOptions: (instance: Instance) => Pool.Options, onOpen: PoolWatcher) {
-    this.#getOptions = getOptions;
+  constructor(options: Pool.Options, onOpen: PoolWatcher, onSocket?: SocketListener) {
+    this.#options = options;
+    this.#onSocket = onSocket;
     this.#onOpen = onOpen;
   }
 
@@ -34,7 +37,7 @@ export class Pools {
     const entry = this.#byId.get(instance.id);
     if (entry?.registrationKey === registrationKey) return entry.pool;
     if (entry !== undefined) this.#retire(instance.id, entry);
-    const pool = new Pool(getOrigin(getHttpAddress(instance)), this.#getOptions(instance));
+    const pool = createPool(instance, this.#options, this.#onSocket);
     this.#onOpen(pool);
     this.#byId.set(instance.id, { registrationKey, pool });
     return pool;
@@ -67,21 +70,24 @@ export class Pools {
   }
 }
 
-/** A pool passes its `factory` the connector that it has built from all its options. */
-function withSocketListener(
-  options: Pool.Options,
-  onSocket: (socket: Socket) => void,
-): Pool.Options {
+function createPool(instance: Instance, options: Pool.Options, onSocket?: SocketListener): Pool {
+  /** Fails the queue of a retired pool, in which each request would take its own connect timeout. */
+  let connectError: Error | null = null;
+  // A pool passes its factory the connector that it has built from all its options.
   const factory = (origin: URL, clientOptions: Client.Options) => {
-    const connect: buildConnector.connector = (target, callback) =>
+    const connect: buildConnector.connector = (target, callback) => {
+      if (connectError !== null) return process.nextTick(callback, connectError, null);
       (clientOptions.connect as buildConnector.connector)(target, (...result) => {
-        if (result[1]) onSocket(result[1]);
+        if (result[1]) onSocket?.(instance, result[1]);
+        else if (pool.closed) connectError = result[0];
         callback(...result);
       });
+    };
     const withConnector = { ...clientOptions, connect };
     return options.factory?.(origin, withConnector) ?? new Client(origin, withConnector);
   };
-  return { ...options, factory };
+  const pool = new Pool(getOrigin(getHttpAddress(instance)), { ...options, factory });
+  return pool;
 }
 
 /**
@@ -94,11 +100,7 @@ export class ServicePools extends Pools {
 
   constructor(discovery: Discovery, options: Pool.Options, onOpen: PoolWatcher) {
     const detector = getDeadPeerDetector(discovery);
-    super(
-      (instance) =>
-        withSocketListener(options, (socket) => detector.track(instance, socket, socket)),
-      onOpen,
-    );
+    super(options, onOpen, (instance, socket) => detector.track(instance, socket, socket));
     this.discovery = discovery;
     this.#subscription = discovery.subscribe(({ state, instances }) => {
       this.retainOnly(state === 'CLOSED' ? [] : instances);

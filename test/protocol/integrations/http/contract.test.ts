@@ -1,7 +1,8 @@
 /** The targets that all HTTP integrations accept, and what a retry of the Agent preserves. */
 import { once } from 'node:events';
 import { type ClientRequest, get, request } from 'node:http';
-import { createServer } from 'node:net';
+import { get as getSecurely } from 'node:https';
+import { createServer, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
@@ -10,7 +11,11 @@ import {
   createDispatcher,
   createFetch,
 } from '../../../../src/client/integrations/http/index.js';
-import { echoRequest, getResponse, listen } from '../../../support/agent/proxy.js';
+import {
+  wasConnectFailure,
+  wasConnectionBroken,
+} from '../../../../src/common/model/error-classification.js';
+import { echoRequest, getResponse, listen, serveHttp } from '../../../support/agent/proxy.js';
 import {
   HttpFixture,
   type HttpServer,
@@ -131,5 +136,80 @@ describe.each(['refuse', 'end the TLS handshake', 'have no route'])(
       await expect(readJson(outgoing)).rejects.toBe(reason);
       expect([countInFlight(), server.accepted]).toEqual([0, 0]);
     });
+  },
+);
+
+test('the Agent keeps an idle socket for less than the offered time, and does not time out a request', async () => {
+  server.server.keepAliveTimeout = 4_000;
+  const agent = createAgent(world.discovery);
+  const first = get('http://web/', { agent });
+  await Promise.all([readJson(first), once(agent, 'free')]);
+  expect(first.socket!.timeout).toBe(3_000);
+  const second = get('http://web/', { agent });
+  expect([second.reusedSocket, first.socket!.timeout]).toEqual([true, 0]);
+  await readJson(second);
+});
+
+test('an idle socket gives its slot of maxTotalSockets to another instance', async () => {
+  const other = await world.serve('other', { handler: echoRequest });
+  const agent = createAgent(world.discovery, { maxTotalSockets: 1, timeout: 200_000 });
+  for (let i = 0; i < 4; i++)
+    await Promise.all([readJson(get('http://web/', { agent })), once(agent, 'free')]);
+  expect([server.accepted, other.server.accepted]).toEqual([2, 2]);
+});
+
+test('the Agent follows a chain of external redirects, to the default port of HTTPS', async () => {
+  const port = await serveHttp(({ url }, response) => {
+    const location = url === '/a' ? 'b' : 'https://files.example/c?d';
+    response.writeHead(302, { location }).end();
+  });
+  const origin = `http://127.0.0.1:${port}`;
+  await world.serve('other', {
+    handler: (_, response) => response.writeHead(302, { location: `${origin}/a` }).end(),
+  });
+  const agent = createAgent(world.discovery, { pick: () => ({ exclude: ['live'] }) });
+  for (const url of ['http://web/', `${origin}/a`, `${origin}/b`])
+    (await getResponse(get(url, { agent }))).resume();
+  agent.createConnection = (options) => {
+    throw new Error(`connecting to ${options.host}:${options.port}`);
+  };
+  await expect(getResponse(getSecurely('https://files.example/c?d', { agent }))).rejects.toThrow(
+    'files.example:443',
+  );
+});
+
+test.each(['createAgent', 'createFetch'])(
+  '%s moves its whole queue after one failed connection to a departed instance',
+  async (name) => {
+    const sockets: Socket[] = [];
+    const port = await listen(
+      createServer((socket) => sockets.push(socket) > 1 && socket.destroy()),
+    );
+    const registration = await world.register('gone', { port, protocol: 'https' });
+    const pick = () => ({ exclude: [], prefer: 'gone' });
+    const agent = createAgent(world.discovery, { pick, maxSockets: 1 });
+    const send = createFetch(world.discovery, {
+      pick,
+      pool: { connections: 1, connectTimeout: 0 },
+    });
+    const calls = Array.from({ length: 5 }, () =>
+      name === 'createAgent'
+        ? readJson(get('http://web/', { agent }))
+        : send('/').then((it) => it.json()),
+    );
+    await expect.poll(() => sockets).toHaveLength(1);
+    await registration.close();
+    await expect.poll(() => world.discovery.instances).toHaveLength(1);
+    sockets[0]!.destroy();
+    await Promise.all(calls);
+    expect(sockets).toHaveLength(1);
+  },
+);
+
+test.each(['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'])(
+  '%s from a read is a broken connection, whose request was sent',
+  (code) => {
+    const error = { cause: { code, syscall: 'read' } };
+    expect([wasConnectionBroken(error), wasConnectFailure(error)]).toEqual([true, false]);
   },
 );

@@ -35,10 +35,7 @@ const instance = (id: string, fields: Partial<Instance> = {}): Instance =>
   }) as Instance;
 
 test('retired pools finish their requests and then close, even if hundreds retire at once', async () => {
-  const pools = new Pools(
-    () => ({}),
-    () => {},
-  );
+  const pools = new Pools({}, () => {});
   const requests: Promise<unknown>[] = [];
   const untilInFlight = () =>
     until(() => responses.length === requests.length, 'all requests are in flight');
@@ -58,10 +55,7 @@ test('retired pools finish their requests and then close, even if hundreds retir
 });
 
 test('reuses a pool when only weight or tags change, and replaces it when port, protocol or create revision change', () => {
-  const pools = new Pools(
-    () => ({}),
-    () => {},
-  );
+  const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a', { weight: 1 }));
   pools.retainOnly([instance('a', { weight: 2, tags: { zone: 'z' } })]);
   expect(pools.poolFor(instance('a'))).toBe(first);
@@ -72,10 +66,7 @@ test('reuses a pool when only weight or tags change, and replaces it when port, 
 });
 
 test('the connection pool of a draining instance rejects new requests, and requesting a pool for that instance again creates a new one', async () => {
-  const pools = new Pools(
-    () => ({}),
-    () => {},
-  );
+  const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a'));
   pools.retainOnly([instance('a', { state: 'DRAINING' })]);
   await expect(first.request({ path: '/', method: 'GET' })).rejects.toMatchObject({

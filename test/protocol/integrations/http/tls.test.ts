@@ -66,3 +66,13 @@ test("an agent uses TLS and verifies the instance's certificate, even for a node
   );
   untrustingAgent.destroy();
 });
+
+test('an agent does not share a connection between requests with different TLS options', async () => {
+  const agent = createAgent(world.discovery);
+  const send = async (options: object) =>
+    text((await once(get('http://web/', { agent, ...options }), 'response'))[0]);
+  await send({ ca });
+  await expect(send({})).rejects.toThrow(/certificate/);
+  await expect(send({ ca, servername: 'other' })).rejects.toThrow(/altnames/);
+  agent.destroy();
+});

@@ -3,8 +3,14 @@
  * sockets per instance. Sockets to an instance that left, is draining or changed its role are
  * closed once idle.
  */
-import { Agent, type AgentOptions as BaseOptions, type ClientRequest } from 'node:http';
-import { connect as connectTcp, isIP, type NetConnectOpts } from 'node:net';
+import {
+  Agent,
+  type AgentOptions as BaseOptions,
+  type ClientRequest,
+  type IncomingMessage,
+} from 'node:http';
+import { Agent as SecureAgent } from 'node:https';
+import { connect as connectTcp, isIP, type NetConnectOpts, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
@@ -22,13 +28,18 @@ import {
 } from '../address.js';
 import { RetryState } from '../retry-policy.js';
 import { Exchange } from './exchange.js';
-import { failRequest } from './node-internals.js';
+import { failRequest, observeEvents } from './node-internals.js';
 import { PendingConnection } from './pending-connection.js';
+
+/** How long an idle socket is kept by default, as in Node.js's global Agent. */
+const IDLE_TIMEOUT_MS = 5_000;
 
 /**
  * Options for `createAgent`: those of `http.Agent`, plus TLS options for instances that use HTTPS.
  */
-export interface AgentOptions extends BaseOptions, Pick<ConnectionOptions, 'ca' | 'cert' | 'key'> {
+export interface AgentOptions
+  extends BaseOptions,
+    Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'servername'> {
   /** Derives the pick options (affinity key, role, tags) from a request. */
   readonly pick?: ((request: ClientRequest) => api.PickOptions) | undefined;
   /** Returns whether a status code counts as a failure of the instance. Default: 500 and above. */
@@ -67,7 +78,13 @@ export class ServiceAgent extends Agent implements NodeAgent {
   readonly #pick: (request: ClientRequest) => api.PickOptions;
   readonly #isFailure: AgentOptions['isFailure'];
   readonly #poolKeyBySocket = new WeakMap<object, string>();
-  readonly #redirectTargets = new RedirectTargets();
+  readonly #exchanges = new WeakMap<ClientRequest, Exchange>();
+  /**
+   * The external URLs that the service has redirected to. Libraries that follow redirects (axios, got,
+   * node-fetch) reuse the same Agent, which would otherwise reject the new host.
+   */
+  readonly #redirectTargets = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
+  readonly #timeoutMs: number;
   readonly #subscription: Disposable;
   readonly #activePoolKeys = createActivePoolKeys();
   #isDestroyed = false;
@@ -77,17 +94,14 @@ export class ServiceAgent extends Agent implements NodeAgent {
     this.#discovery = discovery;
     this.#pick = pick ?? (() => ({}));
     this.#isFailure = isFailure;
+    this.#timeoutMs = options.timeout ?? 0;
     this.#subscription = discovery.subscribe((instanceSet) => this.#onInstanceSet(instanceSet));
   }
 
   /** Called by Node.js for each new request. */
   addRequest(request: ClientRequest, options: SocketOptions): void {
-    const isSecure = request.protocol === 'https:';
-    if (!request.headersSent && this.#redirectTargets.has(options, request.path)) {
-      // The Agent cannot tell a followed redirect from another request for the same URL.
-      for (const name of CREDENTIAL_HEADERS) request.removeHeader(name);
-      return this.#send(request, { ...options, isSecure });
-    }
+    const target = listPossibleUrls(request, options).find((url) => this.#redirectTargets.get(url));
+    if (target && !request.headersSent) return this.#followRedirect(request, options, target);
     const hostError = validateViewHost(this.#discovery.service, options.host ?? '');
     if (hostError !== undefined) return failRequest(request, hostError);
     const pathError = validateRequestTarget(request.method, request.path);
@@ -97,10 +111,15 @@ export class ServiceAgent extends Agent implements NodeAgent {
   }
 
   /**
-   * Returns the socket pool name. Sockets are shared only within one registration of one instance.
+   * Returns the socket pool name. Sockets are shared only within one registration of one instance,
+   * and only between requests with the same TLS options.
    */
   override getName(options: SocketOptions = {}): string {
-    return `${super.getName(options as never)}:${options.instance ? getPoolKey(options.instance) : options.isSecure}`;
+    const name = (options.isSecure ? SecureAgent : Agent).prototype.getName.call(
+      this,
+      options as never,
+    );
+    return `${name}:${options.instance ? getPoolKey(options.instance) : ''}`;
   }
 
   override createConnection(options: SocketOptions): Duplex {
@@ -116,8 +135,17 @@ export class ServiceAgent extends Agent implements NodeAgent {
 
   override keepSocketAlive(socket: Duplex): boolean {
     const isPoolActive = this.#activePoolKeys.has(this.#poolKeyBySocket.get(socket) ?? '');
+    // Node.js applies the server's Keep-Alive header only to an Agent with a timeout. That option
+    // would also time out active requests.
+    const withTimeout = Object.create(this, {
+      options: { value: { timeout: this.#timeoutMs || IDLE_TIMEOUT_MS } },
+    });
     // The base method may return undefined although its type says boolean, so compare with false.
-    return isPoolActive && super.keepSocketAlive(socket as never) !== (false as never);
+    return isPoolActive && super.keepSocketAlive.call(withTimeout, socket) !== (false as never);
+  }
+
+  override reuseSocket(socket: Socket, request: ClientRequest): void {
+    super.reuseSocket(socket.setTimeout(this.#timeoutMs), request);
   }
 
   override destroy(): void {
@@ -147,14 +175,51 @@ export class ServiceAgent extends Agent implements NodeAgent {
     } catch (error) {
       return failRequest(request, error as Error);
     }
-    new Exchange(request, {
+    const exchange = new Exchange(request, {
       retries,
       host: options.host!,
       isFailure: this.#isFailure,
       isAgentDestroyed: () => this.#isDestroyed,
-      sendTo: (instance) => this.#send(request, { ...options, ...getSocketOptions(instance) }),
-      onRedirect: (location) => this.#redirectTargets.add(options, location),
-    }).start();
+      sendTo: (instance) =>
+        this.#send(request, { ...options, ...getSocketOptions(instance, options) }),
+      onRedirect: (location) => {
+        const url = URL.canParse(location) ? new URL(location) : undefined;
+        if (url?.host !== `${options.host}:${options.port}`) this.#allowRedirect(url);
+      },
+      onConnectFailure: (instance, error) => this.#reassignQueued(instance, error),
+    });
+    this.#exchanges.set(request, exchange);
+    exchange.start();
+  }
+
+  /** Each request that waits for `maxSockets` would otherwise take its own connect timeout in turn. */
+  #reassignQueued(instance: api.Instance, error: Error): void {
+    const queues = this.requests as unknown as Record<string, ClientRequest[]>;
+    for (const [name, queue] of Object.entries(queues)) {
+      queues[name] = queue.filter((it) => !this.#exchanges.get(it)?.reassignFrom(instance, error));
+      if (queues[name].length === 0) delete queues[name];
+    }
+  }
+
+  /** With a port, the service's name may be the host name of an instance. */
+  #allowRedirect(url: URL | undefined): void {
+    if (url === undefined || parseServiceOrigin(url.origin) !== undefined) return;
+    if (url.host !== this.#discovery.service.toLowerCase())
+      this.#redirectTargets.set(url.origin + url.pathname, true);
+  }
+
+  #followRedirect(request: ClientRequest, options: SocketOptions, target: string): void {
+    // The Agent cannot tell a followed redirect from another request for the same URL.
+    for (const name of CREDENTIAL_HEADERS) request.removeHeader(name);
+    observeEvents(request, (event, value) => {
+      const location = event === 'response' && (value as IncomingMessage).headers.location;
+      if (location && URL.canParse(location, target))
+        this.#allowRedirect(new URL(location, target));
+      return true;
+    });
+    const isSecure = request.protocol === 'https:';
+    const port = Number(new URL(target).port) || (isSecure ? 443 : 80);
+    this.#send(request, { ...options, isSecure, port });
   }
 
   #send(request: ClientRequest, options: SocketOptions): void {
@@ -165,6 +230,12 @@ export class ServiceAgent extends Agent implements NodeAgent {
       // Invalid TLS options throw, and a retry has no caller that could catch that.
       failRequest(request, error as Error);
     }
+    // An idle socket to another instance must not hold the last slot of `maxTotalSockets`.
+    if (Number.isFinite(this.maxTotalSockets) && Object.keys(this.requests).length > 0)
+      Object.values(this.freeSockets)
+        .flat()
+        .find((socket) => !socket?.destroyed)
+        ?.destroy();
   }
 
   #onInstanceSet({ state, instances }: api.InstanceSet): void {
@@ -192,40 +263,24 @@ export function createAgent(discovery: api.Discovery, options: AgentOptions = {}
   return new ServiceAgent(discovery, options);
 }
 
-function getSocketOptions(instance: api.Instance): SocketOptions {
+function getSocketOptions(instance: api.Instance, options: SocketOptions): SocketOptions {
   const { address, port } = instance;
   const { isSecure } = getHttpAddress(instance);
-  const servername = isIP(address) === 0 ? address : '';
+  const servername = options.servername ?? (isIP(address) === 0 ? address : '');
   const tls = isSecure ? { servername } : {};
   return { host: address, port, instance, isSecure, ...tls };
 }
 
-interface HostAndPort {
-  readonly host?: string | undefined;
-  readonly port?: number | string | undefined;
-}
-
 /**
- * Remembers the external URLs that a service has redirected to. Libraries that follow redirects
- * (axios, got, follow-redirects) reuse the same Agent, which would otherwise reject the new host.
+ * Returns the URL of a request without its query, with and without a default port. Node.js gives
+ * a URL without a port this Agent's default, 80, also for HTTPS.
  */
-class RedirectTargets {
-  readonly #targets = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
-
-  has(requestedHost: HostAndPort, path: string): boolean {
-    return this.#targets.get(toHostKey(requestedHost) + path.split('?', 1)[0]) === true;
-  }
-
-  /** Records a location, unless it is a path, the host of the request, or a service. */
-  add(requestedHost: HostAndPort, location: string): void {
-    if (!URL.canParse(location)) return;
-    const { origin, protocol, hostname, port, pathname } = new URL(location);
-    const host = toHostKey({ host: hostname, port: port || (protocol === 'https:' ? 443 : 80) });
-    if (host !== toHostKey(requestedHost) && parseServiceOrigin(origin) === undefined)
-      this.#targets.set(host + pathname, true);
-  }
-}
-
-function toHostKey({ host = '', port = '' }: HostAndPort): string {
-  return `${host.replace(/^\[|\]$/g, '').toLowerCase()} ${port}`;
+function listPossibleUrls(
+  { protocol, path }: ClientRequest,
+  { host = '', port }: SocketOptions,
+): string[] {
+  const name = isIP(host) === 6 ? `[${host}]` : host.toLowerCase();
+  const mayBeDefault = Number(port) === 80 || (Number(port) === 443 && protocol === 'https:');
+  const suffixes = mayBeDefault ? [`:${port}`, ''] : [`:${port}`];
+  return suffixes.map((suffix) => `${protocol}//${name}${suffix}${path.split('?', 1)[0]}`);
 }

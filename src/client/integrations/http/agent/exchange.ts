@@ -21,7 +21,7 @@ import {
 } from '../address.js';
 import { ResponseWait } from '../response-wait.js';
 import type { RetryState } from '../retry-policy.js';
-import { failRequest, rewriteHead } from './node-internals.js';
+import { failRequest, observeEvents, rewriteHead } from './node-internals.js';
 import { forwardSocket, PendingConnection } from './pending-connection.js';
 
 interface ExchangeDeps {
@@ -32,6 +32,7 @@ interface ExchangeDeps {
   isAgentDestroyed(): boolean;
   /** Requests a socket to the instance. */
   sendTo(instance: Instance): void;
+  onConnectFailure(instance: Instance, error: Error): void;
   onRedirect(location: string): void;
 }
 
@@ -57,16 +58,18 @@ export class Exchange {
     const request = this.#request;
     const pickHandle = this.#deps.retries.pick(false);
     if (pickHandle instanceof Error) return failRequest(request, pickHandle);
-    // Listeners would change the request's behavior: Node.js discards a response, closes an upgraded
-    // connection and throws an error only if the event has none.
-    const emit: (event: string | symbol, ...args: unknown[]) => boolean = request.emit;
-    request.emit = (event: string | symbol, ...args: unknown[]) => {
+    observeEvents(request, (event, value) => {
       const isReplacement = event === 'socket' && this.#socket !== undefined;
-      this.#onEvent(event, args[0]);
-      return isReplacement || emit.call(request, event, ...args);
-    };
+      this.#onEvent(event, value);
+      return !isReplacement;
+    });
     this.#beginAttempt(pickHandle);
     this.#deps.sendTo(pickHandle.instance);
+  }
+
+  /** Returns whether the request was waiting for `instance`, and now goes to another. */
+  reassignFrom(instance: Instance, error: Error): boolean {
+    return this.#pickHandle?.instance.id === instance.id && this.#sendElsewhere(error);
   }
 
   /** Replaces the base path, and a Host header that names the service or the previous instance. */
@@ -104,12 +107,19 @@ export class Exchange {
 
   /** Returns whether another attempt follows the one that failed to connect. */
   #retry(error: Error): boolean {
+    const result = classifyError(error);
+    this.#report(result);
+    if (result === 'error') this.#deps.onConnectFailure(this.#pickHandle!.instance, error);
+    return this.#sendElsewhere(error);
+  }
+
+  #sendElsewhere(error: Error): boolean {
     const { retries, sendTo, isAgentDestroyed } = this.#deps;
-    this.#report(classifyError(error));
     const pauseMs = retries.recordFailure({ isSent: false, error }, false);
     if (pauseMs === undefined) return false;
     const pickHandle = retries.pick(false);
     if (pickHandle instanceof Error) return false;
+    this.#report('cancelled');
     this.#beginAttempt(pickHandle);
     realTimers.setTimeout(() => {
       if (this.#request.destroyed || isAgentDestroyed()) failRequest(this.#request.destroy());

@@ -63,3 +63,17 @@ export function detachSocket(request: ClientRequest, socket: Socket): void {
   const emit = (event: string): boolean => event === 'timeout' && request.emit(event);
   Object.assign(socket, { _httpMessage: { socket, emit }, _hadError: true });
 }
+
+/**
+ * Calls `observer` before the listeners of each event, which are skipped if it returns false. A
+ * listener would change the request's behavior: Node.js discards a response, closes an upgraded
+ * connection and throws an error only if the event has none.
+ */
+export function observeEvents(
+  request: ClientRequest,
+  observer: (event: string | symbol, value: unknown) => boolean,
+): void {
+  const emit: (event: string | symbol, ...args: unknown[]) => boolean = request.emit;
+  request.emit = (event: string | symbol, ...args: unknown[]) =>
+    !observer(event, args[0]) || emit.call(request, event, ...args);
+}
