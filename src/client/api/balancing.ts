@@ -9,7 +9,7 @@ import type { PolicyName } from '../../common/model/settings.js';
  * Name of a load-balancing policy.
  *
  * - `p2c`: power of two choices. Samples two instances by weight and picks the one with fewer
- *   in-flight requests. Suits most services.
+ *   in-flight requests. A recent failure counts as one. Suits most services.
  * - `p2c-ewma`: like `p2c`, but compares peak EWMA latency multiplied by in-flight requests.
  * - `round-robin`: cycles through the instances, ignoring weights.
  * - `weighted-round-robin`: smooth round-robin in proportion to the weights.

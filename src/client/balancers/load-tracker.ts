@@ -1,18 +1,21 @@
 /**
- * Tracks in-flight requests and latency for each instance of a service, across changes of the
- * instance list and the load-balancing policy. Invariant: an instance's entry is dropped only when
- * it has no requests in flight.
+ * Tracks in-flight requests, latency and the failure penalty for each instance of a service, across
+ * changes of the instance list and the load-balancing policy. Invariant: an instance's entry is
+ * dropped only when it has no requests in flight.
  */
 
-import type { ListDiff } from '../../common/catalog/list-diff.js';
+import { isSameServer, type ListDiff } from '../../common/catalog/list-diff.js';
 import type { CallTimes } from '../../common/lib/latency-histogram.js';
 import type { Instance } from '../../common/model/instance.js';
+import { FAILURE_PENALTY_COMPARISONS_MAX, FAILURE_PENALTY_MS_MAX } from './limits.js';
 
 /** Load statistics of one instance. There is one object per instance ID, shared by all pickers. */
 export class Load {
   readonly latency = new PeakEwma();
   /** Number of in-flight requests. */
   active = 0;
+  /** Set if the last call failed. */
+  failurePenalty: FailurePenalty | undefined;
   /**
    * Statistics of the calls since the last report. Allocated lazily, because a client never calls
    * most instances of a large service.
@@ -20,6 +23,32 @@ export class Load {
   times: CallTimes | undefined;
   /** The version of a traffic split for which `times` counts, if any. */
   side: 'old' | 'new' | undefined;
+}
+
+/**
+ * The penalty for a failed call, which the P2C policies count as one in-flight request. It lets a
+ * client avoid an instance long before it has seen enough failures to eject it. It must expire,
+ * because an instance that loses every comparison gets no call that could succeed.
+ */
+export class FailurePenalty {
+  readonly #instance: Instance;
+  readonly #expiresAtMs: number;
+  #comparisonsLeft = FAILURE_PENALTY_COMPARISONS_MAX;
+
+  constructor(instance: Instance, nowMs: number) {
+    this.#instance = instance;
+    this.#expiresAtMs = nowMs + FAILURE_PENALTY_MS_MAX;
+  }
+
+  /**
+   * Applies the penalty to one comparison. Returns false if it has expired, or if `instance` is
+   * another server that has taken over the ID.
+   */
+  tryApply(instance: Instance, nowMs: number): boolean {
+    if (this.#comparisonsLeft === 0 || nowMs >= this.#expiresAtMs) return false;
+    this.#comparisonsLeft--;
+    return isSameServer(instance, this.#instance);
+  }
 }
 
 export class LoadTracker {

@@ -1,6 +1,6 @@
 /**
  * Power of two choices (P2C) policies. They sample two instances by weight and pick the better one,
- * by in-flight requests or by latency.
+ * by in-flight requests or by latency. A failure penalty counts as one in-flight request.
  */
 
 import type { Load } from './load-tracker.js';
@@ -12,34 +12,43 @@ import { type Exclusion, getExclusion, WeightedSampler } from './weighted-sampli
  * in-flight requests relative to its weight. It balances almost optimally in constant time, and
  * avoids herding when all clients see the same list.
  */
-export function createP2c({ random }: PolicyOptions): Policy {
-  return { createPicker: (endpoints) => createP2cPicker(new WeightedSampler(endpoints, random)) };
+export function createP2c({ random, nowMs }: PolicyOptions): Policy {
+  return {
+    createPicker: (endpoints) => createP2cPicker(new WeightedSampler(endpoints, random), nowMs),
+  };
 }
 
-function createP2cPicker(sampler: WeightedSampler): Picker {
+/**
+ * Returns 1 if the endpoint has a failure penalty, and otherwise 0. Each call uses up one of the
+ * penalty's comparisons. The clock is read only if the endpoint's last call failed.
+ */
+function applyFailurePenalty({ instance, load }: WeightedEndpoint, now: () => number): number {
+  return load.failurePenalty?.tryApply(instance, now()) ? 1 : 0;
+}
+
+function createP2cPicker(sampler: WeightedSampler, now: () => number): Picker {
   const { endpoints } = sampler;
-  const getInFlightCount = (index: number): number => endpoints[index]!.load.active;
+  const countRequests = (index: number): number =>
+    endpoints[index]!.load.active + applyFailurePenalty(endpoints[index]!, now);
   /**
    * Samples two endpoints by weight and returns the index of the less loaded one. If the first has
    * no requests in flight, it wins immediately. If the same endpoint is sampled twice, it is
    * compared with another one chosen uniformly, so that a hung instance cannot win by default; that
-   * other endpoint is penalized if its weight is lower.
+   * other endpoint's load is scaled up if its weight is lower.
    */
   const choose = (exclusion: Exclusion | undefined): number => {
     const firstIndex = sampler.sample(exclusion);
-    const firstInFlightCount = firstIndex < 0 ? 0 : getInFlightCount(firstIndex);
-    if (firstInFlightCount <= 0) return firstIndex;
+    const firstCount = firstIndex < 0 ? 0 : countRequests(firstIndex);
+    if (firstCount <= 0) return firstIndex;
     const secondIndex = sampler.sample(exclusion);
     if (secondIndex !== firstIndex)
-      return getInFlightCount(secondIndex) * sampler.weightAt(firstIndex) <
-        firstInFlightCount * sampler.weightAt(secondIndex)
+      return countRequests(secondIndex) * sampler.weightAt(firstIndex) <
+        firstCount * sampler.weightAt(secondIndex)
         ? secondIndex
         : firstIndex;
     const otherIndex = sampler.sampleOther(firstIndex, exclusion);
-    const penalty = Math.max(1, sampler.weightAt(firstIndex) / sampler.weightAt(otherIndex));
-    return (getInFlightCount(otherIndex) + 1) * penalty < firstInFlightCount + 1
-      ? otherIndex
-      : firstIndex;
+    const factor = Math.max(1, sampler.weightAt(firstIndex) / sampler.weightAt(otherIndex));
+    return (countRequests(otherIndex) + 1) * factor < firstCount + 1 ? otherIndex : firstIndex;
   };
   return { pick: (request) => endpoints[choose(getExclusion(request))] };
 }

@@ -35,6 +35,7 @@ import {
   selectForNewVersion,
 } from '../balancers/candidate-selection.js';
 import type { BalancingConfig } from '../balancers/config.js';
+import { FailurePenalty } from '../balancers/load-tracker.js';
 import { createPolicy } from '../balancers/policies.js';
 import type { Picker, Policy, WeightedEndpoint } from '../balancers/policy-interfaces.js';
 import { selectSubset } from '../balancers/subset.js';
@@ -290,6 +291,8 @@ export class LoadBalancer {
     const healthResult = result === 'client_error' ? 'ok' : result;
     if (healthResult === 'ok' || (healthResult === 'error' && isSlower))
       load.latency.add(latencyMs, nowMs);
+    if (healthResult === 'ok') load.failurePenalty = undefined;
+    if (healthResult === 'error') load.failurePenalty = new FailurePenalty(instance, nowMs);
     if (healthResult === 'ok' && !outcome.isConnect)
       this.#abortThreshold.addResponse(latencyMs, nowMs);
     this.#health.end(instance.id, healthResult, elapsedMs, nowMs);

@@ -8,7 +8,7 @@
  * breaker, and `#halfOpen` those with a half-open breaker.
  */
 
-import { diffLists, type ListDiff } from '../../common/catalog/list-diff.js';
+import { diffLists, isSameServer, type ListDiff } from '../../common/catalog/list-diff.js';
 import { assert } from '../../common/lib/assert.js';
 import type { Random } from '../../common/lib/environment.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -486,13 +486,4 @@ function resetHealth(record: InstanceRecord, nowMs: number): void {
 
 function indexById(instances: readonly Instance[]): Map<string, Instance> {
   return new Map(instances.map((instance) => [instance.id, instance]));
-}
-
-/**
- * Returns true if both are the same registration: it has neither left and rejoined nor been taken
- * over by another process.
- */
-function isSameServer(a: Instance, b: Instance | undefined): boolean {
-  if (a.createRevision !== b?.createRevision || a.incarnation !== b.incarnation) return false;
-  return a.cluster === b.cluster;
 }

@@ -30,3 +30,12 @@ export function diffLists<T extends Instance>(
   }
   return { removed: removed.concat(before.slice(i)), added: added.concat(after.slice(j)) };
 }
+
+/**
+ * Returns true if both are the same registration: it has neither left and rejoined nor been taken
+ * over by another process.
+ */
+export function isSameServer(a: Instance, b: Instance | undefined): boolean {
+  if (a.createRevision !== b?.createRevision || a.incarnation !== b.incarnation) return false;
+  return a.cluster === b.cluster;
+}
