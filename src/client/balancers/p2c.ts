@@ -128,13 +128,28 @@ function createP2cEwmaPicker(
   const { endpoints } = sampler;
   const lastPicks = endpoints.map((endpoint) => pickHistory.getLastPick(endpoint));
   /**
-   * Picks the endpoint with the lower cost (latency times load), except when the other one is due
-   * for a latency remeasurement. `penalty` multiplies the second endpoint's cost.
+   * Returns an endpoint's cost in one comparison. With a failure penalty, it counts as no faster
+   * than the other endpoint, because its average decays toward zero while its calls fail quickly.
    */
-  const choose = (firstIndex: number, secondIndex: number, penalty: number): WeightedEndpoint => {
+  const computeCost = (endpoint: WeightedEndpoint, ownMs: number, otherMs: number): number => {
+    const penalty = applyFailurePenalty(endpoint, now);
+    const latencyMs = penalty > 0 && otherMs > ownMs ? otherMs : ownMs;
+    const count = endpoint.load.active + penalty;
+    if (Number.isNaN(latencyMs)) return count <= 0 ? 0 : UNKNOWN_COST * (count + 1);
+    return (latencyMs + 1) * (count + 1);
+  };
+  /**
+   * Picks the endpoint with the lower cost (latency times load), except when the other one is due
+   * for a latency remeasurement. `factor` multiplies the second endpoint's cost.
+   */
+  const choose = (firstIndex: number, secondIndex: number, factor: number): WeightedEndpoint => {
     const nowMs = now();
-    const secondCost = computeCost(endpoints[secondIndex]!.load, nowMs) * penalty;
-    const isSecondCheaper = secondCost < computeCost(endpoints[firstIndex]!.load, nowMs);
+    const first = endpoints[firstIndex]!;
+    const second = endpoints[secondIndex]!;
+    const firstMs = first.load.latency.valueAt(nowMs);
+    const secondMs = second.load.latency.valueAt(nowMs);
+    const isSecondCheaper =
+      computeCost(second, secondMs, firstMs) * factor < computeCost(first, firstMs, secondMs);
     const loser = isSecondCheaper ? firstIndex : secondIndex;
     const isForced = pickHistory.shouldForcePick(endpoints[loser]!, lastPicks[loser]!, nowMs);
     const index = isForced === isSecondCheaper ? firstIndex : secondIndex;
@@ -159,10 +174,4 @@ function createP2cEwmaPicker(
       return choose(firstIndex, secondIndex, isIdle ? 1 : weightRatio);
     },
   };
-}
-
-function computeCost({ active, latency }: Load, nowMs: number): number {
-  const latencyMs = latency.valueAt(nowMs);
-  if (Number.isNaN(latencyMs)) return active <= 0 ? 0 : UNKNOWN_COST * (active + 1);
-  return (latencyMs + 1) * (active + 1);
 }

@@ -17,7 +17,7 @@ const NEW = instance({ id: 'new', tags: { version: '8' } });
 const RESTARTED_A = { ...A, incarnation: asRevision(200) };
 const MOSTLY_NEW = toSplitFields({ ...INITIAL_ROLLOUT.split, weight: 99.99 });
 
-describe.each(['p2c'] as const)('%s', (policy) => {
+describe.each(['p2c', 'p2c-ewma'] as const)('%s', (policy) => {
   /** Creates a balancer whose instances have all responded in 10 ms. */
   function setUp(instances = [A, B], balancing: BalancingOptions = {}, fields = {}) {
     const time = new TestTime();
