@@ -37,6 +37,9 @@ const FULL = {
   registered: 15_000,
   millicores: 200,
   hangSeconds: 15,
+  /** Long enough for each of 40 quiet callers to connect to most servers. */
+  beforeIncidentSeconds: 15,
+  incidentSeconds: 40,
 };
 
 /** Settings for `--quick`. They only show that everything runs; the results are meaningless. */
@@ -67,6 +70,8 @@ const QUICK = {
   registered: 30,
   millicores: 1000,
   hangSeconds: 1,
+  beforeIncidentSeconds: 0.5,
+  incidentSeconds: 1,
 };
 
 export function settingsFor({ quick, ...overrides }) {

@@ -296,10 +296,15 @@ class Rollcall {
     await this.#untilReady(member);
   }
 
+  /** Starts a `rollcall` command against this cluster, and returns its process. */
+  startCommand(...args) {
+    const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
+    return start(process.execPath, [this.#build.main, ...args], { env });
+  }
+
   /** Runs a `rollcall` command against this cluster. */
   async run(...args) {
-    const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
-    const child = start(process.execPath, [this.#build.main, ...args], { env });
+    const child = this.startCommand(...args);
     const { code } = await child.ended;
     if (code !== 0) throw new Error(`rollcall ${args.join(' ')}: ${child.errorText}`);
   }

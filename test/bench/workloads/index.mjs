@@ -13,6 +13,7 @@ import { fanout } from './fanout.mjs';
 import { fleet } from './fleet.mjs';
 import { follow } from './follow.mjs';
 import { growth } from './growth.mjs';
+import { incident } from './incident.mjs';
 import { consulList } from './list.mjs';
 import { memberCrash } from './member-crash.mjs';
 import { memory, restart } from './memory.mjs';
@@ -43,6 +44,7 @@ export const WORKLOADS = [
   memberCrash,
   storm,
   removal,
+  incident,
   consulList,
   failover,
   follow,
