@@ -1,17 +1,18 @@
 /**
  * Connection draining for an `http(s).Server`, without losing requests. While draining, responses
- * carry "Connection: close". An idle connection is closed only after its caller has had time to see
- * the drain notice. A busy connection stays open until its response is sent or it is force-closed.
+ * carry "Connection: close". An idle connection stays open for the time that the server offered,
+ * because a caller whose event loop is busy sees neither the drain nor a closed socket before it
+ * sends. A busy connection stays open until its response is sent or it is force-closed.
  */
-import cluster from 'node:cluster';
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { intercept } from './graceful-shutdown.js';
+import { DRAIN_IDLE_MS_MAX } from './limits.js';
 
 /** Capture the real timers, in case a test installs fake ones later. */
 const { setInterval, clearInterval, setImmediate } = globalThis;
-const now = performance.now.bind(performance);
+const realNowMs = performance.now.bind(performance);
 
 /** Interval at which a closing server checks for idle connections. */
 const IDLE_CHECK_INTERVAL_MS = 20;
@@ -42,12 +43,17 @@ export class HttpDrain {
   /** All accepted TCP sockets, including those still in the TLS handshake. */
   readonly #sockets = new Set<Socket>();
   readonly #closeGuards: (() => void)[] = [];
+  readonly #nowMs: () => number;
+  readonly #attachedAtMs: number;
+  #beganAtMs = 0;
   #isDraining = false;
   #isFinishing = false;
   #resolveFinished: () => void = () => undefined;
 
-  constructor(server: Server | SecureServer) {
+  constructor(server: Server | SecureServer, nowMs = realNowMs) {
     this.#server = server;
+    this.#nowMs = nowMs;
+    this.#attachedAtMs = nowMs();
     this.#connectionEvent = server instanceof SecureServer ? 'secureConnection' : 'connection';
     server.on('connection', this.#onSocket);
     // Run before other listeners, which may close the connection immediately.
@@ -62,6 +68,15 @@ export class HttpDrain {
   begin(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
+    this.#beganAtMs = this.#nowMs();
+    this.#closeGuards.push(
+      // `server.close()` calls this method too.
+      intercept(this.#server, 'closeIdleConnections', () => undefined),
+      intercept(this.#server, 'closeAllConnections', (callOriginal) => {
+        this.#removeCloseGuards();
+        return callOriginal();
+      }),
+    );
     for (const [socket, state] of this.#connections) {
       if (state.requests > 0) closeAfterLatestResponse(state);
       this.#guardAgainstClose(socket, state);
@@ -69,21 +84,17 @@ export class HttpDrain {
   }
 
   /**
-   * Closes the server by calling `close`, then closes each connection after it has been idle for
-   * `quietMs`. Resolves when the last connection is closed or destroyed, or when the server listens
-   * again.
+   * Closes the server by calling `close`, then closes each idle connection when it expires, which
+   * takes at least `quietMs`. Resolves when the last connection is closed or destroyed, or when the
+   * server listens again.
    */
   async finish(quietMs: number, close: () => void = () => this.#server.close()): Promise<void> {
     this.begin();
     this.#isFinishing = true;
-    this.#removeCloseGuards();
-    // On a shared port, a caller may hold the connection for another instance, and reuse it for as
-    // long as the Keep-Alive header allows.
-    const idleMs = Math.max(quietMs, cluster.isWorker ? this.#server.keepAliveTimeout : 0);
-    const idleTimer = setInterval(
-      () => this.#closeIdleConnections(idleMs),
-      IDLE_CHECK_INTERVAL_MS,
-    ).unref();
+    const idleTimer = setInterval(() => {
+      this.#closeIdleConnections(quietMs);
+      this.#closeUntracked(quietMs);
+    }, IDLE_CHECK_INTERVAL_MS).unref();
     await this.#closeServer(close);
     clearInterval(idleTimer);
     this.detach();
@@ -91,12 +102,15 @@ export class HttpDrain {
 
   /**
    * Ignores attempts by other shutdown code to close an idle connection, which would lose requests
-   * that are in transit. `finish` closes the connection later, once its client knows that the
-   * server is draining.
+   * that are in transit. `finish` closes the connection when it expires.
    */
   #guardAgainstClose(socket: Socket, state: ConnectionState): void {
     const canClose = (): boolean =>
-      state.requests > 0 || socket.writableEnded || socket.readableEnded;
+      // `finish` never closes a connection with half a request, so the application must be able to.
+      (this.#isFinishing ? !isIdle(socket, state) : state.requests > 0) ||
+      isUpgraded(socket) ||
+      socket.writableEnded ||
+      socket.readableEnded;
     for (const name of ['end', 'destroy']) {
       const undo = intercept(socket, name, (callOriginal, args) =>
         canClose() || args.length > 0 ? callOriginal(...args) : socket,
@@ -110,6 +124,7 @@ export class HttpDrain {
   }
 
   forceClose(): void {
+    this.#removeCloseGuards();
     for (const socket of [...this.#connections.keys(), ...this.#sockets]) socket.destroy();
     this.#server.closeAllConnections();
     // Destroyed sockets close in the next event-loop iteration, so finish then. Do not wait for the
@@ -141,7 +156,7 @@ export class HttpDrain {
     if (this.#isDraining) closeAfterLatestResponse(state);
     const markIdle = (): void => {
       state.bytes = socket.bytesRead;
-      state.quietSinceMs = now();
+      state.quietSinceMs = this.#nowMs();
     };
     response.once('close', () => {
       state.requests--;
@@ -159,45 +174,61 @@ export class HttpDrain {
       latestResponse: undefined,
       closingResponse: undefined,
       bytes: socket.bytesRead,
-      quietSinceMs: now(),
+      quietSinceMs: this.#nowMs(),
     };
     this.#connections.set(socket, state);
-    if (this.#isDraining && !this.#isFinishing) this.#guardAgainstClose(socket, state);
+    if (this.#closeGuards.length > 0) this.#guardAgainstClose(socket, state);
     socket.once('close', () => this.#connections.delete(socket));
     return state;
   }
 
-  /**
-   * Closes the server with `closeIdleConnections` disabled, because closing idle connections
-   * immediately would lose requests in transit.
-   */
   async #closeServer(close: () => void): Promise<void> {
     const server = this.#server;
     const finishedPromise = new Promise<void>((resolve) => {
       this.#resolveFinished = resolve;
     });
     server.once('close', this.#resolveFinished).once('listening', this.#resolveFinished);
-    const undo = intercept(server, 'closeIdleConnections', () => undefined);
     close();
-    undo();
     await finishedPromise;
     server.off('close', this.#resolveFinished).off('listening', this.#resolveFinished);
   }
 
+  /** Returns whether a connection that has been idle since the given time may be closed. */
+  #hasExpired(quietSinceMs: number, quietMs: number): boolean {
+    const offeredMs = this.#server.keepAliveTimeout || Infinity;
+    const limitMs = Math.max(quietSinceMs, this.#beganAtMs) + DRAIN_IDLE_MS_MAX;
+    return this.#nowMs() >= Math.min(quietSinceMs + Math.max(quietMs, offeredMs), limitMs);
+  }
+
   #closeIdleConnections(quietMs: number): void {
-    // Once all tracked connections are gone, close any idle ones that were opened before tracking
-    // began and have sent no request since.
-    if (this.#connections.size === 0) this.#server.closeIdleConnections();
-    const nowMs = now();
     const idleConnections = [...this.#connections].filter(
-      ([socket, state]) => isIdle(socket, state) && nowMs - state.quietSinceMs >= quietMs,
+      ([socket, state]) => isIdle(socket, state) && this.#hasExpired(state.quietSinceMs, quietMs),
     );
     if (idleConnections.length === 0) return;
     // Let pending data be read first: this process may have been paused while a request arrived.
     setImmediate(() => {
-      for (const [socket, state] of idleConnections) if (isIdle(socket, state)) socket.destroy();
+      // A call with an argument passes the guard.
+      for (const [socket, state] of idleConnections)
+        if (isIdle(socket, state)) socket.destroy(undefined);
     });
   }
+
+  #closeUntracked(quietMs: number): void {
+    if (this.#connections.size > 0) return;
+    // Only the server knows the connections that have sent no request since tracking began.
+    if (this.#hasExpired(this.#attachedAtMs, quietMs)) {
+      this.#removeCloseGuards();
+      this.#server.closeIdleConnections();
+    }
+  }
+}
+
+/**
+ * Node.js detaches its parser from an upgraded connection. A listener for `upgrade` is no
+ * alternative, because its presence changes how the server responds.
+ */
+function isUpgraded(socket: Socket): boolean {
+  return Reflect.get(socket, 'parser') === null;
 }
 
 function isIdle(socket: Socket, state: ConnectionState): boolean {

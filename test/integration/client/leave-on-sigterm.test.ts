@@ -1,6 +1,6 @@
 /**
  * Tests graceful shutdown of a registered server on SIGTERM: callers lose no requests, and the
- * server does not wait for connections that are merely kept alive.
+ * server does not wait for a caller that keeps its connection busy.
  */
 import { once } from 'node:events';
 import { Agent, createServer, get, type IncomingMessage } from 'node:http';

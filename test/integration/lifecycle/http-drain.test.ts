@@ -2,7 +2,6 @@
  * Tests draining an HTTP server: in-flight requests, requests still in transit, and idle
  * connections.
  */
-import cluster from 'node:cluster';
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -15,11 +14,12 @@ const QUIET_MS = 60;
 
 async function setUp(listener: RequestListener) {
   const server = createServer(listener);
-  const drain = new HttpDrain(server);
+  const clock = { nowMs: 0 };
+  const drain = new HttpDrain(server, () => clock.nowMs);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close().closeAllConnections());
-  return { server, drain };
+  return { server, drain, clock };
 }
 
 /**
@@ -46,15 +46,17 @@ async function waitForResponses(connection: { socket: Socket; text: () => string
   while (countResponses(connection.text()) < count) await once(connection.socket, 'data');
 }
 
-test('draining closes idle connections after the quiet period and then closes the server', async () => {
-  const { server, drain } = await setUp((_, response) => response.end('a'));
+test('draining closes idle connections when they expire and then closes the server', async () => {
+  const { server, drain, clock } = await setUp((_, response) => response.end('a'));
   const [usedConnection, unusedConnection] = [
     await openConnection(server),
     await openConnection(server),
   ];
   usedConnection.socket.write(GET);
   await waitForResponses(usedConnection, 1);
-  await drain.finish(QUIET_MS);
+  const finished = drain.finish(QUIET_MS);
+  clock.nowMs = 5_000;
+  await finished;
   expect(countResponses(await usedConnection.closed)).toBe(1);
   expect(await unusedConnection.closed).toBe('');
 });
@@ -94,11 +96,14 @@ test('a caller that sends requests back to back gets "Connection: close" and doe
 
 test('draining waits for an in-flight request and closes its connection after the response', async () => {
   const pendingResponses: ServerResponse[] = [];
-  const { server, drain } = await setUp((_, response) => void pendingResponses.push(response));
+  const { server, drain, clock } = await setUp(
+    (_, response) => void pendingResponses.push(response),
+  );
   const connection = await openConnection(server);
   connection.socket.write(GET);
   await once(server, 'request');
   const finished = drain.finish(QUIET_MS);
+  clock.nowMs = 60_000;
   await new Promise((resolve) => setTimeout(resolve, QUIET_MS * 2));
   expect(server.listening).toBe(false);
   pendingResponses[0]!.end('late');
@@ -125,11 +130,12 @@ test('draining responds to all pipelined requests and sends "Connection: close" 
 });
 
 test('draining waits for a partially received request', async () => {
-  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const { server, drain, clock } = await setUp((_, response) => response.end('a'));
   const connection = await openConnection(server);
   connection.socket.write(GET.slice(0, 20));
   await new Promise((resolve) => setTimeout(resolve, 30));
   const finished = drain.finish(QUIET_MS);
+  clock.nowMs = 60_000;
   await new Promise((resolve) => setTimeout(resolve, QUIET_MS * 3));
   connection.socket.write(GET.slice(20));
   expect(countResponses(await connection.closed)).toBe(1);
@@ -151,13 +157,15 @@ test('forceClose() closes hanging and upgraded connections during a drain', asyn
 });
 
 test('draining also closes connections opened before the HttpDrain was attached', async () => {
-  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const { server, drain, clock } = await setUp((_, response) => response.end('a'));
   drain.detach();
   const existingConnection = await openConnection(server);
   existingConnection.socket.write(GET);
   await waitForResponses(existingConnection, 1);
-  const lateDrain = new HttpDrain(server);
-  await lateDrain.finish(QUIET_MS);
+  const lateDrain = new HttpDrain(server, () => clock.nowMs);
+  const finished = lateDrain.finish(QUIET_MS);
+  clock.nowMs = 5_000;
+  await finished;
   expect(countResponses(await existingConnection.closed)).toBe(1);
 });
 
@@ -212,17 +220,71 @@ test('during a drain, a request already in transit gets a response even if the a
   await drain.finish(QUIET_MS);
 });
 
-test('a cluster worker serves an idle connection for its whole keep-alive timeout', async () => {
-  Reflect.set(cluster, 'isWorker', true);
-  onTestFinished(() => void Reflect.set(cluster, 'isWorker', false));
-  const { server, drain } = await setUp((_, response) => response.end('a'));
-  server.keepAliveTimeout = 60_000;
+/** Lets the drain check its connections several times. */
+const waitForChecks = () => sleep(2 * QUIET_MS);
+
+async function openUsedConnection(server: Server) {
   const connection = await openConnection(server);
   connection.socket.write(GET);
   await waitForResponses(connection, 1);
-  const finished = drain.finish(QUIET_MS);
-  await sleep(5 * QUIET_MS);
-  connection.socket.write(GET);
-  expect(countResponses(await connection.closed)).toBe(2);
+  return connection;
+}
+
+test.each([
+  { offeredMs: 5_000, drainAtMs: 1_000, closeAtMs: 5_000 },
+  { offeredMs: 72_000, drainAtMs: 30_000, closeAtMs: 35_000 },
+  { offeredMs: 0, drainAtMs: 30_000, closeAtMs: 35_000 },
+])(
+  'with a keep-alive timeout of $offeredMs ms, a drain at $drainAtMs ms serves idle connections until $closeAtMs ms',
+  async ({ offeredMs, drainAtMs, closeAtMs }) => {
+    const { server, drain, clock } = await setUp((_, response) => response.end('a'));
+    server.keepAliveTimeout = offeredMs;
+    const fresh = await openConnection(server);
+    const [used, abandoned] = [await openUsedConnection(server), await openUsedConnection(server)];
+    clock.nowMs = drainAtMs;
+    const finished = drain.finish(QUIET_MS);
+    clock.nowMs = closeAtMs - 1;
+    await waitForChecks();
+    for (const { socket } of [fresh, used]) socket.write(GET);
+    expect([await fresh.closed, await used.closed].map(countResponses)).toEqual([1, 2]);
+    clock.nowMs = closeAtMs;
+    await Promise.all([finished, abandoned.closed]);
+  },
+);
+
+test('draining serves idle connections that were opened before the HttpDrain was attached', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  drain.detach();
+  const [fresh, used] = [await openConnection(server), await openUsedConnection(server)];
+  const finished = new HttpDrain(server, () => 0).finish(QUIET_MS);
+  await waitForChecks();
+  for (const { socket } of [fresh, used]) socket.write(GET);
+  expect([await fresh.closed, await used.closed].map(countResponses)).toEqual([1, 2]);
   await finished;
+});
+
+test('after the listener has closed, the application can close idle connections only with closeAllConnections()', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const accepted = once(server, 'connection');
+  const [used, abandoned] = [await openUsedConnection(server), await openUsedConnection(server)];
+  const finished = drain.finish(QUIET_MS);
+  server.close().closeIdleConnections();
+  (await accepted)[0].end().destroy();
+  used.socket.write(GET);
+  expect(countResponses(await used.closed)).toBe(2);
+  server.closeAllConnections();
+  await Promise.all([finished, abandoned.closed]);
+});
+
+async function openUpgradedConnection(server: Server): Promise<Socket> {
+  const { socket } = await openConnection(server);
+  socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n');
+  return (await once(server, 'upgrade'))[1];
+}
+
+test('the application can close an upgraded connection while the drain is announced', async () => {
+  const { server, drain } = await setUp(() => undefined);
+  const socket = await openUpgradedConnection(server);
+  drain.begin();
+  expect(socket.destroy().destroyed).toBe(true);
 });

@@ -68,7 +68,7 @@ test('the server example of the integrations guide registers the application and
   onTestFinished(() => void child.kill('SIGKILL'));
   const web = cluster.admin.discover('web');
   const { url } = (await web.ready({ timeoutMs: 20_000 })).pick();
-  expect(await (await fetch(url)).text()).toBe('hello');
+  expect(await (await fetch(url, { headers: { connection: 'close' } })).text()).toBe('hello');
   const exited = new Promise((resolve) => child.once('exit', resolve));
   child.kill('SIGTERM');
   expect(await exited).toBe(0);

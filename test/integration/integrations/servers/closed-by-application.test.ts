@@ -174,6 +174,7 @@ describe('a registered server that the application closes', () => {
       'hello',
       'keep-alive',
     ]);
+    server.closeIdleConnections();
     expect(await closeServer(server)).toBeUndefined();
     expect(await stage.find('again')).toBeUndefined();
   });

@@ -81,7 +81,9 @@ describe.each(Object.keys(APPS))('%s', (name) => {
     const registration = await stage.register(service, await APPS[name]!(slowHandler));
     const instance = await stage.find(service);
     expect(instance).toMatchObject({ url: registration.url, state: 'UP', protocol: 'http' });
-    expect(await (await fetch(registration.url)).text()).toBe('hello');
+    expect(await (await fetch(registration.url, { headers: { connection: 'close' } })).text()).toBe(
+      'hello',
+    );
 
     const getEvents = await recordLifecycle(stage.client, service);
     const slowResponse = fetch(new URL('/slow', registration.url));
@@ -112,7 +114,7 @@ test('an https.Server is registered with an https URL and sends "Connection: clo
   const getConnectionHeader = async () => {
     const request = get(registration.url, { ca: authority.certificate });
     const [response] = await once(request, 'response');
-    response.resume();
+    await once(response.resume(), 'end');
     return response.headers.connection;
   };
   expect(await getConnectionHeader()).toBe('keep-alive');

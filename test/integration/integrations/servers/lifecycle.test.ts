@@ -20,7 +20,9 @@ const stage = useServerFixture();
 const createHelloServer = () => createServer((_, response) => response.end('hello'));
 const listen = () => createHelloServer().listen(0, '127.0.0.1');
 const RETRYING = { signals: false, retry: 'transient' } as const;
-const fetchText = async (url: string) => (await fetch(url)).text();
+/** Leaves no idle connection, for which a shutdown would wait. */
+const fetchText = async (url: string) =>
+  (await fetch(url, { headers: { connection: 'close' } })).text();
 const hasInstances = async (client: Client, service: string) =>
   (await client.instances(service)).instances.length > 0;
 

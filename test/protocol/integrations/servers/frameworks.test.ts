@@ -47,7 +47,9 @@ test('register() uses a listening server as it is, and rejects a port option', a
     errorWith('INVALID_ARGUMENT', 'port'),
   );
   const registration = await stage.register('there', server);
-  expect(await (await fetch(registration.url)).text()).toBe('hello');
+  expect(await (await fetch(registration.url, { headers: { connection: 'close' } })).text()).toBe(
+    'hello',
+  );
   const app = Fastify();
   await app.listen({ port: 0, host: '127.0.0.1' });
   expect((await stage.register('there-too', app.server)).url).toBe(app.listeningOrigin);
