@@ -9,6 +9,7 @@ import type { Time } from '../../common/lib/environment.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
 import { startTimer, withTimeout } from '../../common/lib/time/timeout.js';
 import { DRAIN_WAIT_MS_MIN } from '../../common/model/limits.js';
+import { DRAIN_IDLE_MS_MAX } from './limits.js';
 
 /**
  * A service registration that takes part in its server's graceful shutdown: it is first marked as
@@ -35,14 +36,15 @@ export interface ServerDrainer {
   begin(): void;
   /**
    * Stops accepting connections. Resolves when the last connection has closed or `forceClose` was
-   * called. A connection that has been idle for `quietMs` may be closed.
+   * called. An idle connection is kept for at least `quietMs`. Calls `onOnlyStreams` if only
+   * upgraded connections and event streams are left.
    */
-  finish(quietMs: number): Promise<void>;
+  finish(quietMs: number, onOnlyStreams: () => void): Promise<void>;
   /** Destroys the connections that are still open. */
   forceClose(): void;
   /** Removes the drainer's hooks and leaves the server running. */
   detach(): void;
-  /** Closes the framework that owns the server, after the server has closed. */
+  /** Closes the framework that owns the server, after the server has drained. */
   closeApplication?(): Promise<void>;
 }
 
@@ -56,6 +58,11 @@ export interface ServerDrainerHooks {
   readonly onPortNeeded: () => void;
   /** Resolves when the server has been deregistered. */
   readonly deregistered: Promise<void>;
+  /**
+   * Resolves when the server has drained, or at the latest when its idle connections have expired.
+   * Closing the application may be what ends the remaining requests.
+   */
+  readonly waitForCallers: () => Promise<unknown>;
 }
 
 /** Maximum time that a server stays registered after it has stopped listening. */
@@ -71,6 +78,7 @@ export class GracefulShutdown {
   readonly #participants = new Set<ShutdownParticipant>();
   readonly #stopped = createDeferred();
   readonly #deregistered = createDeferred();
+  readonly #drained = createDeferred();
   #ended: Promise<void> | undefined;
   #finished: Promise<void> | undefined;
   #completed: Promise<void> | undefined;
@@ -87,7 +95,17 @@ export class GracefulShutdown {
       onCloseCalled: () => void this.#begin().catch(() => undefined),
       onPortNeeded: () => void this.#finish(),
       deregistered: this.#deregistered.promise,
+      waitForCallers: () =>
+        this.#deregistered.promise.then(() => withTimeout(time, DRAIN_IDLE_MS_MAX, this.drained)),
     });
+  }
+
+  /**
+   * Resolves when the server is deregistered and has served its last request. Upgraded connections
+   * and event streams may still be open, because the application's shutdown hooks end them.
+   */
+  get drained(): Promise<void> {
+    return this.#deregistered.promise.then(() => this.#drained.promise);
   }
 
   get hasBegun(): boolean {
@@ -123,13 +141,12 @@ export class GracefulShutdown {
     const shutdownPromise = this.#begin();
     await this.#stopped.promise;
     const cancel = startTimer(this.#time, this.#timeoutMs, () => this.#drainer.forceClose());
-    try {
-      await shutdownPromise;
-    } finally {
-      cancel();
+    const closePromise = this.drained.then(async () => {
       const closed = this.#drainer.closeApplication?.();
       if (closed !== undefined) await withTimeout(this.#time, this.#timeoutMs, closed);
-    }
+    });
+    const results = await Promise.allSettled([closePromise, shutdownPromise.finally(cancel)]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
   #begin(): Promise<void> {
@@ -155,7 +172,8 @@ export class GracefulShutdown {
   }
 
   #finish(): Promise<void> {
-    this.#finished ??= this.#drainer.finish(DRAIN_WAIT_MS_MIN);
+    const { resolve } = this.#drained;
+    this.#finished ??= this.#drainer.finish(DRAIN_WAIT_MS_MIN, resolve).finally(resolve);
     return this.#finished;
   }
 }

@@ -47,6 +47,7 @@ export class HttpDrain {
   readonly #attachedAtMs: number;
   #beganAtMs = 0;
   #isDraining = false;
+  #hasOnlyStreams = false;
   #isFinishing = false;
   #resolveFinished: () => void = () => undefined;
 
@@ -85,15 +86,20 @@ export class HttpDrain {
 
   /**
    * Closes the server by calling `close`, then closes each idle connection when it expires, which
-   * takes at least `quietMs`. Resolves when the last connection is closed or destroyed, or when the
-   * server listens again.
+   * takes at least `quietMs`. Calls `onOnlyStreams` while only upgraded connections and event
+   * streams are left. Resolves when the last connection is closed or destroyed, or when the server
+   * listens again.
    */
-  async finish(quietMs: number, close: () => void = () => this.#server.close()): Promise<void> {
+  async finish(
+    quietMs: number,
+    close: () => void = () => this.#server.close(),
+    onOnlyStreams: () => void = () => undefined,
+  ): Promise<void> {
     this.begin();
     this.#isFinishing = true;
     const idleTimer = setInterval(() => {
       this.#closeIdleConnections(quietMs);
-      this.#closeUntracked(quietMs);
+      this.#checkStreams(quietMs, onOnlyStreams);
     }, IDLE_CHECK_INTERVAL_MS).unref();
     await this.#closeServer(close);
     clearInterval(idleTimer);
@@ -195,7 +201,8 @@ export class HttpDrain {
 
   /** Returns whether a connection that has been idle since the given time may be closed. */
   #hasExpired(quietSinceMs: number, quietMs: number): boolean {
-    const offeredMs = this.#server.keepAliveTimeout || Infinity;
+    // The application may be shutting down, so a stream's connection must not bring more requests.
+    const offeredMs = this.#hasOnlyStreams ? 0 : this.#server.keepAliveTimeout || Infinity;
     const limitMs = Math.max(quietSinceMs, this.#beganAtMs) + DRAIN_IDLE_MS_MAX;
     return this.#nowMs() >= Math.min(quietSinceMs + Math.max(quietMs, offeredMs), limitMs);
   }
@@ -213,13 +220,21 @@ export class HttpDrain {
     });
   }
 
-  #closeUntracked(quietMs: number): void {
-    if (this.#connections.size > 0) return;
+  #checkStreams(quietMs: number, onOnlyStreams: () => void): void {
+    for (const [socket, state] of this.#connections)
+      if (!isUpgraded(socket) && !isEventStream(state)) return;
     // Only the server knows the connections that have sent no request since tracking began.
     if (this.#hasExpired(this.#attachedAtMs, quietMs)) {
       this.#removeCloseGuards();
       this.#server.closeIdleConnections();
     }
+    const streams = this.#connections.size;
+    if (streams === 0) return;
+    this.#server.getConnections((_, count) => {
+      if (count > streams) return;
+      this.#hasOnlyStreams = true;
+      onOnlyStreams();
+    });
   }
 }
 
@@ -229,6 +244,15 @@ export class HttpDrain {
  */
 function isUpgraded(socket: Socket): boolean {
   return Reflect.get(socket, 'parser') === null;
+}
+
+/** Returns whether the connection's only request is an open stream of server-sent events. */
+function isEventStream({ requests, latestResponse: response }: ConnectionState): boolean {
+  if (requests !== 1 || response === undefined || response.writableEnded) return false;
+  // `getHeader` does not return the headers that were passed to `writeHead`.
+  const headers =
+    Reflect.get(response, '_header') ?? `content-type: ${response.getHeader('content-type')}`;
+  return /^content-type: text\/event-stream/im.test(headers);
 }
 
 function isIdle(socket: Socket, state: ConnectionState): boolean {

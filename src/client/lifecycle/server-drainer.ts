@@ -16,7 +16,7 @@ import {
 import { HttpDrain, isHttpServer } from './http-drain.js';
 
 /** One shutdown per server, however many service names it is registered under. */
-const shutdownsByServer = new WeakMap<Closable, GracefulShutdown>();
+const shutdownsByServer = new WeakMap<object, GracefulShutdown>();
 
 export function getGracefulShutdown(server: Closable): GracefulShutdown {
   const existingShutdown = shutdownsByServer.get(server);
@@ -26,15 +26,22 @@ export function getGracefulShutdown(server: Closable): GracefulShutdown {
   return shutdown;
 }
 
+/** Returns the server's most recent shutdown, even if it has begun. */
+export function findGracefulShutdown(server: object): GracefulShutdown | undefined {
+  return shutdownsByServer.get(server);
+}
+
 class NodeServerDrainer implements ServerDrainer {
   readonly #server: Closable;
   readonly #deferredCalls: DeferredCalls;
   readonly #onPortNeeded: () => void;
   readonly #drain: Pick<HttpDrain, 'begin' | 'finish' | 'forceClose' | 'detach'>;
   #undo: (() => void)[] = [];
+  #restoreApplication: (() => void) | undefined;
   #listensAgain = false;
 
-  constructor(server: Closable, { onCloseCalled, onPortNeeded, deregistered }: ServerDrainerHooks) {
+  constructor(server: Closable, hooks: ServerDrainerHooks) {
+    const { onCloseCalled, onPortNeeded, deregistered, waitForCallers } = hooks;
     this.#server = server;
     this.#onPortNeeded = onPortNeeded;
     this.#deferredCalls = new DeferredCalls(server, deregistered);
@@ -45,32 +52,31 @@ class NodeServerDrainer implements ServerDrainer {
     });
     const app = fastifyByServer.get(server);
     if (app === undefined) return;
-    const undo = intercept(app, 'close', (callOriginal, args) => {
+    this.#restoreApplication = intercept(app, 'close', (callOriginal, args) => {
       onCloseCalled();
-      return deregistered.then(() => callOriginal(...args));
+      return waitForCallers().then(() => callOriginal(...args));
     });
-    this.#undo.push(undo);
   }
 
   begin(): void {
     this.#drain.begin();
-    // Defer these methods too, because they would disconnect callers that have not been notified
-    // yet.
-    this.#deferredCalls.defer('closeIdleConnections');
+    // Defer this method too, because it would disconnect callers that have not been notified yet.
     this.#deferredCalls.defer('closeAllConnections');
     const address = this.#server.address() as { readonly port?: number } | null;
     if (address?.port !== undefined)
       this.#undo.push(onPortRequested(address.port, this.#onPortNeeded));
   }
 
-  async finish(quietMs: number): Promise<void> {
+  async finish(quietMs: number, onOnlyStreams: () => void): Promise<void> {
     if (this.#listensAgain) return;
-    await this.#drain.finish(quietMs, () => {
+    const close = (): void => {
       this.#restoreServer();
       if (this.#deferredCalls.release()) return;
       this.#server.close();
       this.#tolerateLaterClose();
-    });
+    };
+    await this.#drain.finish(quietMs, close, onOnlyStreams);
+    this.#restoreApplication?.();
   }
 
   /**
@@ -92,6 +98,7 @@ class NodeServerDrainer implements ServerDrainer {
     this.#drain.detach();
     this.#deferredCalls.detach();
     this.#restoreServer();
+    this.#restoreApplication?.();
   }
 
   async closeApplication(): Promise<void> {

@@ -5,9 +5,11 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -40,13 +42,14 @@ const PROTO =
 /** Calls stay active until the line `release` arrives on stdin. The line `close` closes the app. */
 const PROGRAM = `
 import { createInterface } from 'node:readline';
-import { Controller, Global, Module, Post } from '@nestjs/common';
+import { Controller, Global, Module, Post, Sse } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { GrpcMethod, type GrpcOptions, Transport } from '@nestjs/microservices';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { Client, Discovery } from 'rollcall';
 import { InjectDiscovery, InjectRollcall, RollcallModule } from 'rollcall/nestjs';
+import { BehaviorSubject } from 'rxjs';
 
 const [kind, trigger, service, port] = process.argv.slice(2);
 const input = createInterface(process.stdin);
@@ -72,6 +75,19 @@ class Work {
   async onModuleDestroy() { console.log('destroyed controller', await this.count()); }
 }
 
+const upgraded: { end(text: string): unknown }[] = [];
+
+@Controller()
+class Streams {
+  private subject = new BehaviorSubject({ data: 'first' });
+  @Sse('events') events() { return this.subject; }
+  onModuleDestroy() {
+    this.subject.next({ data: 'last' });
+    this.subject.complete();
+    for (const socket of upgraded) socket.end('last');
+  }
+}
+
 @Global() @Module({ providers: [logDestroy('global')] })
 class GlobalModule {}
 
@@ -86,7 +102,7 @@ const rollcall = kind === 'grpc' || kind === 'hybrid'
 
 @Module({
   imports: [GlobalModule, rollcall, ConfigModule, RollcallModule.forFeature(['orders'])],
-  controllers: [Work],
+  controllers: [Work, Streams],
   providers: [logDestroy('root')],
 })
 class AppModule {}
@@ -100,6 +116,10 @@ async function start() {
     return app;
   }
   const app = await NestFactory.create(AppModule, kind === 'fastify' ? new FastifyAdapter() : new ExpressAdapter(), options);
+  app.getHttpServer().on('upgrade', (_: unknown, socket: NodeJS.ReadWriteStream) => {
+    upgraded.push(socket.resume());
+    socket.write('HTTP/1.1 101 OK\\r\\nConnection: Upgrade\\r\\nUpgrade: x\\r\\n\\r\\n');
+  });
   if (kind === 'hybrid') app.connectMicroservice(grpc);
   await app.startAllMicroservices();
   await app.listen(0, '127.0.0.1');
@@ -217,6 +237,27 @@ describe.each(VERSIONS)('NestJS $major', ({ major, type, packages }) => {
       expect(await exited).toEqual(trigger.startsWith('hooks') ? [null, 'SIGTERM'] : [0, null]);
       expect(lines.splice(0, calls.length)).toEqual(calls.map(() => 'responded'));
       expect(lines.sort()).toEqual(trigger === 'signal' ? [] : DESTROYED);
+    },
+  );
+
+  test.each(['express', 'fastify'])(
+    '%s runs its hooks after its requests, while its streams are still open',
+    async (kind) => {
+      const prefix = `${kind}-streams-${major}-`;
+      const { child, lines, exited } = await startApp(project, kind, 'hooks', prefix);
+      const { url } = (await stage.find(`${prefix}http`))!;
+      const getEvents = await recordLifecycle(stage.client, `${prefix}http`);
+      const events = await fetch(new URL('/events', url));
+      const headers = { connection: 'upgrade', upgrade: 'x' };
+      const [, socket] = await once(get(url, { headers }), 'upgrade');
+      const results = Promise.all([call(url), events.text().catch(String), text(socket)]);
+      await until(() => lines.includes('called'), 'the call is active');
+      child.kill('SIGTERM');
+      await getEvents();
+      expect(lines.at(-1)).toBe('called');
+      child.stdin.write('release\n');
+      expect(await results).toEqual(['ok', expect.stringContaining('data: last'), 'last']);
+      expect(await exited).toEqual([null, 'SIGTERM']);
     },
   );
 

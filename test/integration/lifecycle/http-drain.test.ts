@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { HttpDrain, isHttpServer } from '../../../src/client/lifecycle/http-drain.js';
 
 const GET = 'GET / HTTP/1.1\r\nHost: a\r\n\r\n';
@@ -287,4 +287,37 @@ test('the application can close an upgraded connection while the drain is announ
   const socket = await openUpgradedConnection(server);
   drain.begin();
   expect(socket.destroy().destroyed).toBe(true);
+});
+
+async function startRequest(server: Server) {
+  const connection = await openConnection(server);
+  connection.socket.write(GET);
+  const response: ServerResponse = (await once(server, 'request'))[1];
+  return { ...connection, response };
+}
+
+test.each<[string, (response: ServerResponse) => unknown]>([
+  ['a request', () => undefined],
+  ['a download', (response) => response.write('a')],
+  ['an idle connection', (response) => response.end()],
+])('a drain reports that only streams are left once %s has ended', async (_, respond) => {
+  const { server, drain, clock } = await setUp(() => undefined);
+  const upgraded = await openUpgradedConnection(server);
+  const [first, second] = [await startRequest(server), await startRequest(server)];
+  first.response.writeHead(200, { 'Content-Type': 'text/event-stream' }).write('a');
+  second.response.setHeader('content-type', 'text/event-stream; charset=utf-8');
+  const other = await startRequest(server);
+  respond(other.response);
+  const onOnlyStreams = vi.fn();
+  const finished = drain.finish(QUIET_MS, undefined, onOnlyStreams);
+  await waitForChecks();
+  expect(onOnlyStreams).not.toHaveBeenCalled();
+  other.socket.destroy();
+  await new Promise((resolve) => onOnlyStreams.mockImplementation(resolve));
+
+  // The connection of an ended stream is not kept for further requests.
+  upgraded.destroy();
+  await Promise.all([first, second].map(({ response }) => once(response.end(), 'close')));
+  clock.nowMs = QUIET_MS;
+  await finished;
 });

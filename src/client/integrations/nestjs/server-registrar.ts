@@ -3,13 +3,15 @@
  * `onModuleDestroy`, so this provider intercepts its adapters and reorders its own module.
  *
  * Invariants: a server registers only after it listens and all providers have started, and it
- * finishes its requests before any provider is destroyed.
+ * finishes its requests before any provider is destroyed. WebSockets and event streams are not
+ * awaited, because the providers end them.
  */
 import { Logger } from '@nestjs/common';
 import type { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { check } from '../../../common/model/check-options.js';
 import type { Client, Registration } from '../../index.js';
 import { intercept } from '../../lifecycle/graceful-shutdown.js';
+import { findGracefulShutdown } from '../../lifecycle/server-drainer.js';
 import { createGrpcTarget, type GrpcServerLike } from '../grpc/server-target.js';
 import type { RollcallModuleOptions } from './options.js';
 
@@ -22,13 +24,14 @@ interface Transport {
   readonly grpcClient: GrpcServerLike;
 }
 
-type Register = () => Promise<Registration>;
+/** Registers a server, and returns it with its registration. */
+type Register = () => readonly [server: object, registration: Promise<Registration>];
 
 export class ServerRegistrar {
   readonly #client: Client;
   readonly #options: RollcallModuleOptions;
   readonly #adapterHost: HttpAdapterHost;
-  readonly #registrations: Promise<Registration>[] = [];
+  readonly #registrations: ReturnType<Register>[] = [];
   /** A hybrid application starts its microservices before its providers. */
   readonly #deferred: Register[] = [];
   #phase: 'starting' | 'running' | 'stopping' = 'starting';
@@ -56,9 +59,10 @@ export class ServerRegistrar {
     const { httpAdapter } = this.#adapterHost;
     if (http !== undefined && httpAdapter) {
       const { service, ...options } = http;
-      this.#registerOnListen(httpAdapter, () =>
-        this.#client.register(service, httpAdapter.getHttpServer(), options),
-      );
+      this.#registerOnListen(httpAdapter, () => {
+        const server = httpAdapter.getHttpServer();
+        return [server, this.#client.register(service, server, options)];
+      });
       // With `return503OnClosing`, Nest rejects requests from this call on.
       if ('beforeClose' in httpAdapter) this.#drainBefore(httpAdapter, 'beforeClose');
     }
@@ -75,15 +79,16 @@ export class ServerRegistrar {
 
   async onModuleDestroy(): Promise<void> {
     this.#phase = 'stopping';
-    const shutdowns = this.#registrations.map(async (pending) => {
+    const shutdowns = this.#registrations.map(async ([server, pending]) => {
       // `listen` has already reported a failed registration.
       const registration = await pending.catch(() => undefined);
       // An error must not keep Nest from destroying the providers.
-      await registration
+      const shutdown = registration
         ?.shutdown()
         .catch((error: unknown) =>
           Logger.warn(`the shutdown of ${registration.service} failed: ${error}`, 'Rollcall'),
         );
+      await Promise.race([shutdown, findGracefulShutdown(server)?.drained ?? shutdown]);
     });
     await Promise.all(shutdowns);
   }
@@ -98,9 +103,10 @@ export class ServerRegistrar {
     transports.subscribe((transport) => {
       if (!String(transport.url).endsWith(`:${port}`)) return;
       this.#hasGrpcTransport = true;
-      this.#registerOnListen(transport, () =>
+      this.#registerOnListen(transport, () => [
+        transport.grpcClient,
         this.#client.register(service, createGrpcTarget(transport.grpcClient, port), options),
-      );
+      ]);
       // The `close()` of a microservice closes its transport before it runs any hook.
       this.#drainBefore(transport, 'close');
     });
@@ -125,8 +131,8 @@ export class ServerRegistrar {
   async #register(register: Register): Promise<void> {
     if (this.#phase === 'starting') this.#deferred.push(register);
     if (this.#phase !== 'running') return;
-    const registration = register();
-    this.#registrations.push(registration);
+    const [server, registration] = register();
+    this.#registrations.push([server, registration]);
     await registration;
   }
 

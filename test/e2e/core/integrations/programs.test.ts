@@ -53,7 +53,9 @@ test.each([
     expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
     const serverModulePattern = /\/dist\/(client(?!\/integrations)|server|cli)\//;
     // `createGrpcTarget` takes part in the shutdown sequence, which does not load the client.
-    const needed = entry.endsWith('/grpc') ? ['graceful-shutdown.js', 'server-adapter.js'] : [];
+    const needed = entry.endsWith('/grpc')
+      ? ['graceful-shutdown.js', 'limits.js', 'server-adapter.js']
+      : [];
     const found = loaded.filter(
       (url) => unneededPattern.test(url) || serverModulePattern.test(url),
     );

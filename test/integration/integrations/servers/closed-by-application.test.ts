@@ -8,6 +8,7 @@ import { createServer as createHttp2, createSecureServer } from 'node:http2';
 import { createServer as createHttps } from 'node:https';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer as createTcp, type Server } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { createAdaptorServer } from '@hono/node-server';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
@@ -226,6 +227,22 @@ test('a closing Fastify app keeps responding while it drains, even if only its u
   expect([response.status, await response.text()]).toEqual([200, 'hello']);
   await closed;
   expect(await stage.find('by-server')).toBeUndefined();
+});
+
+test('a closing Fastify app responds on an idle connection after it has been deregistered', async () => {
+  const app = Fastify();
+  app.post('/', async () => 'hello');
+  await app.listen({ port: 0, host: HOST });
+  const registration = await stage.client.register('kept', app.server);
+  const socket = await openIdleConnection(app.server);
+  const response = text(socket);
+  const closed = app.close();
+  await once(registration.signal, 'abort');
+  await registration.close();
+  expect(await stage.find('kept')).toBeUndefined();
+  socket.write('POST / HTTP/1.1\r\nHost: a\r\n\r\n');
+  expect(await response).toContain('200 OK');
+  await closed;
 });
 
 test('a registered server can close while the cluster is unreachable', async () => {

@@ -122,3 +122,18 @@ test('an https.Server is registered with an https URL and sends "Connection: clo
   expect(await getConnectionHeader()).toBe('close');
   await stopped;
 });
+
+test("a shutdown runs Fastify's hooks while an event stream is open, so that they can end it", async () => {
+  const app = Fastify();
+  let endStream: () => void;
+  app.get('/', (_, { raw }) => {
+    raw.writeHead(200, { 'content-type': 'text/event-stream' }).write('first ');
+    endStream = () => void raw.end('last');
+  });
+  app.addHook('preClose', async () => endStream());
+  await app.listen({ port: 0, host: '127.0.0.1' });
+  const registration = await stage.register('streaming', app.server);
+  const response = await fetch(registration.url);
+  const [body] = await Promise.all([response.text(), registration.shutdown()]);
+  expect(body).toBe('first last');
+});
