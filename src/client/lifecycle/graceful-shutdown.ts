@@ -34,6 +34,8 @@ export interface ServerDrainer {
    * served.
    */
   begin(): void;
+  /** Accepts the connections in the listen backlog, which closing the listener would reset. */
+  acceptBacklog?(timeoutMs: number): Promise<void>;
   /**
    * Stops accepting connections. Resolves when the last connection has closed or `forceClose` was
    * called. An idle connection is kept for at least `quietMs`. Calls `onOnlyStreams` if only
@@ -159,6 +161,7 @@ export class GracefulShutdown {
     this.#timeoutMs = participants.reduce((max, { timeoutMs }) => Math.max(max, timeoutMs), 0);
     this.#drainer.begin();
     await Promise.allSettled(participants.map((participant) => participant.announceDraining()));
+    await this.#drainer.acceptBacklog?.(DRAIN_WAIT_MS_MIN);
     const connectionsClosedPromise = Promise.allSettled([this.#finish()]);
     this.#stopped.resolve();
     await withTimeout(this.#time, DEREGISTER_DELAY_MS_MAX, connectionsClosedPromise);

@@ -46,6 +46,7 @@ export class HttpDrain {
   readonly #nowMs: () => number;
   readonly #attachedAtMs: number;
   #beganAtMs = 0;
+  #acceptedCount = 0;
   #isDraining = false;
   #hasOnlyStreams = false;
   #isFinishing = false;
@@ -81,6 +82,20 @@ export class HttpDrain {
     for (const [socket, state] of this.#connections) {
       if (state.requests > 0) closeAfterLatestResponse(state);
       this.#guardAgainstClose(socket, state);
+    }
+  }
+
+  /**
+   * Waits for an iteration of the event loop that accepts no connection. Node.js may accept only one
+   * in each iteration.
+   */
+  async acceptBacklog(timeoutMs: number): Promise<void> {
+    // The current iteration may have polled already.
+    await new Promise((resolve) => setImmediate(resolve));
+    const deadlineMs = this.#nowMs() + timeoutMs;
+    for (let count = -1; count < this.#acceptedCount && this.#nowMs() < deadlineMs; ) {
+      count = this.#acceptedCount;
+      await new Promise((resolve) => setImmediate(resolve));
     }
   }
 
@@ -148,6 +163,7 @@ export class HttpDrain {
   }
 
   readonly #onSocket = (socket: Socket): void => {
+    this.#acceptedCount++;
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
   };

@@ -67,6 +67,10 @@ class NodeServerDrainer implements ServerDrainer {
       this.#undo.push(onPortRequested(address.port, this.#onPortNeeded));
   }
 
+  async acceptBacklog(timeoutMs: number): Promise<void> {
+    if (this.#drain instanceof HttpDrain) await this.#drain.acceptBacklog(timeoutMs);
+  }
+
   async finish(quietMs: number, onOnlyStreams: () => void): Promise<void> {
     if (this.#listensAgain) return;
     const close = (): void => {
