@@ -120,7 +120,7 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly close?: (() => unknown) | undefined;
   /**
-   * How long the shutdown waits for active requests, in milliseconds. Default: 10000. For a port
+   * How long the shutdown waits for active requests, in milliseconds. Default: 7000. For a port
    * without `close`, it always waits this long, and the default is 2000.
    */
   readonly shutdownTimeoutMs?: number | undefined;

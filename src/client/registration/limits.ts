@@ -6,8 +6,12 @@
  */
 export const WAITING_CALLS_MAX = 1024;
 
-/** Time that active requests get to finish during a shutdown, before they are aborted. */
-export const SHUTDOWN_TIMEOUT_MS_DEFAULT = 10_000;
+/**
+ * Time that active requests get to finish during a shutdown, before they are aborted. Closing
+ * the listener takes up to 2 s unless callers poll, and the application's hooks must still run
+ * before Docker kills the container after 10 s.
+ */
+export const SHUTDOWN_TIMEOUT_MS_DEFAULT = 7_000;
 
 /**
  * The same for a port without `close`. Every shutdown waits this long, so it is well below the 10 s
