@@ -4,6 +4,10 @@
  * while it is needed. Because a listener disables the default exit, the process is still terminated
  * if it lingers afterwards or Ctrl-C is pressed again, unless the application handles the signal
  * too.
+ *
+ * Many libraries handle a signal, remove their listener, and send the signal again to end the
+ * process. The listener therefore stays once it has shared a signal with another handler: Node.js
+ * drops a pending signal when its last listener is removed, and PID 1 ignores one without a listener.
  */
 import { constants } from 'node:os';
 
@@ -57,6 +61,7 @@ class SignalDispatcher {
   readonly #signal: NodeJS.Signals;
   readonly #subscribers = new Set<SignalSubscriber>();
   #activeShutdowns = 0;
+  #hasSharedSignal = false;
   #isRepeatedSignal = createRepeatSignalDetector();
 
   constructor(signal: NodeJS.Signals) {
@@ -66,7 +71,8 @@ class SignalDispatcher {
   add(subscriber: SignalSubscriber): void {
     // Prepend this listener, so that it can detect the application's `process.once` handlers before
     // they run and remove themselves.
-    if (!this.#isNeeded) process.prependListener(this.#signal, this.#onSignal);
+    if (!process.listeners(this.#signal).includes(this.#onSignal))
+      process.prependListener(this.#signal, this.#onSignal);
     this.#subscribers.add(subscriber);
   }
 
@@ -88,7 +94,7 @@ class SignalDispatcher {
   }
 
   #removeListenerIfUnused(): void {
-    if (!this.#isNeeded) process.off(this.#signal, this.#onSignal);
+    if (!this.#isNeeded && !this.#hasSharedSignal) process.off(this.#signal, this.#onSignal);
   }
 
   /**
@@ -97,11 +103,20 @@ class SignalDispatcher {
    */
   readonly #onSignal = (_: NodeJS.Signals, signalNumber?: number): void => {
     const isFromOs = signalNumber !== undefined;
+    if (isFromOs && !this.#isOnlyHandler) this.#expectSignalAgain();
+    else if (isFromOs && !this.#isNeeded) this.#exitWithSignal();
     if (this.#activeShutdowns === 0) this.#isRepeatedSignal = createRepeatSignalDetector();
     if (this.#isRepeatedSignal() && isFromOs && this.#signal === 'SIGINT' && this.#isOnlyHandler)
       this.#exitWithSignal();
     void this.#dispatch(isFromOs);
   };
+
+  #expectSignalAgain(): void {
+    if (this.#hasSharedSignal) return;
+    this.#hasSharedSignal = true;
+    // A pending signal does not keep the event loop alive, so run one more iteration to receive it.
+    process.once('beforeExit', () => setImmediate(() => undefined));
+  }
 
   async #dispatch(isFromOs: boolean): Promise<void> {
     const subscribers = [...this.#subscribers];

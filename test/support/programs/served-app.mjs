@@ -3,7 +3,8 @@
  * when a request arrives. Arguments: endpoints, service, the request duration in milliseconds, and
  * an optional behavior: `open` keeps a handle open forever, and `handles` also installs its own
  * signal handler. `ipc` listens to its parent. `port` and `port-close` register only the port.
- * `late` registers a second server during the shutdown of the first.
+ * `late` registers a second server during the shutdown of the first. `resends` handles SIGTERM
+ * and sends it again just as the shutdown ends.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -23,6 +24,8 @@ const target = behavior?.startsWith('port') ? server.address().port : server;
 const close = behavior === 'port-close' ? () => once(server.close(), 'close') : undefined;
 const client = connect(endpoints);
 const registration = await client.register(service, target, { close });
+if (behavior === 'resends')
+  process.once('SIGTERM', () => registration.shutdown().then(() => process.kill(process.pid)));
 console.log(registration.url);
 if (behavior === 'late') {
   while (registration.instance.state === 'UP') await sleep(5);

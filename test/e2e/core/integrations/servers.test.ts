@@ -105,3 +105,9 @@ test('a server that registers after SIGTERM shuts down too', async () => {
   expect(await ended).toEqual([0, null]);
   expect(await stage.find('late')).toBeUndefined();
 });
+
+test('a signal that another handler sends again at the end of the shutdown terminates the process', async () => {
+  const { child, ended } = await start('resends', 0, 'resends');
+  child.kill('SIGTERM');
+  expect(await ended).toEqual([null, 'SIGTERM']);
+});
