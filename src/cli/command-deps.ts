@@ -23,11 +23,15 @@ export interface CommandDeps {
     | undefined;
 }
 
+const ignore = (): void => undefined;
+/** Commands print their own errors. Without a logger, the SDK would repeat them as warnings. */
+const SILENT_LOGGER = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
 /** The SDK is loaded only when a command runs, so that help is instant. */
 const SYSTEM_DEPS: CommandDeps = {
   time: { ...systemTime, wallMs: () => Date.now() },
   connect: async (endpoints, options) =>
-    (await import('../client/index.js')).connect(endpoints, options),
+    (await import('../client/index.js')).connect(endpoints, { logger: SILENT_LOGGER, ...options }),
   diagnoseEndpoints: async (endpoints) =>
     (await import('./hints/connection-failure.js')).diagnoseEndpoints(endpoints),
   write: (stream, text) => void process[stream].write(text),

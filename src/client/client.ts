@@ -79,6 +79,8 @@ export interface ClientDeps {
   readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
   /** Subscribes to the signals of the process. Default: the client ignores signals. */
   readonly onShutdownSignal?: (subscriber: SignalSubscriber) => () => void;
+  /** Emits a process warning. It is set only if the application has no logger. */
+  readonly emitWarning?: ((text: string) => void) | undefined;
 }
 
 /** The dependencies, configuration and shared connections that all parts of the client use. */

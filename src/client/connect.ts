@@ -77,6 +77,7 @@ export function connectInternal(
     entropy: systemEntropy,
     machine: systemHostNetwork,
     onShutdownSignal,
+    emitWarning: options.logger === undefined ? createWarningEmitter(log) : undefined,
   };
   const { cacheDir, namespace } = config;
   // Use a separate cache directory for each namespace, because service names are only unique within

@@ -36,6 +36,7 @@ export interface RegistrationsDeps extends ShutdownManagerDeps {
   readonly random: Random;
   readonly machine: HostNetwork;
   readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
+  readonly emitWarning?: ((text: string) => void) | undefined;
   readonly zone: string | undefined;
   readonly clientState: ObservableValue<api.ClientState>;
   readonly disconnectError: ObservableValue<RollcallError | undefined>;
@@ -57,6 +58,7 @@ export class Registrations {
   readonly #addressDetector: AddressDetector;
   readonly #registrations = new Set<ServiceRegistration>();
   readonly #shutdowns: ShutdownManager;
+  readonly #warnedCauses = new Set<string>();
 
   constructor(deps: RegistrationsDeps) {
     this.#deps = deps;
@@ -220,6 +222,17 @@ export class Registrations {
     this.#deps.log.warn({ service, id, address, member }, text);
   }
 
+  /**
+   * Warns once for each cause, however many instances and attempts fail. An outage has several error
+   * codes, which count as one cause.
+   */
+  readonly #warnOfFailure = (service: string, error: RollcallError): void => {
+    const cause = isRejection(error) ? error.code : 'UNAVAILABLE';
+    if (this.#warnedCauses.has(cause)) return;
+    this.#warnedCauses.add(cause);
+    this.#deps.emitWarning?.(`cannot register an instance of ${service}: ${error.message}`);
+  };
+
   #createClaimOptions(
     service: string,
     { id, takeover, ifFree, static: isStatic }: api.RegisterOptions,
@@ -267,6 +280,7 @@ export class Registrations {
       },
       registrations: this.#registrations,
       shutDown: this.#shutdowns.shutDown,
+      onBackgroundFailure: this.#warnOfFailure,
       onEnding: this.#shutdowns.remove,
       onEnded: (registration) => {
         this.#registrations.delete(registration);

@@ -61,6 +61,8 @@ export interface RegistrationDeps {
   /** Called as soon as the registration has ended. `onEnded` follows after its cleanup. */
   onEnding(registration: ServiceRegistration): void;
   onEnded(registration: ServiceRegistration): void;
+  /** Called when an attempt to register fails after `register` has returned. */
+  onBackgroundFailure?(service: string, error: RollcallError): void;
   /** All registrations of the client. */
   readonly registrations: Iterable<ServiceRegistration>;
   /** The last connection error while no member is reachable. */
@@ -557,6 +559,7 @@ export class ServiceRegistration implements api.Registration {
     const { retry } = this.#startOptions;
     const isFirst = this.#registered === undefined;
     if (!isFirst && error.code === 'ID_IN_USE') return this.#awaitFreeId(error);
+    if (!isFirst || retry !== undefined) this.#deps.onBackgroundFailure?.(this.service, error);
     // A permission that the instance once had may have been revoked by mistake.
     const isRetried = isFirst
       ? retry !== undefined && isTransient(error)
