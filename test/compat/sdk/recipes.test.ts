@@ -9,8 +9,10 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import {
   afterAll,
@@ -62,6 +64,9 @@ const PACKAGES = [
   'undici@7.30.2',
 ];
 const RUNTIMES = ['@oven/bun-linux-x64/bin/bun', '@deno/linux-x64-glibc/deno'];
+const STALLING_CALLER = fileURLToPath(
+  new URL('../../support/programs/stalling-caller.mjs', import.meta.url),
+);
 const INSTALL_MS = 600_000;
 const RESTARTS = 3;
 const CALLERS = 12;
@@ -259,10 +264,33 @@ function createCaller(
     });
 }
 
+/**
+ * Starts a caller whose event loop stalls, and adds its errors to `failures`. Returns a function
+ * that stops it after one more round of calls.
+ */
+async function startStallingCaller(recipe: Recipe, failures: string[]) {
+  const { path = '/', contentType = 'text/plain' } = recipe;
+  const { ROLLCALL_CA, ROLLCALL_TOKEN } = await cluster.createEnv('service:orders');
+  const child = spawn(process.execPath, [STALLING_CALLER, path, contentType], {
+    env: { ...env, ROLLCALL_CA, ROLLCALL_TOKEN },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const rounds = createInterface(child.stdout);
+  rounds.on('line', (line) => failures.push(...JSON.parse(line)));
+  await once(rounds, 'line');
+  return async () => {
+    await once(rounds, 'line');
+    child.kill('SIGKILL');
+  };
+}
+
 /** Calls `web` before, during and after the steps, and returns the errors of the failed calls. */
 async function runUnderLoad(recipe: Recipe, steps: (() => Promise<void>)[]): Promise<string[]> {
   const post = createCaller(recipe, await cluster.admin.discover('web').ready());
   const failures: string[] = [];
+  // `createFetch` does not support HTTP/2.
+  const stopStalling = recipe.isHttp2 ? undefined : await startStallingCaller(recipe, failures);
   let calls = 0;
   let isRunning = true;
   const call = async (speed: string) => {
@@ -289,6 +317,7 @@ async function runUnderLoad(recipe: Recipe, steps: (() => Promise<void>)[]): Pro
       await step();
       await waitForCalls();
     }
+    await stopStalling?.();
   } finally {
     isRunning = false;
     await Promise.all(callers);
