@@ -5,6 +5,7 @@
  */
 import type { Socket } from 'node:net';
 import { type buildConnector, Client, errors, Pool } from 'undici';
+import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { getDeadPeerDetector } from '../../discovery/dead-peer-detector.js';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';
 import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './address.js';
@@ -97,6 +98,7 @@ function createPool(instance: Instance, options: Pool.Options, onSocket?: Socket
 export class ServicePools extends Pools {
   readonly discovery: Discovery;
   readonly #subscription: Disposable;
+  #isDestroyed = false;
 
   constructor(discovery: Discovery, options: Pool.Options, onOpen: PoolWatcher) {
     const detector = getDeadPeerDetector(discovery);
@@ -117,16 +119,20 @@ export class ServicePools extends Pools {
    */
   acquire(options: AcquireOptions): PickHandle {
     const { service, state } = this.discovery;
+    if (this.#isDestroyed) throw new errors.ClientDestroyedError();
     if (state === 'CLOSED') throw new errors.ClientClosedError(`the view of ${service} was closed`);
     return this.discovery.acquire(options);
   }
 
-  override close(): Promise<void> {
+  override async close(): Promise<void> {
+    // Requests that were dispatched before may still wait for a poll.
+    await new Promise<void>(afterNextPoll);
     this.#subscription[Symbol.dispose]();
     return super.close();
   }
 
   override destroy(error: Error | null): Promise<void> {
+    this.#isDestroyed = true;
     this.#subscription[Symbol.dispose]();
     return super.destroy(error);
   }

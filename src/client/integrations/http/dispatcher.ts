@@ -5,6 +5,7 @@
  */
 
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors } from 'undici';
+import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import type { Client, Discovery, PickHandle } from '../../index.js';
@@ -77,11 +78,14 @@ export class ServiceDispatcher extends Dispatcher {
       return rejectRequest(handler, new errors.InvalidArgumentError(pathError));
     const exchange = new Exchange({ service, options: this.#options, request, handler });
     exchange.begin();
-    if (service.isLoaded) return exchange.send();
-    service.discovery.ready({ min: 0 }).then(
-      () => exchange.send(),
-      (error: Error) => exchange.fail(error),
-    );
+    if (service.isLoaded && isRepeatable(request)) return exchange.send();
+    // A busy caller has not yet read of a drain or a closed connection, which would lose the request.
+    if (service.isLoaded) afterNextPoll(() => exchange.send());
+    else
+      service.discovery.ready({ min: 0 }).then(
+        () => exchange.send(),
+        (error: Error) => exchange.fail(error),
+      );
     return true;
   }
 

@@ -3,6 +3,7 @@
  * standard's "HTTP-redirect fetch", so that one within the service may go to any instance.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { check, validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import type { Client, Discovery } from '../../index.js';
@@ -172,6 +173,9 @@ async function sendToService(
     await service.discovery.ready({ min: 0, signal }).catch((error: Error) => {
       throw signal?.aborted ? signal.reason : networkError(error);
     });
+  const isRepeatable = IDEMPOTENT_METHODS.has(method) && !(body instanceof StreamBody);
+  // A busy caller has not yet read of a drain or a closed connection, which would lose the request.
+  if (!isRepeatable) await new Promise<void>(afterNextPoll);
   signal?.throwIfAborted();
   const path = url.pathname + url.search;
   const pickOptions = options.pick?.({
@@ -181,7 +185,6 @@ async function sendToService(
     headers: Object.fromEntries(headers),
   });
   const retries = new RetryState(service, options, pickOptions);
-  const isRepeatable = IDEMPOTENT_METHODS.has(method) && !(body instanceof StreamBody);
   let pickHandle = retries.pick(false);
   if (pickHandle instanceof Error) throw networkError(pickHandle);
   for (;;) {

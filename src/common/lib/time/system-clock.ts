@@ -58,3 +58,11 @@ export function startResponseTimeout(ms: number, onTimeout: () => void): () => v
     clearImmediate(immediate);
   };
 }
+
+/**
+ * Calls back after the event loop has polled its sockets, so that what arrived while this process
+ * was busy has been read. One immediate is not enough, because the current poll may predate that.
+ */
+export function afterNextPoll(callback: () => void): void {
+  realTimers.setImmediate(() => realTimers.setImmediate(callback));
+}

@@ -29,7 +29,7 @@ import {
 import { RetryState } from '../retry-policy.js';
 import { Exchange } from './exchange.js';
 import { failRequest, observeEvents } from './node-internals.js';
-import { PendingConnection } from './pending-connection.js';
+import { SocketGuard } from './unsent-request.js';
 
 /** How long an idle socket is kept by default, as in Node.js's global Agent. */
 const IDLE_TIMEOUT_MS = 5_000;
@@ -127,7 +127,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
     const socket = isSecure ? connectTls(options) : connectTcp(options as NetConnectOpts);
     if (instance === undefined) return socket;
     this.#poolKeyBySocket.set(socket, getPoolKey(instance));
-    new PendingConnection(socket, getHttpAddress(instance).authority, () =>
+    new SocketGuard(socket, getHttpAddress(instance).authority, () =>
       getDeadPeerDetector(this.#discovery).track(instance, socket, socket),
     );
     return socket;

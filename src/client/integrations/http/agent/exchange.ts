@@ -1,6 +1,6 @@
 /**
  * One `node:http` request across its attempts. Each attempt is reported to the load balancer once,
- * and only one that failed to connect is retried.
+ * and only one that sent nothing is retried.
  */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -22,7 +22,7 @@ import {
 import { ResponseWait } from '../response-wait.js';
 import type { RetryState } from '../retry-policy.js';
 import { failRequest, observeEvents, rewriteHead } from './node-internals.js';
-import { forwardSocket, PendingConnection } from './pending-connection.js';
+import { forwardSocket, getSocketGuard } from './unsent-request.js';
 
 interface ExchangeDeps {
   readonly retries: RetryState;
@@ -100,13 +100,22 @@ export class Exchange {
   }
 
   #onSocket(socket: Socket): void {
-    PendingConnection.find(socket)?.attach(this.#request, (error) => this.#retry(error));
+    getSocketGuard(socket)?.hold(this.#request, (error, wasReused) =>
+      this.#retry(error, wasReused),
+    );
     if (this.#socket !== undefined) forwardSocket(this.#request, this.#socket, socket);
     this.#socket = socket;
   }
 
-  /** Returns whether another attempt follows the one that failed to connect. */
-  #retry(error: Error): boolean {
+  /** Returns whether the request, whose socket failed before the first write, gets another. */
+  #retry(error: Error, wasReused: boolean): boolean {
+    // A server may reject a connection with a response before it has read a request.
+    if (this.#response !== undefined) return false;
+    if (wasReused) {
+      // The instance has closed an idle connection, which is not a failure.
+      this.#sendAfter(0);
+      return true;
+    }
     const result = classifyError(error);
     this.#report(result);
     if (result === 'error') this.#deps.onConnectFailure(this.#pickHandle!.instance, error);
@@ -114,18 +123,23 @@ export class Exchange {
   }
 
   #sendElsewhere(error: Error): boolean {
-    const { retries, sendTo, isAgentDestroyed } = this.#deps;
+    const { retries } = this.#deps;
     const pauseMs = retries.recordFailure({ isSent: false, error }, false);
     if (pauseMs === undefined) return false;
     const pickHandle = retries.pick(false);
     if (pickHandle instanceof Error) return false;
     this.#report('cancelled');
     this.#beginAttempt(pickHandle);
+    this.#sendAfter(pauseMs);
+    return true;
+  }
+
+  #sendAfter(pauseMs: number): void {
+    const { sendTo, isAgentDestroyed } = this.#deps;
     realTimers.setTimeout(() => {
       if (this.#request.destroyed || isAgentDestroyed()) failRequest(this.#request.destroy());
-      else sendTo(pickHandle.instance);
+      else sendTo(this.#pickHandle!.instance);
     }, pauseMs);
-    return true;
   }
 
   #onResponse(response: IncomingMessage): void {
