@@ -21,6 +21,7 @@ import {
   type HttpServer,
   spyOnPicks,
 } from '../../../support/integrations/http/support.js';
+import { TEST_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 let world: HttpFixture;
 let server: HttpServer;
@@ -152,7 +153,7 @@ test('the Agent keeps an idle socket for less than the offered time, and does no
 
 test('an idle socket gives its slot of maxTotalSockets to another instance', async () => {
   const other = await world.serve('other', { handler: echoRequest });
-  const agent = createAgent(world.discovery, { maxTotalSockets: 1, timeout: 200_000 });
+  const agent = createAgent(world.discovery, { maxTotalSockets: 1, timeout: TEST_TIMEOUT_MS });
   for (let i = 0; i < 4; i++)
     await Promise.all([readJson(get('http://web/', { agent })), once(agent, 'free')]);
   expect([server.accepted, other.server.accepted]).toEqual([2, 2]);
