@@ -219,8 +219,8 @@ export class HttpDrain {
   #hasExpired(quietSinceMs: number, quietMs: number): boolean {
     // The application may be shutting down, so a stream's connection must not bring more requests.
     const offeredMs = this.#hasOnlyStreams ? 0 : this.#server.keepAliveTimeout || Infinity;
-    const limitMs = Math.max(quietSinceMs, this.#beganAtMs) + DRAIN_IDLE_MS_MAX;
-    return this.#nowMs() >= Math.min(quietSinceMs + Math.max(quietMs, offeredMs), limitMs);
+    const limitMs = Math.min(quietSinceMs + offeredMs, this.#beganAtMs + DRAIN_IDLE_MS_MAX);
+    return this.#nowMs() >= Math.max(quietSinceMs + quietMs, limitMs);
   }
 
   #closeIdleConnections(quietMs: number): void {

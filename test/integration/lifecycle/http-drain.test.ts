@@ -321,3 +321,19 @@ test.each<[string, (response: ServerResponse) => unknown]>([
   clock.nowMs = QUIET_MS;
   await finished;
 });
+
+test('a download that ends during a drain does not extend the time for idle connections', async () => {
+  const { server, drain, clock } = await setUp((_, response) => response.write('a'));
+  const [[, response], connection] = await Promise.all([
+    once(server, 'request'),
+    openUsedConnection(server),
+  ]);
+  const finished = drain.finish(QUIET_MS);
+  clock.nowMs = 3_000;
+  await once(response.end(), 'close');
+  await waitForChecks();
+  clock.nowMs = 5_000;
+  // Node.js itself would close the connection after the offered time.
+  response.req.socket.setTimeout(0);
+  await Promise.all([finished, connection.closed]);
+});
