@@ -103,8 +103,13 @@ class SignalDispatcher {
    */
   readonly #onSignal = (_: NodeJS.Signals, signalNumber?: number): void => {
     const isFromOs = signalNumber !== undefined;
+    if (isFromOs && !this.#isNeeded) {
+      // Another handler may end the process only if it is the last listener.
+      process.off(this.#signal, this.#onSignal);
+      if (this.#isOnlyHandler) this.#exitWithSignal();
+      return;
+    }
     if (isFromOs && !this.#isOnlyHandler) this.#expectSignalAgain();
-    else if (isFromOs && !this.#isNeeded) this.#exitWithSignal();
     if (this.#activeShutdowns === 0) this.#isRepeatedSignal = createRepeatSignalDetector();
     if (this.#isRepeatedSignal() && isFromOs && this.#signal === 'SIGINT' && this.#isOnlyHandler)
       this.#exitWithSignal();

@@ -47,6 +47,12 @@ const LIBRARIES = {
     (await NestFactory.createApplicationContext(App, { logger: false })).enableShutdownHooks();`,
   'close-with-grace': `(await import('close-with-grace')).default(async () => close().then(hook));`,
   'node-cleanup': `(await import('node-cleanup')).default(hook);`,
+  'a handler that waits to be the last listener': `process.once('SIGTERM', async () => {
+      await close().then(hook);
+      const exit = () => process.listenerCount('SIGTERM') === 1 && process.off('SIGTERM', exit).kill(process.pid);
+      process.on('SIGTERM', exit);
+      setInterval(() => process.kill(process.pid), 200);
+    });`,
   'when-exit': `(await import('when-exit')).default(hook);`,
 };
 const stage = useServerFixture();
