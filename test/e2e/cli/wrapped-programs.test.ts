@@ -328,7 +328,10 @@ describe('address of the wrapped program', () => {
 
   it('`register` suggests --address and lists the addresses it tried when the program is not reachable', async (context) => {
     skipIfMissing(context, describeMissingLoopbackRange());
-    const registerProcess = wrap('elsewhere', 'node', '-e', serverScriptOn('127.0.0.2'));
+    // Another test could get the same ephemeral port on 127.0.0.1.
+    const [port] = await freePorts(1);
+    const command = ['--port', `${port}`, '--', 'node', '-e', serverScriptOn('127.0.0.2')];
+    const registerProcess = processes.start('register', 'elsewhere', ...command);
     const line = await registerProcess.until(
       ({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0],
     );
