@@ -3,7 +3,7 @@
  * selects.
  */
 import { once } from 'node:events';
-import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { installResolver } from '../../../src/client/integrations/grpc/index.js';
@@ -53,15 +53,14 @@ test('when the sessions of all instances time out, clients keep calling them as 
   const uplink = await startProxy(cluster.endpoints[0]!);
   const registrationClient = connect(uplink.address, { learnMembers: false });
   onTestFinished(() => registrationClient.close());
-  const webServers: http.HttpServer[] = [];
-  let grpcConnections = 0;
+  const sockets: Socket[] = [];
   for (const id of NAMES) {
     const web = await http.startServer(id);
     onTestFinished(async () => web[Symbol.asyncDispose]());
-    webServers.push(web);
+    web.server.on('connection', (socket) => sockets.push(socket));
     const api = await serve(id);
     const countingProxy = createServer((socket) => {
-      grpcConnections++;
+      sockets.push(socket);
       pipeline(socket, createConnection(api.port, '127.0.0.1'), socket, () => {});
     }).listen(0, '127.0.0.1');
     onTestFinished(() => void countingProxy.close());
@@ -86,7 +85,8 @@ test('when the sessions of all instances time out, clients keep calling them as 
     ];
     return (await Promise.all(spreads)).map((counts) => Object.keys(counts).sort().join(''));
   };
-  const connections = () => [grpcConnections, ...webServers.map(({ accepted }) => accepted)];
+  // A caller also probes a suspect, with a connection on which it sends nothing.
+  const connections = () => sockets.filter(({ bytesRead }) => bytesRead > 0).length;
   await until(
     async () => (await listCalledIds()).every((ids) => ids === 'abc'),
     'all instances receive calls',
