@@ -4,8 +4,8 @@
  */
 
 import type { Socket } from 'node:net';
-import { getDeadPeerDetector } from '../../client/discovery/dead-peer-detector.js';
 import type { AcquireOptions, CallResult, Instance, PickHandle } from '../../client/index.js';
+import { getDeadPeerDetector } from '../../client/integrations/shared/dead-peer-detector.js';
 import { findResourceLimitHint, wasLastAttempt } from '../../common/model/error-classification.js';
 import { LOAD_TIMEOUT_MS } from './limits.js';
 import { ProxyError, toProxyError } from './proxy-error.js';

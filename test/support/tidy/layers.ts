@@ -30,7 +30,6 @@ const ADAPTER: Layer = {
   types: MEMBER_TYPES,
   packages: 'node:',
 };
-const DEAD_PEER_DETECTOR = 'client/discovery/dead-peer-detector.ts';
 const SDK = 'model codec catalog gen rpc security lib health/local lifecycle';
 const CLI = `${SDK} health client format cli protocols/* member/diagnostics`;
 
@@ -115,15 +114,16 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'client/health': { imports: 'model catalog client/balancers', types: 'client/api' },
   regions: { imports: 'model codec catalog api client', packages: 'node:' },
   'integrations/grpc': {
-    imports: `model catalog rpc lifecycle ${DEAD_PEER_DETECTOR}`,
+    imports: 'model catalog rpc lifecycle integrations/shared',
     types: 'client',
     packages: GRPC,
   },
   'integrations/http': {
-    imports: `model catalog lib/time ${DEAD_PEER_DETECTOR}`,
+    imports: 'model catalog lib/time integrations/shared',
     types: 'client',
     packages: 'undici node:',
   },
+  'integrations/shared': { imports: 'model catalog lib/time', types: 'client', packages: 'node:' },
   'integrations/metrics': { imports: 'model', types: 'client', packages: 'prom-client' },
   'integrations/opentelemetry': {
     imports: 'model',
@@ -157,7 +157,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/proxy': {
     imports:
-      'model health/* codec catalog rpc security lib/time client/discovery integrations/http agent/*',
+      'model health/* codec catalog rpc security lib/time client/discovery integrations/shared integrations/http agent/*',
     types: 'client',
     packages: 'prom-client node:',
   },

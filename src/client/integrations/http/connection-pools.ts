@@ -6,8 +6,8 @@
 import type { Socket } from 'node:net';
 import { type buildConnector, Client, errors, Pool } from 'undici';
 import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
-import { getDeadPeerDetector } from '../../discovery/dead-peer-detector.js';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';
+import { getDeadPeerDetector } from '../shared/dead-peer-detector.js';
 import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './address.js';
 
 interface PoolEntry {

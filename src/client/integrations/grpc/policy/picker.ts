@@ -10,8 +10,8 @@ import { parseVersionPolicy } from '../../../../common/catalog/version-policy.js
 import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
 import { classifyGrpcStatus } from '../../../../common/model/error-classification.js';
 import { isRollcallError } from '../../../../common/model/errors.js';
-import { getDeadPeerDetector } from '../../../discovery/dead-peer-detector.js';
 import type * as api from '../../../index.js';
+import { getDeadPeerDetector } from '../../shared/dead-peer-detector.js';
 import type { GrpcJs } from '../shared-discovery.js';
 import { CallObserver } from './call-observer.js';
 

@@ -1,8 +1,8 @@
 /** Dead peer detection in virtual time. test/e2e/sdk/power-loss.test.ts runs it on a real network. */
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
-import { DeadPeerDetector } from '../../../src/client/discovery/dead-peer-detector.js';
 import type { InstanceSet } from '../../../src/client/index.js';
+import { DeadPeerDetector } from '../../../src/client/integrations/shared/dead-peer-detector.js';
 import { instance } from '../../support/builders/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 

@@ -7,15 +7,15 @@
  * them receives a byte meanwhile.
  */
 import { connect, type Socket } from 'node:net';
-import { InstanceKeys } from '../../common/catalog/instance-keys.js';
-import { exponentialDelayMs } from '../../common/lib/backoff.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import type { Cancel, Time } from '../../common/lib/environment.js';
-import { startRunningTimer } from '../../common/lib/time/running-time.js';
-import { systemTime } from '../../common/lib/time/system-clock.js';
-import { findResourceLimitHint } from '../../common/model/error-classification.js';
-import type { Instance } from '../../common/model/instance.js';
-import type { Discovery, InstanceSet } from '../types.js';
+import { InstanceKeys } from '../../../common/catalog/instance-keys.js';
+import { exponentialDelayMs } from '../../../common/lib/backoff.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import type { Cancel, Time } from '../../../common/lib/environment.js';
+import { startRunningTimer } from '../../../common/lib/time/running-time.js';
+import { systemTime } from '../../../common/lib/time/system-clock.js';
+import { findResourceLimitHint } from '../../../common/model/error-classification.js';
+import type { Instance } from '../../../common/model/instance.js';
+import type { Discovery, InstanceSet } from '../../index.js';
 
 const PROBE_TIMEOUT_MS = 5_000;
 const PROBE_BACKOFF = { baseMs: 1_000, maxMs: 5_000 };
