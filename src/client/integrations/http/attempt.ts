@@ -239,7 +239,8 @@ export function adaptLegacyHandler(handler: Handler): Handler {
         () => controller.resume(),
         message,
       );
-      if (shouldContinue === false) controller.pause();
+      // undici does not pause for an interim response, for which some versions of `fetch` return false.
+      if (shouldContinue === false && status >= 200) controller.pause();
     },
     onResponseData(controller, chunk) {
       if (legacyHandler.onData?.(chunk) === false) controller.pause();
