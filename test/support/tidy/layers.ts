@@ -25,7 +25,7 @@ const MEMBER_TYPES =
   'member/member-api.ts member/read-query-types.ts member/connection-limiter.ts member/metrics';
 /** Also applies to a protocol adapter that has no entry in the table. */
 const ADAPTER: Layer = {
-  imports: `model admission codec catalog gen rpc security lib/time api health/* protocols/*
+  imports: `model admission codec catalog gen rpc security lib/time lib/memory api health/* protocols/*
     protocols/http-common protocols/grpc-common protocols/consul-common`,
   types: MEMBER_TYPES,
   packages: 'node:',
@@ -38,6 +38,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   lib: { imports: '' },
   'lib/time': { imports: '' },
   'lib/fs': { imports: '', packages: 'node:' },
+  'lib/memory': { imports: '', packages: 'node:' },
   model: { imports: '' },
   admission: { imports: 'model' },
   codec: { imports: 'model admission' },
@@ -56,7 +57,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   lifecycle: { imports: 'model lib/time', packages: 'node:' },
   format: { imports: 'model catalog', types: 'rpc' },
   api: {
-    imports: 'model admission codec catalog gen rpc security lib/time',
+    imports: 'model admission codec catalog gen rpc security lib/time lib/memory',
     types: MEMBER_TYPES,
     packages: 'node:',
   },
@@ -77,7 +78,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'node:',
   },
   'member/diagnostics': {
-    imports: 'model state storage lib/time member/* member/disk member/metrics',
+    imports: 'model state storage lib/time lib/memory member/* member/disk member/metrics',
     packages: 'node:',
   },
   'member/probes': {
@@ -135,7 +136,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: '@nestjs/common @nestjs/core node:',
   },
   'agent/catalog': {
-    imports: 'model codec catalog lib/fs lib/time api client/discovery agent/*',
+    imports:
+      'model admission codec catalog lib/fs lib/memory lib/time api client/discovery agent/*',
     types: 'client',
     packages: 'prom-client valibot node:',
   },
@@ -209,7 +211,7 @@ const PURE = `model admission codec state catalog raft client/balancers client/h
   protocols/zookeeper/jute protocols/zookeeper/four-letter/stats.ts
   protocols/zookeeper/four-letter/commands.ts protocols/dns/wire protocols/dns/name-parser.ts
   protocols/dns/instance-selection.ts protocols/dns/zone-names.ts`;
-const IMPURE_IN_LIB = 'lib/fs lib/time lib/system-random.ts';
+const IMPURE_IN_LIB = 'lib/fs lib/memory lib/time lib/system-random.ts';
 
 const toList = (names = ''): string[] => names.split(/\s+/).filter((name) => name !== '');
 

@@ -6,9 +6,10 @@
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
-import { availableParallelism, loadavg, release, totalmem, type } from 'node:os';
+import { availableParallelism, loadavg, release, type } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
+import { readMemoryLimits } from '../../../common/lib/memory/process-memory.js';
 import { parseHostPort } from '../../../common/lib/net/address.js';
 import { runInSlices, type SliceTime } from '../../../common/lib/time/time-slicing.js';
 import type { MemberDiagnostics, PeerProbe } from '../../../common/model/diagnostics.js';
@@ -123,10 +124,8 @@ function countOpenFiles(): number | undefined {
 }
 
 export function readMemory(): MemberDiagnostics['memory'] {
-  const { heap_size_limit: heapMaxBytes, used_heap_size: heapBytes } = getHeapStatistics();
-  // 0, or more than the machine's memory, means that the process has no memory limit of its own.
-  const constrainedBytes = process.constrainedMemory();
-  const limitBytes = constrainedBytes > 0 ? Math.min(constrainedBytes, totalmem()) : totalmem();
+  const { limitBytes, heapMaxBytes } = readMemoryLimits();
+  const heapBytes = getHeapStatistics().used_heap_size;
   const residentBytes = process.memoryUsage.rss();
   const swappedKb = readProcSelfValue('status', 'VmSwap:');
   const swappedBytes = swappedKb && swappedKb * 1024;

@@ -1,0 +1,18 @@
+/** The memory limits of this process, and the budgets that follow from them. */
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+import { computeMemoryBudgets, type MemoryBudgets, type MemoryLimits } from '../memory-budgets.js';
+
+export function readMemoryLimits(): MemoryLimits {
+  // 0, or more than the machine's memory, means that the process has no memory limit of its own.
+  const limitBytes = Math.min(process.constrainedMemory() || Infinity, totalmem());
+  return { limitBytes, heapMaxBytes: getHeapStatistics().heap_size_limit };
+}
+
+let budgets: MemoryBudgets | undefined;
+
+/** Returns the budgets of this process. Like V8's heap limit, they are fixed at its start. */
+export function getMemoryBudgets(): MemoryBudgets {
+  budgets ??= computeMemoryBudgets(readMemoryLimits());
+  return budgets;
+}
