@@ -3,6 +3,9 @@
  * own watch and write the same cache file.
  */
 import type { Client, Discovery, InstanceSet } from '../client/index.js';
+import { ViewBudget } from '../common/admission/view-budget.js';
+import { memoizeWeak } from '../common/lib/collections/group-by.js';
+import { getMemoryBudgets } from '../common/lib/memory/process-memory.js';
 
 export interface DiscoveryLease {
   readonly discovery: Discovery;
@@ -62,3 +65,8 @@ function createEntry(discovery: Discovery): Entry {
   });
   return entry;
 }
+
+/** Returns the budget that the lists of an agent's local APIs and of its proxy share. */
+export const getViewBudget = memoizeWeak(
+  (_client: object) => new ViewBudget(getMemoryBudgets().agentViews),
+);

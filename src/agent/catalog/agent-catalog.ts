@@ -15,6 +15,7 @@ import { toLocalCatalog, toLocalService } from '../../common/catalog/region-look
 import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Cancel } from '../../common/lib/environment.js';
+import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { validateName } from '../../common/model/path.js';
 import { REGION_LINKS_MAX } from '../../common/model/regions.js';
@@ -27,7 +28,7 @@ import type { ViewSubscription } from '../../protocols/api/cache/materializer.js
 import type { Principal } from '../../protocols/api/member-fanout.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities } from '../local-instances.js';
-import { toViewKey } from '../shared-discovery.js';
+import { getViewBudget, toViewKey } from '../shared-discovery.js';
 import { AgentRegions } from './agent-regions.js';
 import { CatalogSubscription } from './catalog-subscription.js';
 import { type Lease, Pool } from './pool.js';
@@ -72,7 +73,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   readonly #services: Pool<ServiceSubscription>;
   readonly #catalog: Pool<CatalogSubscription>;
   readonly #authorizers: Pool<TokenAuthorizer>;
-  readonly #retainedLists = new RetainedLists();
+  readonly #retainedLists = new RetainedLists(getMemoryBudgets().retainedLists);
   readonly #stopSweeping: Cancel;
   #names: ReadonlySet<string> = new Set();
   /** The services in the disk cache, which is listed once for each outage. */
@@ -85,9 +86,11 @@ export class AgentCatalog implements CatalogReader<Principal> {
     this.#context = context;
     this.#identities = identities;
     this.regions = new AgentRegions(context, () => this.#isOutage());
-    this.#services = new Pool({ time, sizeMax: SUBSCRIPTIONS_MAX, name: 'subscriptions' });
+    const budget = getViewBudget(context.client);
+    this.#services = new Pool({ time, budget, sizeMax: SUBSCRIPTIONS_MAX, name: 'subscriptions' });
     this.#catalog = new Pool({
       time,
+      budget,
       sizeMax: 1 + REGION_LINKS_MAX,
       name: 'catalog subscriptions',
     });
@@ -217,7 +220,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
     const { client, time } = this.#context;
     const atMs = time.nowMs();
     const state = await readOnce(reader);
-    client.reportPoll(service, reader.view.recordPoll(identities.join(' '), atMs));
+    client.reportPoll(service, reader.view.pollTimes.record(identities.join(' '), atMs));
     return state;
   }
 

@@ -32,6 +32,11 @@ import { createClosedError, LOAD_TIMEOUT_MS, SharedView } from './shared-view.js
  */
 const SAVE_DELAY_MS_PER_INSTANCE = 2;
 
+/** Interval at which the first snapshot is measured while it arrives. */
+const MEASURE_INTERVAL_MS = 100;
+/** Measured memory of a snapshot's node besides its data. */
+const NODE_OVERHEAD_BYTES = 512;
+
 /** Whether a leader confirms the watch's entry now. If not, the last one that it did confirm. */
 type Freshness =
   | { readonly type: 'current' }
@@ -41,6 +46,7 @@ interface Resources {
   readonly watch: TreeWatch;
   readonly staleListDelay: StaleListDelay;
   readonly cacheHandle: CacheHandle | undefined;
+  readonly stopMeasuring: Cancel;
   /** The unfinished updates, in order. Events wait here while a snapshot is being loaded. */
   readonly updates: Fifo<Steps>;
 }
@@ -100,14 +106,25 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     const watch = this.#client.watch(SERVICES_ROOT, options) as TreeWatch;
     watch.subscribe(
       (event) => this.#enqueue(this.#applyEvent(event)),
-      (error) => this.end(error ?? createClosedError()),
+      (error) => {
+        if (this.#resources?.watch === watch) this.end(error ?? createClosedError());
+      },
     );
-    this.#resources = { watch, staleListDelay, cacheHandle, updates: new Fifo() };
+    const stopMeasuring = time.every(MEASURE_INTERVAL_MS, () => this.#measureSnapshot(watch));
+    this.#resources = { watch, staleListDelay, cacheHandle, stopMeasuring, updates: new Fifo() };
+  }
+
+  /** A catalog that is too large for the agent must be rejected before all of it has arrived. */
+  #measureSnapshot({ assembler }: TreeWatch): void {
+    let bytes = 0;
+    for (const { data } of assembler.pendingNodes ?? []) bytes += NODE_OVERHEAD_BYTES + data.length;
+    this.resize(bytes);
   }
 
   protected unsubscribe(): void {
     void this.#resources?.watch.close();
     this.#resources?.staleListDelay.stop();
+    this.#resources?.stopMeasuring();
     this.#resources?.updates.clear();
     this.#resources?.cacheHandle?.end();
     this.#resources = undefined;
@@ -148,6 +165,10 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     while (updates.length > 0) {
       if (updates.peek()!.next().done) updates.shift();
       if (updates.length > 0) yield;
+    }
+    if (this.#entry !== undefined) {
+      this.#resources?.stopMeasuring();
+      this.resize(this.#entry.bytes);
     }
     this.notify();
   }

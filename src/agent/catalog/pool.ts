@@ -1,11 +1,16 @@
 /** A bounded pool of shared resources, each of which is closed after a time without users. */
+
+import type { BudgetedView, ViewBudget } from '../../common/admission/view-budget.js';
 import type { Time } from '../../common/lib/environment.js';
-import { overloadedError } from '../../common/model/errors.js';
+import { overloadedError, type RollcallError } from '../../common/model/errors.js';
 
 export interface PooledResource {
   /** If true, the resource is kept although it is idle, unless the pool is full. */
   readonly isRetained?: boolean;
-  close(): void;
+  /** The pool sets it. The resource calls it with its estimated memory, and may then be closed. */
+  onResize?: (bytes: number) => void;
+  /** `error` is the reason if the resource is evicted for lack of memory. */
+  close(error?: RollcallError): void;
 }
 
 export interface Lease<Resource> {
@@ -13,7 +18,7 @@ export interface Lease<Resource> {
   release(): void;
 }
 
-interface Entry<Resource> {
+interface Entry<Resource> extends BudgetedView {
   readonly resource: Resource;
   users: number;
   releasedAtMs: number;
@@ -24,6 +29,8 @@ export interface PoolOptions {
   readonly sizeMax: number;
   /** The plural name of the resources, for errors. */
   readonly name: string;
+  /** Bounds the memory of the resources. The pool counts as one of its clients. */
+  readonly budget?: ViewBudget;
 }
 
 export class Pool<Resource extends PooledResource> {
@@ -49,7 +56,9 @@ export class Pool<Resource extends PooledResource> {
 
   /** Throws OVERLOADED if the pool is full and all its resources are in use. */
   acquire(key: string, create: () => Resource): Lease<Resource> {
-    const entry = this.#entries.get(key) ?? this.#createEntry(create);
+    const entry = this.#entries.get(key) ?? this.#createEntry(key, create);
+    const { budget, name } = this.#options;
+    budget?.markUsed(entry, name);
     this.#entries.delete(key);
     this.#entries.set(key, entry);
     entry.users++;
@@ -57,7 +66,7 @@ export class Pool<Resource extends PooledResource> {
     const release = () => {
       if (isReleased) return;
       isReleased = true;
-      entry.users--;
+      if (--entry.users === 0) budget?.markUnused(entry);
       entry.releasedAtMs = this.#options.time.nowMs();
     };
     return { resource: entry.resource, release };
@@ -74,9 +83,12 @@ export class Pool<Resource extends PooledResource> {
     for (const key of this.#entries.keys()) this.#remove(key);
   }
 
-  #createEntry(create: () => Resource): Entry<Resource> {
+  #createEntry(key: string, create: () => Resource): Entry<Resource> {
     if (this.#entries.size >= this.#options.sizeMax) this.#evict();
-    return { resource: create(), users: 0, releasedAtMs: 0 };
+    const evict = (error: RollcallError) => this.#remove(key, error);
+    const entry = { resource: create(), users: 0, releasedAtMs: 0, evict };
+    entry.resource.onResize = (bytes) => this.#options.budget?.resize(entry, bytes);
+    return entry;
   }
 
   #evict(): void {
@@ -85,9 +97,10 @@ export class Pool<Resource extends PooledResource> {
     throw overloadedError(`this agent has reached its limit of ${sizeMax} ${name}: use a member`);
   }
 
-  #remove(key: string): void {
-    const { resource } = this.#entries.get(key)!;
+  #remove(key: string, error?: RollcallError): void {
+    const entry = this.#entries.get(key)!;
     this.#entries.delete(key);
-    resource.close();
+    this.#options.budget?.delete(entry);
+    entry.resource.close(error);
   }
 }

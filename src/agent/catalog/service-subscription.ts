@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Discovery, InstanceSet } from '../../client/index.js';
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { InstanceChange } from '../../common/catalog/instance-changes.js';
+import { estimateListBytes } from '../../common/catalog/instance-size.js';
 import { toPreselectedFilter } from '../../common/catalog/region-view.js';
 import { ServiceView, UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { RollcallError } from '../../common/model/errors.js';
@@ -86,6 +87,7 @@ export class ServiceSubscription extends SharedView<ServiceState> {
       if (hasRecovered || !isUnchanged(this.state, instanceSet, settings))
         this.state = toNextState(this.state, instanceSet, settings, this.region);
     }
+    this.resize(estimateListBytes(instances));
     this.notify();
   }
 }

@@ -1,9 +1,9 @@
 /** The base of the views that all local clients share: freshness, failure and listeners. */
 
-import { LruCache } from '../../common/lib/collections/lru-cache.js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { RollcallError } from '../../common/model/errors.js';
-import { POLLERS_PER_SERVICE_MAX } from '../../protocols/api/limits.js';
+import { PollTimes } from '../../protocols/api/cache/poll-times.js';
+import { VIEW_OVERHEAD_BYTES } from '../../protocols/api/limits.js';
 import type { PooledResource } from './pool.js';
 
 /** How long a new view without data waits for the cluster before its reads fail. */
@@ -11,6 +11,8 @@ export const LOAD_TIMEOUT_MS = 3_000;
 
 export abstract class SharedView<State extends object> implements PooledResource {
   readonly listeners = new Set<() => void>();
+  readonly pollTimes = new PollTimes();
+  onResize?: (bytes: number) => void;
   /** The region whose copies the view lists. Undefined for the default view. */
   readonly region: string | undefined;
   protected readonly time: Time;
@@ -21,8 +23,6 @@ export abstract class SharedView<State extends object> implements PooledResource
   /** True if the subscription has ended. `restartIfEnded` starts another. */
   protected hasEnded = false;
   readonly #subject: string;
-  /** Time of each polling client's last poll, keyed by its identities. */
-  readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
   #cancelTimer: Cancel | undefined;
   #hasTimedOut = false;
 
@@ -77,13 +77,6 @@ export abstract class SharedView<State extends object> implements PooledResource
     return staleMs === undefined ? this.state : { ...this.state, staleMs };
   }
 
-  /** Records a poll and returns the time since the same client's previous one, or infinity. */
-  recordPoll(client: string, atMs: number): number {
-    const sinceMs = atMs - (this.#polledAtMs.get(client) ?? Number.NEGATIVE_INFINITY);
-    this.#polledAtMs.set(client, atMs);
-    return sinceMs;
-  }
-
   start(): this {
     this.#cancelTimer?.();
     this.#hasTimedOut = false;
@@ -106,16 +99,21 @@ export abstract class SharedView<State extends object> implements PooledResource
     if (this.hasEnded) this.start();
   }
 
-  close(): void {
+  close(error = createClosedError()): void {
     this.#cancelTimer?.();
     this.unsubscribe();
-    this.end(createClosedError());
+    this.end(error);
   }
 
   protected end(error: RollcallError): void {
     this.error = error;
     this.hasEnded = true;
     this.notify();
+  }
+
+  /** Reports the estimated memory of the contents. The view may be closed as a result. */
+  protected resize(contentBytes: number): void {
+    this.onResize?.(VIEW_OVERHEAD_BYTES + this.pollTimes.bytes + contentBytes);
   }
 
   protected notify(): void {

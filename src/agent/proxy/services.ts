@@ -2,10 +2,11 @@
 
 import type { Discovery, Instance } from '../../client/index.js';
 import { createActivePoolKeys, getPoolKey } from '../../client/integrations/http/address.js';
+import { estimateListBytes } from '../../common/catalog/instance-size.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { AgentContext } from '../context.js';
-import { type DiscoveryLease, leaseDiscovery } from '../shared-discovery.js';
+import { type DiscoveryLease, getViewBudget, leaseDiscovery } from '../shared-discovery.js';
 import { SERVICE_IDLE_MS, SERVICES_MAX, SOCKET_IDLE_MS } from './limits.js';
 import type { ProxyMetrics } from './metrics.js';
 import { ProxyError } from './proxy-error.js';
@@ -16,6 +17,8 @@ export class Service {
   readonly discovery: Discovery;
   /** The service that this name last resolved to, because it had no instances of its own. */
   otherSpelling: Service | undefined;
+  /** Closes the service because the agent lacks the memory for its list. */
+  readonly evict: () => void;
   readonly #lease: DiscoveryLease;
   readonly #time: Time;
   readonly #pools = new Map<string, SocketPool>();
@@ -26,7 +29,8 @@ export class Service {
   #userCount = 0;
   #releasedAtMs = 0;
 
-  constructor(lease: DiscoveryLease, time: Time) {
+  constructor(lease: DiscoveryLease, time: Time, evict: () => void) {
+    this.evict = evict;
     this.discovery = lease.discovery;
     this.#lease = lease;
     this.#time = time;
@@ -121,11 +125,15 @@ export class ServiceTable {
     const { client, time } = this.#context;
     this.#close(name);
     const evictedName = this.#services.size < SERVICES_MAX ? undefined : this.#selectEviction();
-    const service = new Service(leaseDiscovery(client, name), time);
+    const lease = leaseDiscovery(client, name);
+    const service = new Service(lease, time, () => this.#close(name));
     if (evictedName !== undefined) this.#close(evictedName);
     this.#services.set(name, service);
     this.#metrics.services.set(this.#services.size);
     this.#scheduleSweep();
+    const budget = getViewBudget(client);
+    budget.markUsed(service, 'proxy');
+    lease.subscribe(({ instances }) => budget.resize(service, estimateListBytes(instances)));
     return service;
   }
 
@@ -147,6 +155,7 @@ export class ServiceTable {
     this.#services.delete(name);
     this.#metrics.removeService(name);
     this.#metrics.services.set(this.#services.size);
+    getViewBudget(this.#context.client).delete(service);
     service.close();
   }
 

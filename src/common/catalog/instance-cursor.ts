@@ -63,8 +63,6 @@ export class InstanceCursor {
   #position: ServiceState | undefined;
   /** The subscriber's list with routing applied. Undefined while routing changes nothing. */
   #routedView: EffectiveView | undefined;
-  /** The IDs that the subscriber has. Tracked only with a filter and without routing. */
-  #visibleIds = new Set<string>();
   /** The cluster epoch of the subscriber's list, or undefined if it has no list yet. */
   #clusterEpoch: string | undefined;
   #canResume = true;
@@ -104,7 +102,6 @@ export class InstanceCursor {
   reset(): void {
     this.#position = undefined;
     this.#routedView = undefined;
-    this.#visibleIds = new Set();
     this.#canResume = false;
   }
 
@@ -121,7 +118,8 @@ export class InstanceCursor {
     const wasRouted =
       this.#routedView !== undefined ||
       (this.#options.appliesRouting && missed?.some(({ instance }) => isStandby(instance)));
-    if (missed !== undefined && !isRouted && !wasRouted) return this.#replay(missed);
+    if (missed !== undefined && !isRouted && !wasRouted)
+      return this.#replay(missed, previous.instances);
     const previousView = this.#routedView ?? registeredView(previous, this.#options.filter);
     const view = this.#takeView(state, isRouted);
     const changes = changesBetween(previousView, view, { service: state, missed });
@@ -138,11 +136,9 @@ export class InstanceCursor {
     const missed = state.since(resumeFrom.revision);
     // So may a failover that has since ended.
     if (appliesRouting && missed?.some(({ instance }) => instance.region)) return undefined;
-    if (filter === undefined) return missed && this.#replay(missed);
+    if (filter === undefined) return missed && splitByRevision(missed);
     // Which of the changed instances matched the filter before their change is not recorded.
-    if (missed?.length !== 0) return undefined;
-    this.#takeView(state, false);
-    return [];
+    return missed?.length === 0 ? [] : undefined;
   }
 
   #getSnapshot(state: ServiceState, isRouted: boolean): SnapshotUpdate {
@@ -163,33 +159,50 @@ export class InstanceCursor {
       ? effectiveView(state, filter, this.#routedView)
       : registeredView(state, filter);
     this.#routedView = isRouted ? view : undefined;
-    this.#visibleIds = new Set(filter === undefined || isRouted ? [] : view.entries.keys());
     return view;
   }
 
-  #replay(missed: readonly InstanceChange[]): readonly ChangesUpdate[] {
+  /** `before` is the unfiltered list to which the changes apply. */
+  #replay(
+    missed: readonly InstanceChange[],
+    before: readonly Instance[],
+  ): readonly ChangesUpdate[] {
     const { filter } = this.#options;
     const updates = splitByRevision(missed);
     if (filter === undefined) return updates;
+    const visible = findChanged(missed)(before).filter((old) => matchesFilter(old, filter));
+    const visibleIds = new Set(visible.map(({ id }) => id));
     return updates.flatMap((update) => {
-      const changes = update.changes.flatMap((change) => this.#applyFilter(change, filter) ?? []);
+      const changes = update.changes.flatMap(
+        (change) => filterChange(change, filter, visibleIds) ?? [],
+      );
       return changes.length === 0 ? [] : { ...update, changes };
     });
   }
+}
 
-  /** An instance joins when it starts to match the filter, and leaves when it stops. */
-  #applyFilter(change: InstanceChange, filter: InstanceFilter): InstanceChange | undefined {
-    const { instance, revision } = change;
-    if (change.type !== 'leave' && matchesFilter(instance, filter)) {
-      const type = this.#visibleIds.has(instance.id) ? 'change' : 'join';
-      this.#visibleIds.add(instance.id);
-      return { type, instance, revision };
-    }
-    if (!this.#visibleIds.delete(instance.id)) return undefined;
-    return change.type === 'leave'
-      ? change
-      : { type: 'leave', instance, revision, reason: 'filtered' };
+/** Finds the earlier state of the changed instances once, so that no subscriber needs an index. */
+const findChanged = memoizeWeak((changes: readonly InstanceChange[]) => {
+  const ids = new Set(changes.map(({ instance }) => instance.id));
+  return memoizeWeak((before: readonly Instance[]) => before.filter(({ id }) => ids.has(id)));
+});
+
+/** An instance joins when it starts to match the filter, and leaves when it stops. */
+function filterChange(
+  change: InstanceChange,
+  filter: InstanceFilter,
+  visibleIds: Set<string>,
+): InstanceChange | undefined {
+  const { instance, revision } = change;
+  if (change.type !== 'leave' && matchesFilter(instance, filter)) {
+    const type = visibleIds.has(instance.id) ? 'change' : 'join';
+    visibleIds.add(instance.id);
+    return { type, instance, revision };
   }
+  if (!visibleIds.delete(instance.id)) return undefined;
+  return change.type === 'leave'
+    ? change
+    : { type: 'leave', instance, revision, reason: 'filtered' };
 }
 
 /** The update of each revision, keyed by its first change. */

@@ -15,6 +15,7 @@ import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import { getClusterId } from './epoch-compare.js';
 import { classifyChange, type InstanceChange } from './instance-changes.js';
 import { applyFilter, decodeInstances } from './instance-filter.js';
+import { estimateInstanceBytes, estimateListBytes } from './instance-size.js';
 
 /** The revision of a full snapshot, and the token of the cluster epoch that it belongs to. */
 export interface SnapshotInfo {
@@ -52,6 +53,11 @@ export class ServiceView {
    */
   get instances(): readonly Instance[] {
     return this.#list.instances;
+  }
+
+  /** Estimated memory of the instances. */
+  get bytes(): number {
+    return this.#list.bytes;
   }
 
   get revision(): number {
@@ -223,6 +229,8 @@ export class InstanceList {
   #newest: Instance | undefined;
   #isInOrder = false;
   #list: readonly Instance[] | undefined;
+  /** Undefined until it is first read, so that the SDK does not pay for it. */
+  #bytes: number | undefined;
 
   constructor(instances: readonly Instance[] = []) {
     this.#byId = new Map(instances.map((instance) => [instance.id, instance]));
@@ -232,6 +240,12 @@ export class InstanceList {
   get instances(): readonly Instance[] {
     this.#list ??= this.#isInOrder ? [...this.#byId.values()] : this.#sortAndReindex();
     return this.#list;
+  }
+
+  /** Estimated memory of the instances. */
+  get bytes(): number {
+    this.#bytes ??= estimateListBytes(this.#byId.values());
+    return this.#bytes;
   }
 
   get(id: string): Instance | undefined {
@@ -245,6 +259,8 @@ export class InstanceList {
   set(instance: Instance): void {
     const previousInstance = this.#byId.get(instance.id);
     this.#byId.set(instance.id, instance);
+    this.#addBytes(previousInstance, -1);
+    this.#addBytes(instance, 1);
     this.#list = undefined;
     if (isSameRegistration(instance, previousInstance)) return;
     const isLast = previousInstance === undefined && !isBefore(instance, this.#newest);
@@ -253,7 +269,13 @@ export class InstanceList {
   }
 
   delete(id: string): void {
+    this.#addBytes(this.#byId.get(id), -1);
     if (this.#byId.delete(id)) this.#list = undefined;
+  }
+
+  #addBytes(instance: Instance | undefined, sign: 1 | -1): void {
+    if (instance !== undefined && this.#bytes !== undefined)
+      this.#bytes += sign * estimateInstanceBytes(instance);
   }
 
   #sortAndReindex(): readonly Instance[] {

@@ -199,11 +199,6 @@ export const POLL_REPORT_MS = 1_000;
 /** Maximum number of services in one poll report. The others wait for the next report. */
 export const POLL_REPORT_ROWS_MAX = 200;
 /**
- * Maximum number of instances in the catalog cache across all services (about 1 KB each when
- * decoded).
- */
-export const CATALOG_CACHE_INSTANCES_MAX = 100_000;
-/**
  * Maximum size of an HTTP registration body. The tags and ports of an instance take a few
  * kilobytes.
  */

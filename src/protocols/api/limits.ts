@@ -6,19 +6,16 @@
  */
 export const POLLERS_PER_SERVICE_MAX = 1_000;
 /**
- * Maximum number of changes retained per cached service, so that a polling client can receive the
- * ones it missed incrementally.
+ * Maximum number of changes retained per cached service, for subscribers that lag behind. It bounds
+ * the time of a lookup; the memory has a budget for all services together.
  */
 export const CATALOG_CACHE_CHANGES_MAX = 256;
 /**
- * Maximum number of instances in the outdated lists that all slow subscribers together hold (about
- * 200 bytes each).
- */
-export const RETAINED_INSTANCES_MAX = 1_000_000;
-/**
  * Maximum number of empty, unused services in the catalog cache, as created by queries for unknown
- * names (about 10 KB each).
+ * names.
  */
 export const CATALOG_CACHE_EMPTY_SERVICES_MAX = 256;
+/** Measured memory of a cached view without instances, including its watch. */
+export const VIEW_OVERHEAD_BYTES = 6 * 1024;
 /** Maximum number of nodes in the report of the largest nodes. */
 export const LARGEST_NODES_MAX = 100;

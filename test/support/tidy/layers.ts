@@ -38,7 +38,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   lib: { imports: '' },
   'lib/time': { imports: '' },
   'lib/fs': { imports: '', packages: 'node:' },
-  'lib/memory': { imports: '', packages: 'node:' },
+  'lib/memory': { imports: 'model', packages: 'node:' },
   model: { imports: '' },
   admission: { imports: 'model' },
   codec: { imports: 'model admission' },
@@ -159,18 +159,18 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/proxy': {
     imports:
-      'model health/* codec catalog rpc security lib/time client/discovery integrations/shared integrations/http agent/*',
+      'model admission health/* codec catalog rpc security lib/memory lib/time client/discovery integrations/shared integrations/http agent/*',
     types: 'client',
     packages: 'prom-client node:',
   },
   'agent/apis': {
     imports:
-      'model codec catalog gen rpc lib/fs api member/* protocols client/registration agent/catalog agent/*',
+      'model codec catalog gen rpc lib/fs lib/memory api member/* protocols client/registration agent/catalog agent/*',
     types: 'client agent',
     packages: 'hono prom-client valibot node:',
   },
   agent: {
-    imports: 'model codec rpc lib/time client',
+    imports: 'model admission codec rpc lib/memory lib/time client',
     types: 'api protocols/consul',
     packages: 'prom-client node:',
   },

@@ -1,7 +1,11 @@
 /** The memory limits of this process, and the budgets that follow from them. */
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import { computeMemoryBudgets, type MemoryBudgets, type MemoryLimits } from '../memory-budgets.js';
+import {
+  computeMemoryBudgets,
+  type MemoryBudgets,
+  type MemoryLimits,
+} from '../../model/memory-budgets.js';
 
 export function readMemoryLimits(): MemoryLimits {
   // 0, or more than the machine's memory, means that the process has no memory limit of its own.

@@ -5,6 +5,7 @@
 
 import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
 import type { InstanceChange } from '../../../common/catalog/instance-changes.js';
+import { estimateInstanceBytes } from '../../../common/catalog/instance-size.js';
 import {
   type NodeChange,
   readSettingsView,
@@ -24,10 +25,10 @@ import { Fifo } from '../../../common/lib/collections/queue.js';
 import type { Steps } from '../../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import type { Instance } from '../../../common/model/instance.js';
+import { NAME_BYTES_MAX } from '../../../common/model/limits.js';
 import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
-import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
 import type { DecodedSnapshot, MaterializedView, WatchedChange } from './materializer.js';
 
 /** The instance changes in the revision range from `after` (exclusive) to `until` (inclusive). */
@@ -54,6 +55,11 @@ function hasUnlistedChange(changes: readonly NodeChange[]): boolean {
   return changes.some(({ path, node }) => isInstanceOrCopyPath(path) && decodeHostPort(node.data));
 }
 
+/** A change also keeps its encodings for subscribers alive. */
+function estimateChangeBytes({ instance }: InstanceChange): number {
+  return 2 * estimateInstanceBytes(instance);
+}
+
 export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   readonly depth = 1;
   readonly scope = 'subtree';
@@ -62,6 +68,7 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
   /** Undefined from a change until the next read, because building the list takes linear time. */
   #instances: readonly Instance[] | undefined;
   readonly #changes = new Fifo<InstanceChange>();
+  changeBytes = 0;
   #aclRevisions: ReadonlyMap<number, number> = new Map();
   /** All changes after this revision are retained. */
   #retainedFrom = 0;
@@ -84,8 +91,8 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
     return this.#nodes.path;
   }
 
-  get size(): number {
-    return this.#nodes.view.instances.length;
+  get bytes(): number {
+    return this.#nodes.view.bytes;
   }
 
   get changed(): number {
@@ -131,6 +138,7 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
       Math.max(childrenRevision, service?.stat.modifyRevision ?? 1, 1),
     );
     this.#changes.clear();
+    this.changeBytes = 0;
     this.#retainedFrom = revision;
     this.#lastChangeBeforeRetained = this.#changeRevision;
   }
@@ -145,7 +153,10 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
     // Settings can affect routing, so copy the list to invalidate results that are memoized by its
     // identity.
     this.#instances = instanceChanges.length > 0 ? undefined : [...this.#nodes.view.instances];
-    for (const change of instanceChanges) this.#changes.push(change);
+    for (const change of instanceChanges) {
+      this.#changes.push(change);
+      this.changeBytes += estimateChangeBytes(change);
+    }
     if (changes.some(({ aclId }) => aclId !== 0))
       this.#recordAcls(changes, instanceChanges, revision);
     return true;
@@ -169,9 +180,11 @@ export class ServiceCacheEntry implements MaterializedView<CachedServiceState> {
     this.#aclRevisions = aclRevisions;
   }
 
-  compact(): void {
-    while (this.#changes.length > CATALOG_CACHE_CHANGES_MAX) {
-      this.#retainedFrom = this.#changes.shift()!.revision;
+  compact(changesMax: number): void {
+    while (this.#changes.length > changesMax) {
+      const change = this.#changes.shift()!;
+      this.changeBytes -= estimateChangeBytes(change);
+      this.#retainedFrom = change.revision;
       this.#lastChangeBeforeRetained = this.#retainedFrom;
       this.#cachedRange = undefined;
     }
@@ -198,7 +211,9 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   /** The instances of each view. They are sorted by name again only after a service was added. */
   #lists = new Map<string, readonly Instance[]>();
   #isSorted = false;
+  /** Number of instances. */
   size = 0;
+  bytes = 0;
   readonly #versionPolicies = new Map<string, VersionPolicy>();
   /** The settings from which `#versionPolicies` were parsed. */
   readonly #policySettings = new Map<string, SettingsView>();
@@ -255,15 +270,18 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
       yield;
     }
     const views = new Map<string, ServiceView>();
+    let bytes = 0;
     for (const [service, list] of byService) {
       const view = new ServiceView({ region: this.#region });
       view.replaceWith({ instances: list, revision });
       if (view.instances.length > 0) views.set(service, view);
+      bytes += view.bytes;
       yield;
     }
     this.#services = views;
     this.#lists.clear();
     this.size = 0;
+    this.bytes = bytes;
     for (const [service, view] of views) this.#setList(service, view.instances);
     this.#versionPolicies.clear();
     this.#policySettings.clear();
@@ -287,7 +305,9 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
       lastPathSegment(parentPath(path)!),
     )) {
       const view = this.#getOrCreateView(service);
+      this.bytes -= view.bytes;
       if (view.apply(serviceChanges, revision).length > 0) hasChanged = true;
+      this.bytes += view.bytes;
       this.#setList(service, view.instances);
     }
     hasChanged ||= hasUnlistedChange(changes);
@@ -350,8 +370,8 @@ export class ServiceNamesEntry implements MaterializedView<ReadonlySet<string>> 
   #isShared = false;
   changed = 1;
 
-  get size(): number {
-    return this.#names.size;
+  get bytes(): number {
+    return this.#names.size * NAME_BYTES_MAX;
   }
 
   getState(): ReadonlySet<string> {

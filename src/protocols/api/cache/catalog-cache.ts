@@ -5,6 +5,7 @@
  * protocols share a view, and each read of it is authorized.
  */
 
+import { quotaKey } from '../../../common/admission/fair-share.js';
 import type {
   CatalogReader,
   CatalogState,
@@ -14,6 +15,7 @@ import type {
 } from '../../../common/catalog/catalog-reader.js';
 import { instancePath, SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { getMemoryBudgets } from '../../../common/lib/memory/process-memory.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { formatEpochToken } from '../../../common/model/cluster-epoch.js';
 import { RollcallError } from '../../../common/model/errors.js';
@@ -86,10 +88,10 @@ const namesByLowerCase = memoizeWeak((services: Services) =>
 );
 
 export class CatalogCache implements CatalogReader<Principal> {
-  readonly retainedLists = new RetainedLists();
+  readonly retainedLists: RetainedLists;
   readonly #context: CatalogCacheContext;
   /** Materialized views, keyed by namespace and service. */
-  readonly #materializers = new MaterializerCache();
+  readonly #materializers: MaterializerCache;
   /** For each version of the rules, the ACLs and the catalog, the services that each reader may read. */
   readonly #getReadableCache = memoizeWeak((_rulesVersion: object) =>
     memoizeWeak((_aclVersion: object) => memoizeWeak((_: Services) => new Map<string, Services>())),
@@ -100,7 +102,9 @@ export class CatalogCache implements CatalogReader<Principal> {
   );
   #stopTasks: (() => void) | undefined;
 
-  constructor(context: CatalogCacheContext) {
+  constructor(context: CatalogCacheContext, budgets = getMemoryBudgets()) {
+    this.retainedLists = new RetainedLists(budgets.retainedLists);
+    this.#materializers = new MaterializerCache(budgets);
     this.#context = context;
   }
 
@@ -145,7 +149,7 @@ export class CatalogCache implements CatalogReader<Principal> {
   watchServiceNames(namespace: string, onChange: () => void): ServiceNamesSubscription {
     const { materializer, release } = this.#acquire(
       `${namespace}/*/names`,
-      namespace,
+      { namespace, identities: [LOCAL_MEMBER_IDENTITY] },
       () => new ServiceNamesEntry(),
     );
     const unlisten = materializer.listen(onChange);
@@ -291,7 +295,7 @@ export class CatalogCache implements CatalogReader<Principal> {
     const region = this.#getViewRegion(reader);
     const { materializer, release } = this.#acquire(
       `${namespace}/*/instances/${region}`,
-      namespace,
+      { namespace, identities: reader.identities },
       (clusterEpoch) => new CatalogCacheEntry(clusterEpoch, region),
     );
     try {
@@ -352,7 +356,7 @@ export class CatalogCache implements CatalogReader<Principal> {
     const region = this.#getViewRegion(reader, service);
     return this.#acquire(
       `${namespace}/${service}/@${region}`,
-      namespace,
+      { namespace, identities: reader.identities },
       (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch, region),
     );
   }
@@ -363,11 +367,11 @@ export class CatalogCache implements CatalogReader<Principal> {
    */
   #acquire<State>(
     key: string,
-    namespace: string,
+    { namespace, identities }: Principal & { readonly namespace: string },
     create: (clusterEpoch: string) => MaterializedView<State>,
   ): MaterializerHandle<State> {
     this.#stopTasks ??= this.#startTasks();
-    return this.#materializers.acquire(key, () => {
+    return this.#materializers.acquire(key, quotaKey(identities), () => {
       const clusterEpoch = formatEpochToken(this.#context.service.status().clusterEpoch);
       return new Materializer(this.#context, namespace, create(clusterEpoch));
     });

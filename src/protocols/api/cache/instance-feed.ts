@@ -9,33 +9,56 @@ import {
   InstanceCursor,
   type InstanceUpdate,
 } from '../../../common/catalog/instance-cursor.js';
+import { estimateOutdatedBytes } from '../../../common/catalog/instance-size.js';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { overloadedError } from '../../../common/model/errors.js';
 import type { Instance } from '../../../common/model/instance.js';
-import { RETAINED_INSTANCES_MAX } from '../limits.js';
 import type { ViewSubscription } from './materializer.js';
 
-/** Counts the instances in outdated lists that slow subscribers hold. A shared list counts once. */
+type Instances = readonly Instance[];
+
+/** Counts the bytes of the outdated lists that slow subscribers hold. A shared list counts once. */
 export class RetainedLists {
-  readonly #refCounts = new Map<readonly Instance[], number>();
-  #total = 0;
+  readonly limit: number;
+  used = 0;
+  readonly #lists = new Map<Instances, { refCount: number; bytes: number; revision: number }>();
 
-  get total(): number {
-    return this.#total;
+  constructor(limitBytes: number) {
+    this.limit = limitBytes;
   }
 
-  retain(list: readonly Instance[]): void {
-    const refCount = this.#refCounts.get(list) ?? 0;
-    if (refCount === 0) this.#total += list.length;
-    this.#refCounts.set(list, refCount + 1);
+  /** Number of distinct lists. */
+  get size(): number {
+    return this.#lists.size;
   }
 
-  release(list: readonly Instance[]): void {
-    const refCount = this.#refCounts.get(list)! - 1;
-    if (refCount > 0) return void this.#refCounts.set(list, refCount);
-    this.#refCounts.delete(list);
-    this.#total -= list.length;
+  /** Adds a reference. A list grows as the service's `current` state replaces its instances. */
+  retain(list: Instances, current: ServiceState): void {
+    const entry = this.#lists.get(list) ?? { refCount: 0, bytes: 0, revision: -1 };
+    this.#lists.set(list, entry);
+    entry.refCount++;
+    if (entry.revision === current.lastChangeRevision) return;
+    entry.revision = current.lastChangeRevision;
+    this.used -= entry.bytes;
+    entry.bytes = estimateOutdatedBytes(list, current.instances);
+    this.used += entry.bytes;
+  }
+
+  release(list: Instances): void {
+    const entry = this.#lists.get(list)!;
+    if (--entry.refCount > 0) return;
+    this.#lists.delete(list);
+    this.used -= entry.bytes;
   }
 }
+
+const NO_LISTS: readonly Instances[] = [];
+
+const listChangedInstances = memoizeWeak((updates: readonly InstanceUpdate[]) =>
+  updates.flatMap((update) =>
+    update.type === 'changes' ? update.changes.map(({ instance }) => instance) : [],
+  ),
+);
 
 export interface FeedDeps {
   readonly view: ViewSubscription<ServiceState>;
@@ -69,7 +92,7 @@ export class InstanceFeed<Message> {
   #pending: { state: ServiceState; updates: readonly InstanceUpdate[]; next: number } | undefined;
   /** The update that is partly written. */
   #current: { readonly isSnapshot: boolean; readonly messages: Iterator<Message> } | undefined;
-  #retainedList: readonly Instance[] | undefined;
+  #retainedLists = NO_LISTS;
   #phase: 'opening' | 'open' | 'closed' = 'opening';
 
   constructor(deps: FeedDeps, options: FeedOptions<Message>) {
@@ -106,21 +129,19 @@ export class InstanceFeed<Message> {
     while (sink.hasCapacity()) {
       const message = this.#nextMessage(state);
       if (message === undefined) {
-        this.#retain(undefined);
+        this.#release();
         return state;
       }
       sink.write(message);
     }
-    this.#retain(this.#cursor.isAt(state) ? undefined : this.#cursor.instances);
-    if (this.#retainedList !== undefined && this.#deps.retainedLists.total > RETAINED_INSTANCES_MAX)
-      this.#shed();
+    this.#retain(state);
     return undefined;
   }
 
   close(): void {
     if (this.#phase === 'closed') return;
     this.#phase = 'closed';
-    this.#retain(undefined);
+    this.#release();
     this.#deps.view.stop();
   }
 
@@ -145,12 +166,22 @@ export class InstanceFeed<Message> {
     }
   }
 
-  #retain(list: readonly Instance[] | undefined): void {
-    if (list === this.#retainedList) return;
+  /** Counts what only this subscriber still needs, and frees it if that exceeds the budget. */
+  #retain(state: ServiceState): void {
     const { retainedLists } = this.#deps;
-    if (this.#retainedList !== undefined) retainedLists.release(this.#retainedList);
-    if (list !== undefined) retainedLists.retain(list);
-    this.#retainedList = list;
+    const lists = [
+      this.#cursor.isAt(state) ? undefined : this.#cursor.instances,
+      this.#pending && listChangedInstances(this.#pending.updates),
+    ].filter((list): list is Instances => list !== undefined && list.length > 0);
+    for (const list of lists) retainedLists.retain(list, state);
+    this.#release();
+    this.#retainedLists = lists;
+    if (lists.length > 0 && retainedLists.used > retainedLists.limit) this.#shed();
+  }
+
+  #release(): void {
+    for (const list of this.#retainedLists) this.#deps.retainedLists.release(list);
+    this.#retainedLists = NO_LISTS;
   }
 
   /** Frees the subscriber's list. It gets a resync snapshot when it reads again. */
@@ -159,6 +190,6 @@ export class InstanceFeed<Message> {
       throw overloadedError('too much data is held for slow subscribers: read faster, and retry');
     this.#pending = undefined;
     this.#cursor.reset();
-    this.#retain(undefined);
+    this.#release();
   }
 }

@@ -1,22 +1,19 @@
 /**
- * Reference-counted LRU cache of a member's materialized views. A view stays open while a
- * request uses it. Unused views are evicted least recently used first, and empty ones have a small
- * separate limit, because any client can query names that do not exist. Reads never iterate
- * over all views.
+ * Reference-counted cache of a member's materialized views, within one budget for their contents and
+ * one for their recent changes. Unused empty views have a small separate limit, because any client
+ * can query names that do not exist. Reads never iterate over all views.
  */
 
-import { CATALOG_CACHE_INSTANCES_MAX } from '../../../common/model/limits.js';
+import { type BudgetedView, ViewBudget } from '../../../common/admission/view-budget.js';
+import type { RollcallError } from '../../../common/model/errors.js';
+import type { MemoryBudgets } from '../../../common/model/memory-budgets.js';
 import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../limits.js';
 import type { Materializer } from './materializer.js';
 
-interface CacheEntry {
+interface CacheEntry extends BudgetedView {
   readonly key: string;
   readonly materializer: Materializer;
   refCount: number;
-  /** Size of the cached view (its instance count plus one) when it was last measured. */
-  size: number;
-  /** The view's last-change revision at the time its size was measured. */
-  measuredAt: number;
 }
 
 export interface MaterializerHandle<State> {
@@ -27,13 +24,18 @@ export interface MaterializerHandle<State> {
 
 export class MaterializerCache {
   readonly #entries = new Map<string, CacheEntry>();
-  /** Entries that are not in use, least recently used first. */
-  readonly #unused = new Set<CacheEntry>();
+  readonly #budget: ViewBudget;
   /** The unused entries that had no instances when they were released. */
   readonly #empty = new Set<CacheEntry>();
-  #totalSize = 0;
-  /** The largest view is exempt from the size limit, or every other read would evict a large catalog. */
-  #largest: CacheEntry | undefined;
+  /** The size of each view's retained changes, least recently changed first. */
+  readonly #changeBytes = new Map<CacheEntry, number>();
+  #totalChangeBytes = 0;
+  readonly #changeBytesMax: number;
+
+  constructor(budgets: Pick<MemoryBudgets, 'views' | 'viewChanges'>) {
+    this.#budget = new ViewBudget(budgets.views);
+    this.#changeBytesMax = budgets.viewChanges;
+  }
 
   get isEmpty(): boolean {
     return this.#entries.size === 0;
@@ -41,22 +43,20 @@ export class MaterializerCache {
 
   /**
    * Returns the view for `key`, creating it if needed. A view that has failed is replaced. A key
-   * must always have the same type of content.
+   * must always have the same type of content. `quotaKey` is that of the client.
    */
-  acquire<State>(key: string, create: () => Materializer<State>): MaterializerHandle<State> {
+  acquire<State>(
+    key: string,
+    quotaKey: string,
+    create: () => Materializer<State>,
+  ): MaterializerHandle<State> {
     const cachedEntry = this.#entries.get(key);
     if (cachedEntry?.materializer.isClosed === true) this.#evict(cachedEntry);
-    const entry = this.#entries.get(key) ?? {
-      key,
-      materializer: create(),
-      refCount: 0,
-      size: 0,
-      measuredAt: 0,
-    };
-    this.#entries.set(key, entry);
-    this.#unused.delete(entry);
+    const entry = this.#entries.get(key) ?? this.#add(key, create());
     this.#empty.delete(entry);
     entry.refCount++;
+    this.#budget.markUsed(entry, quotaKey);
+    this.#measure(entry);
     let isReleased = false;
     const release = () => {
       if (!isReleased) this.#release(entry);
@@ -65,17 +65,11 @@ export class MaterializerCache {
     return { materializer: entry.materializer as Materializer<State>, release };
   }
 
-  /** Evicts failed and idle views, and updates the sizes of the others. */
+  /** Evicts failed and idle views. */
   sweep(): void {
-    for (const entry of this.#entries.values()) {
+    for (const entry of this.#entries.values())
       if (entry.materializer.isClosed || (entry.refCount === 0 && entry.materializer.isIdle))
         this.#evict(entry);
-      else this.#measure(entry);
-    }
-    // The largest view may have shrunk or been evicted.
-    for (const entry of this.#entries.values())
-      if (entry.size > (this.#largest?.size ?? 0)) this.#largest = entry;
-    this.#enforceBounds();
   }
 
   notifyAll(): void {
@@ -86,47 +80,52 @@ export class MaterializerCache {
     for (const entry of this.#entries.values()) this.#evict(entry);
   }
 
+  #add(key: string, materializer: Materializer): CacheEntry {
+    const evict = (error: RollcallError) => this.#evict(entry, error);
+    const entry: CacheEntry = { key, materializer, refCount: 0, evict };
+    materializer.onResize = () => this.#measure(entry);
+    this.#entries.set(key, entry);
+    return entry;
+  }
+
   #release(entry: CacheEntry): void {
-    entry.refCount--;
-    if (this.#entries.get(entry.key) !== entry) return;
+    if (--entry.refCount > 0 || this.#entries.get(entry.key) !== entry) return;
     // Keep the view and its recent changes for a client that reconnects.
     entry.materializer.markUsed();
-    this.#measure(entry);
-    // Enforce the limits before this entry becomes evictable, so that a view larger than the limit
-    // is not rebuilt on every request.
-    this.#enforceBounds();
-    if (entry.refCount > 0) return;
-    this.#unused.add(entry);
-    if (entry.size === 1) this.#empty.add(entry);
+    this.#budget.markUnused(entry);
+    if (entry.materializer.isEmpty) this.#empty.add(entry);
+    for (const oldest of this.#empty) {
+      if (this.#empty.size <= CATALOG_CACHE_EMPTY_SERVICES_MAX) break;
+      this.#evict(oldest);
+    }
   }
 
   #measure(entry: CacheEntry): void {
     const { materializer } = entry;
-    if (entry.measuredAt === materializer.changed) return;
-    const { size } = materializer;
-    this.#totalSize += size - entry.size;
-    entry.size = size;
-    if (size > (this.#largest?.size ?? 0)) this.#largest = entry;
-    entry.measuredAt = materializer.changed;
+    if (materializer.isClosed) return;
+    this.#setChangeBytes(entry, materializer.changeBytes);
+    while (this.#totalChangeBytes > this.#changeBytesMax) {
+      const [oldest] = this.#changeBytes.keys();
+      oldest!.materializer.dropChanges();
+      this.#setChangeBytes(oldest!, 0);
+    }
+    this.#budget.resize(entry, materializer.bytes);
   }
 
-  #enforceBounds(): void {
-    for (const entry of this.#empty) {
-      if (this.#empty.size < CATALOG_CACHE_EMPTY_SERVICES_MAX) break;
-      this.#evict(entry);
-    }
-    for (const entry of this.#unused) {
-      if (this.#totalSize - (this.#largest?.size ?? 0) <= CATALOG_CACHE_INSTANCES_MAX) break;
-      if (entry !== this.#largest) this.#evict(entry);
-    }
+  #setChangeBytes(entry: CacheEntry, bytes: number): void {
+    const delta = bytes - (this.#changeBytes.get(entry) ?? 0);
+    if (delta === 0) return;
+    this.#totalChangeBytes += delta;
+    this.#changeBytes.delete(entry);
+    if (bytes > 0) this.#changeBytes.set(entry, bytes);
   }
 
-  #evict(entry: CacheEntry): void {
-    if (entry === this.#largest) this.#largest = undefined;
+  #evict(entry: CacheEntry, error?: RollcallError): void {
     this.#entries.delete(entry.key);
-    this.#unused.delete(entry);
     this.#empty.delete(entry);
-    this.#totalSize -= entry.size;
-    entry.materializer.close();
+    this.#budget.delete(entry);
+    this.#setChangeBytes(entry, 0);
+    if (error === undefined) entry.materializer.close();
+    else entry.materializer.fail(error);
   }
 }

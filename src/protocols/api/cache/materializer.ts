@@ -5,13 +5,13 @@
  */
 
 import type { CatalogWaitOptions } from '../../../common/catalog/catalog-reader.js';
+import { estimateInstanceBytes } from '../../../common/catalog/instance-size.js';
 import type { NodeChange } from '../../../common/catalog/service-view.js';
 import {
   type ServiceSnapshot,
   SnapshotAssembler,
 } from '../../../common/catalog/snapshot-assembler.js';
 import { decodeInstance } from '../../../common/codec/instance.js';
-import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { RollcallError } from '../../../common/model/errors.js';
@@ -26,8 +26,9 @@ import type { TreeNode } from '../../../common/model/node.js';
 import { ROOT } from '../../../common/model/path.js';
 import type { Attachment, Delivery, ReadRequest } from '../../../server/member/member-api.js';
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
-import { POLLERS_PER_SERVICE_MAX } from '../limits.js';
+import { CATALOG_CACHE_CHANGES_MAX, VIEW_OVERHEAD_BYTES } from '../limits.js';
 import { getRejection } from '../operation.js';
+import { PollTimes } from './poll-times.js';
 
 /** All instances at one revision, decoded from their nodes. */
 export interface DecodedSnapshot {
@@ -52,8 +53,10 @@ export interface MaterializedView<State> {
   readonly scope: 'subtree' | 'children';
   /** Depth of the instance nodes below `path`. */
   readonly depth: 1 | 2;
-  /** Number of instances in the view. */
-  readonly size: number;
+  /** Estimated memory of the contents. It is 0 for an empty view. */
+  readonly bytes: number;
+  /** Estimated memory of the retained changes. */
+  readonly changeBytes?: number;
   /**
    * Revision of the view's last change, at least 1. A blocking query with this revision waits for
    * the next change.
@@ -67,7 +70,7 @@ export interface MaterializedView<State> {
   /** Records that the view contains everything up to this revision. */
   confirm(revision: number): void;
   /** Drops old changes. Called after listeners have had the chance to read the new ones. */
-  compact?(): void;
+  compact?(changesMax: number): void;
   getState(): State;
 }
 
@@ -90,6 +93,8 @@ export interface ViewSubscription<State> {
 }
 
 export class Materializer<State = unknown> implements CallSink {
+  /** Called when `bytes` or `changeBytes` may have grown. It may close the view. */
+  onResize = (): void => {};
   readonly #context: CallContext;
   readonly #view: MaterializedView<State>;
   readonly #attachment: Attachment;
@@ -100,8 +105,9 @@ export class Materializer<State = unknown> implements CallSink {
   /** Deliveries that are deferred while a snapshot is being decoded. */
   #deferredDeliveries: Delivery[] | undefined;
   #lastUsedAtMs = Number.NEGATIVE_INFINITY;
-  /** Time of each polling client's last poll, keyed by its identities. */
-  readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
+  readonly #pollTimes = new PollTimes();
+  /** Estimated memory of the instances that have been decoded from a snapshot so far. */
+  #loadedBytes = 0;
   #failure: RollcallError | undefined;
   #hasUnnotifiedChanges = false;
   /** The revision of the last response on the watch's connection. */
@@ -147,9 +153,23 @@ export class Materializer<State = unknown> implements CallSink {
     return sinceMs > POLLER_IDLE_TIMEOUT_MS;
   }
 
-  /** Number of instances in the view, plus one for the view itself. */
-  get size(): number {
-    return 1 + this.#view.size;
+  get isEmpty(): boolean {
+    return this.#view.bytes === 0;
+  }
+
+  /** Estimated memory, without the retained changes. A snapshot replaces the contents. */
+  get bytes(): number {
+    const contentBytes = Math.max(this.#view.bytes, this.#loadedBytes);
+    return VIEW_OVERHEAD_BYTES + contentBytes + this.#pollTimes.bytes;
+  }
+
+  get changeBytes(): number {
+    return this.#view.changeBytes ?? 0;
+  }
+
+  /** Frees the retained changes. A subscriber that lacks them gets their net effect instead. */
+  dropChanges(): void {
+    this.#view.compact?.(0);
   }
 
   markUsed(): void {
@@ -162,9 +182,7 @@ export class Materializer<State = unknown> implements CallSink {
    */
   recordPoll(reader: string): number {
     this.markUsed();
-    const sinceMs = this.#lastUsedAtMs - (this.#polledAtMs.get(reader) ?? Number.NEGATIVE_INFINITY);
-    this.#polledAtMs.set(reader, this.#lastUsedAtMs);
-    return sinceMs;
+    return this.#pollTimes.record(reader, this.#lastUsedAtMs);
   }
 
   /** Adds a listener. Returns a function that removes it. */
@@ -260,8 +278,9 @@ export class Materializer<State = unknown> implements CallSink {
     }
     if (!this.#hasUnnotifiedChanges) return;
     this.notifyListeners();
-    this.#view.compact?.();
+    this.#view.compact?.(CATALOG_CACHE_CHANGES_MAX);
     this.#hasUnnotifiedChanges = false;
+    this.onResize();
   }
 
   /** Always 0, because deliveries are consumed as they arrive. */
@@ -280,7 +299,7 @@ export class Materializer<State = unknown> implements CallSink {
 
   close(): void {
     const text =
-      'the cached view was closed because this member is shutting down or its cache is full: retry the request';
+      'the cached view was closed because this member is shutting down: retry the request';
     this.fail(new RollcallError('UNAVAILABLE', text));
   }
 
@@ -329,13 +348,19 @@ export class Materializer<State = unknown> implements CallSink {
     for (const node of snapshot.instances) {
       if (this.isClosed) return;
       const instance = decodeInstance(node);
-      if (instance !== undefined) instances.push(instance);
+      if (instance !== undefined) {
+        instances.push(instance);
+        this.#loadedBytes += estimateInstanceBytes(instance);
+        this.onResize();
+      }
       yield;
     }
     if (this.#view.replaceInSteps) yield* this.#view.replaceInSteps({ ...snapshot, instances });
     else this.#view.replace({ ...snapshot, instances });
     this.#deferredDeliveries = undefined;
     this.#hasSnapshot = true;
+    this.#loadedBytes = 0;
+    this.onResize();
     this.notifyListeners();
     this.deliver(deferredDeliveries);
   }

@@ -24,7 +24,7 @@ import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { TreeEvent } from '../../../common/model/event.js';
 import type { Instance, InstanceFilter } from '../../../common/model/instance.js';
-import { CATALOG_CACHE_INSTANCES_MAX } from '../../../common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../../../common/model/memory-budgets.js';
 import { extractNamespaceRoot } from '../../../common/model/namespace.js';
 import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
@@ -72,7 +72,12 @@ export class RoutingIndex {
   /** The results of `explainRoute`, by the identity of a decoded list. */
   readonly #explainers = new WeakMap<readonly Instance[], ReturnType<typeof explainRoute>>();
 
-  constructor(state: State) {
+  readonly #bytesMax: number;
+  /** Estimated memory of `#lists`. */
+  #bytes = 0;
+
+  constructor(state: State, bytesMax = MAX_MEMORY_BUDGETS.routingLists) {
+    this.#bytesMax = bytesMax;
     this.#state = state;
   }
 
@@ -88,6 +93,7 @@ export class RoutingIndex {
   clear(): void {
     this.#services.clear();
     this.#lists.clear();
+    this.#bytes = 0;
   }
 
   /**
@@ -99,8 +105,7 @@ export class RoutingIndex {
     filter: InstanceFilter | undefined,
   ): ReadonlyMap<string, number> | undefined {
     const path = servicePath(service);
-    const list = this.#lists.get(path);
-    this.#lists.delete(path);
+    const list = this.#takeList(path);
     const entry = this.#getOrCreateEntry(path);
     if (entry === undefined || (!parseVersionPolicy(entry.settings) && entry.toRoute.size === 0))
       return undefined;
@@ -108,7 +113,7 @@ export class RoutingIndex {
       filter?.region && this.#state.tree.regions.resolve(extractNamespaceRoot(path), filter.region);
     if (region instanceof RollcallError) return undefined;
     const instanceList = list ?? this.#decode(path);
-    this.#lists.set(path, instanceList);
+    this.#addList(path, instanceList);
     const { settings } = entry;
     return weightsById(
       getEffectiveInstances(
@@ -129,9 +134,8 @@ export class RoutingIndex {
     const hasRouting = entry && (versions || entry.toRoute.size > 0 || needsRouting(instance));
     if (!hasRouting || alwaysReceivesTraffic(instance, versions))
       return explainRoute(applyFilter(listed ? [listed] : [], {}))(instance);
-    const list = this.#lists.get(path) ?? this.#decode(path);
-    this.#lists.delete(path);
-    this.#lists.set(path, list);
+    const list = this.#takeList(path) ?? this.#decode(path);
+    this.#addList(path, list);
     const instances = getRegionList(list.instances, undefined);
     if (!this.#explainers.has(instances))
       this.#explainers.set(instances, explainRoute(instances, versions));
@@ -156,20 +160,29 @@ export class RoutingIndex {
     return this.#state.tree.children(path, UNLIMITED_LISTING)?.nodes ?? [];
   }
 
-  /**
-   * Decodes a service's instances, and evicts the least recently read lists to stay within the
-   * cache limit.
-   */
   #decode(path: string): InstanceList {
-    const instances = decodeInstances(this.#listInstanceNodes(path));
-    let cachedInstanceCount = instances.length;
-    for (const list of this.#lists.values()) cachedInstanceCount += list.instances.length;
-    for (const [oldestPath, list] of this.#lists) {
-      if (cachedInstanceCount <= CATALOG_CACHE_INSTANCES_MAX) break;
-      cachedInstanceCount -= list.instances.length;
-      this.#lists.delete(oldestPath);
+    return new InstanceList(decodeInstances(this.#listInstanceNodes(path)));
+  }
+
+  #takeList(path: string): InstanceList | undefined {
+    const list = this.#lists.get(path);
+    this.#lists.delete(path);
+    this.#bytes -= list?.bytes ?? 0;
+    return list;
+  }
+
+  #addList(path: string, list: InstanceList): void {
+    this.#lists.set(path, list);
+    this.#bytes += list.bytes;
+    this.#evict();
+  }
+
+  /** Evicts the least recently read lists. The last stays, because each page of it needs it again. */
+  #evict(): void {
+    for (const path of this.#lists.keys()) {
+      if (this.#bytes <= this.#bytesMax || this.#lists.size === 1) return;
+      this.#takeList(path);
     }
-    return new InstanceList(instances);
   }
 
   #instanceChanged(event: TreeEvent): void {
@@ -182,8 +195,12 @@ export class RoutingIndex {
     const instance = needsDecoding ? decodeInstance(event) : undefined;
     if (instance !== undefined && needsRouting(instance)) entry.toRoute.add(id);
     else entry.toRoute.delete(id);
-    if (instance === undefined) list?.delete(id);
-    else list?.set(instance);
+    if (list === undefined) return;
+    this.#bytes -= list.bytes;
+    if (instance === undefined) list.delete(id);
+    else list.set(instance);
+    this.#bytes += list.bytes;
+    this.#evict();
   }
 
   #serviceChanged(event: TreeEvent): void {
@@ -192,7 +209,7 @@ export class RoutingIndex {
     if (entry === undefined) return;
     if (event.type === 'deleted') {
       this.#services.delete(path);
-      this.#lists.delete(path);
+      this.#takeList(path);
       return;
     }
     entry.settings = readSettingsView(event);

@@ -9,10 +9,10 @@ import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
 import type { SubscribeResponse } from '../../../../src/common/gen/index.js';
+import { getMemoryBudgets } from '../../../../src/common/lib/memory/process-memory.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
 import { codec, services } from '../../../../src/common/rpc/service-definitions.js';
-import { RETAINED_INSTANCES_MAX } from '../../../../src/protocols/api/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
@@ -70,18 +70,18 @@ class ManualReadCall extends EventEmitter {
   }
 }
 
-/** Starts subscriptions on a member whose other slow subscribers hold `retainedCount` instances. */
-function startSubscribers(service: string, { count = 1, retainedCount = 0 } = {}) {
+/** Starts subscriptions on a member whose other slow subscribers hold `retainedBytes`. */
+function startSubscribers(service: string, { count = 1, retainedBytes = 0 } = {}) {
   const { service: member, metrics } = harness.member;
   const { api } = createProtocolContext(member);
   const deps = createEnvironment(systemTime);
   const context = createContext({ service: member, metrics, api, deps });
   const { retainedLists } = api.catalogCache;
-  retainedLists.retain(new Array(retainedCount));
+  retainedLists.used += retainedBytes;
   const calls = Array.from({ length: count }, () => new ManualReadCall(service));
   onTestFinished(() => {
     for (const call of calls) call.emit('cancelled');
-    expect(retainedLists.total).toBe(retainedCount);
+    expect(retainedLists.used).toBe(retainedBytes);
     api.close();
   });
   for (const call of calls) expect(subscribe(context, call as never)).toBeUndefined();
@@ -105,7 +105,7 @@ const register = (service: string, id: string, size = 700_000) =>
   });
 
 /** Returns subscribers that have a list of one instance, and have stopped reading after a change. */
-async function stallSubscribers(service: string, isRouted: boolean, retainedCount: number) {
+async function stallSubscribers(service: string, isRouted: boolean, retainedBytes: number) {
   await register(service, 'a', 1);
   const fields = toSplitFields({
     tag: 'version',
@@ -115,7 +115,7 @@ async function stallSubscribers(service: string, isRouted: boolean, retainedCoun
     seed: 'x',
   });
   if (isRouted) await harness.call(services.Catalog.SetService, { service, settings: { fields } });
-  const subscribers = startSubscribers(service, { count: 2, retainedCount });
+  const subscribers = startSubscribers(service, { count: 2, retainedBytes });
   await eventually(() => subscribers.calls.every(({ kinds }) => kinds.length === 2));
   await register(service, 'large');
   await eventually(() => subscribers.calls.every(({ kinds }) => kinds.length === 3));
@@ -127,7 +127,8 @@ describe.each([false, true])('with a traffic split: %s', (isRouted) => {
     const service = `shared-${isRouted}`;
     const { calls, call, retainedLists } = await stallSubscribers(service, isRouted, 0);
     for (const id of ['b', 'c']) await register(service, id, 1);
-    expect(retainedLists.total).toBe(2);
+    // One list of instances, and one of the changes that are being sent.
+    expect(retainedLists.size).toBe(2);
     for (const slowCall of calls) slowCall.readAll();
     const missed = call.messages
       .flatMap(({ changes }) => changes ?? [])
@@ -135,7 +136,7 @@ describe.each([false, true])('with a traffic split: %s', (isRouted) => {
         ({ coalesced, changes }) => `${changes.map(({ instance }) => instance!.id)} ${coalesced}`,
       );
     expect(missed.slice(1)).toEqual(isRouted ? ['b,c true'] : ['b false', 'c false']);
-    expect(retainedLists.total).toBe(0);
+    expect(retainedLists.used).toBe(0);
   });
 
   it('a slow subscriber’s list is dropped at the limit, and it gets a resync snapshot when it reads again', async () => {
@@ -143,10 +144,10 @@ describe.each([false, true])('with a traffic split: %s', (isRouted) => {
     const { call, retainedLists } = await stallSubscribers(
       service,
       isRouted,
-      RETAINED_INSTANCES_MAX,
+      getMemoryBudgets().retainedLists,
     );
     await register(service, 'b', 1);
-    expect(retainedLists.total).toBe(RETAINED_INSTANCES_MAX);
+    expect(retainedLists.used).toBe(getMemoryBudgets().retainedLists);
     await eventually(() => {
       call.readAll();
       return call.snapshotInstanceCount === 1 + 3;
@@ -158,7 +159,7 @@ describe.each([false, true])('with a traffic split: %s', (isRouted) => {
 
 it('at the limit, a slow subscriber whose unfinished snapshot becomes outdated is disconnected with RESOURCE_EXHAUSTED', async () => {
   for (const id of ['a', 'b', 'c']) await register('w2', id);
-  const { call } = startSubscribers('w2', { retainedCount: RETAINED_INSTANCES_MAX });
+  const { call } = startSubscribers('w2', { retainedBytes: getMemoryBudgets().retainedLists });
   await eventually(() => call.kinds.length === 1);
   await register('w2', 'd', 1);
   await eventually(() => call.errors.length === 1);
@@ -173,7 +174,10 @@ it('many subscribers that start at once all get a full snapshot, even at the lim
   const ids = Array.from({ length: count }, (_, i) => `i${i}`);
   for (let offset = 0; offset < count; offset += 500)
     await Promise.all(ids.slice(offset, offset + 500).map((id) => register('w3', id, 200)));
-  const { calls } = startSubscribers('w3', { count: 40, retainedCount: RETAINED_INSTANCES_MAX });
+  const { calls } = startSubscribers('w3', {
+    count: 40,
+    retainedBytes: getMemoryBudgets().retainedLists,
+  });
   const [stalled, ...readers] = calls;
   await eventually(() => {
     for (const call of readers) call.readAll();

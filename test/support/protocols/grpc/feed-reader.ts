@@ -9,10 +9,12 @@ import { decodeInstances } from '../../../../src/common/catalog/instance-filter.
 import type { SubscribeResponse } from '../../../../src/common/gen/index.js';
 import type { EventBatch } from '../../../../src/common/model/event.js';
 import type { InstanceFilter } from '../../../../src/common/model/instance.js';
+import { MAX_MEMORY_BUDGETS } from '../../../../src/common/model/memory-budgets.js';
 import type { TreeNode } from '../../../../src/common/model/node.js';
 import { codec } from '../../../../src/common/rpc/service-definitions.js';
 import { ServiceCacheEntry } from '../../../../src/protocols/api/cache/cache-entries.js';
 import { InstanceFeed, RetainedLists } from '../../../../src/protocols/api/cache/instance-feed.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../../../../src/protocols/api/limits.js';
 import { encodeUpdate } from '../../../../src/protocols/grpc/subscribe-encoder.js';
 
 const CLUSTER_EPOCH = 'c.1';
@@ -24,7 +26,7 @@ interface Resumption {
 }
 
 export class FeedReader {
-  readonly retainedLists = new RetainedLists();
+  readonly retainedLists = new RetainedLists(MAX_MEMORY_BUDGETS.retainedLists);
   readonly #entry: ServiceCacheEntry;
   readonly #filter: InstanceFilter | undefined;
   readonly #onMessage: (message: SubscribeResponse) => void;
@@ -82,7 +84,7 @@ export class FeedReader {
     const changes = events.map((node) => ({ ...node, node }));
     this.#entry.apply(changes, revision);
     this.pull(hasCapacity ? Number.POSITIVE_INFINITY : 0);
-    this.#entry.compact();
+    this.#entry.compact(CATALOG_CACHE_CHANGES_MAX);
   }
 
   /** Reads up to `count` messages; by default, all of them. */

@@ -12,10 +12,7 @@ import type { EventBatch, EventType, TreeEvent } from '../../../../src/common/mo
 import { asRevision } from '../../../../src/common/model/id-types.js';
 import type { TreeNode } from '../../../../src/common/model/node.js';
 import { fromStatMessage } from '../../../../src/common/rpc/proto-conversions.js';
-import {
-  CATALOG_CACHE_CHANGES_MAX,
-  RETAINED_INSTANCES_MAX,
-} from '../../../../src/protocols/api/limits.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../../../../src/protocols/api/limits.js';
 import { spec } from '../../../support/builders/instance.js';
 import { FeedReader } from '../../../support/protocols/grpc/feed-reader.js';
 
@@ -117,11 +114,11 @@ describe('a subscriber of any speed', () => {
           if (snapshot) reader.loadFrom(service);
           else reader.apply(toBatch(event), hasCapacity);
           reader.pull(pulls);
-          expect(reader.retainedLists.total).toBeLessThanOrEqual(4);
+          expect(reader.retainedLists.size).toBeLessThanOrEqual(2);
         }
         reader.pull();
         expect(reader.createRevisionById).toEqual(getExpectedInstances(service, zone));
-        expect(reader.retainedLists.total).toBe(0);
+        expect(reader.retainedLists.used).toBe(0);
       }),
       { numRuns: 300 },
     );
@@ -182,7 +179,7 @@ describe('a slow subscriber', () => {
   it('many changes of one instance are coalesced into one for a slow subscriber, at the latest revision', async () => {
     const { service, reader, change } = await setUpSlowSubscriber();
     for (let i = 0; i < 1_000; i++) change('old');
-    expect(reader.retainedLists.total).toBe(1);
+    expect(reader.retainedLists.size).toBe(1);
     reader.pull();
     expect(getReceivedChanges(reader)).toEqual([[CHANGE, 'old']]);
     expect(reader.messages[0]!.changes).toMatchObject({
@@ -198,7 +195,7 @@ describe('a slow subscriber', () => {
       change(`brief-${i}`);
       change(`brief-${i}`, 'leave');
     }
-    expect(reader.retainedLists.total).toBe(1);
+    expect(reader.retainedLists.size).toBe(1);
     reader.pull();
     expect(getReceivedChanges(reader)).toEqual([]);
   });
@@ -218,9 +215,9 @@ describe('a slow subscriber', () => {
 
   it('a subscriber whose list was dropped gets a resync snapshot, and no changes before it', async () => {
     const { service, reader, change } = await setUpSlowSubscriber();
-    reader.retainedLists.retain(new Array(RETAINED_INSTANCES_MAX));
+    reader.retainedLists.used += reader.retainedLists.limit;
     change('old');
-    expect(reader.retainedLists.total).toBe(RETAINED_INSTANCES_MAX);
+    expect(reader.retainedLists.used).toBe(reader.retainedLists.limit);
     change('new');
     reader.pull();
     reader.apply(toBatch(service.change('newer', 'change')));
