@@ -6,10 +6,8 @@
  */
 
 import { isInstancePath, reduceToHostPort } from '../../../common/codec/instance.js';
-import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import type { EventBatch, TreeEvent } from '../../../common/model/event.js';
 import { asRevision, NO_SESSION, type SessionId } from '../../../common/model/id-types.js';
-import { HISTORY_EVENTS_MAX } from '../../../common/model/limits.js';
 import { type NodeStat, READ, type TreeNode } from '../../../common/model/node.js';
 import { parentPath } from '../../../common/model/path.js';
 import type { Tree } from '../../state/state-machine.js';
@@ -26,9 +24,9 @@ export class WatchAclFilter {
   #cacheRevision = 0;
   /**
    * The last ACL of each deleted node. Needed because the event history still contains events of
-   * its descendants.
+   * its descendants. Oldest first; an entry is dropped when its deletion leaves that history.
    */
-  readonly #deletedAclIds = new LruCache<string, number>(HISTORY_EVENTS_MAX);
+  readonly #deletedAclIds = new Map<string, Pick<TreeEvent, 'aclId' | 'revision'>>();
 
   constructor(tree: Tree) {
     this.#tree = tree;
@@ -38,10 +36,17 @@ export class WatchAclFilter {
    * Records the ACLs of deleted nodes. Must be called with all events before they are delivered.
    */
   recordDeletions(events: readonly TreeEvent[]): void {
-    for (const { type, path, aclId } of events) {
+    for (const { type, path, aclId, revision } of events) {
       if (type !== 'deleted') continue;
-      if (aclId !== 0) this.#deletedAclIds.set(path, aclId);
-      else if (this.#deletedAclIds.size > 0) this.#deletedAclIds.delete(path);
+      if (this.#deletedAclIds.size > 0) this.#deletedAclIds.delete(path);
+      if (aclId !== 0) this.#deletedAclIds.set(path, { aclId, revision });
+    }
+    if (this.#deletedAclIds.size === 0 || events.length === 0) return;
+    // These events are still to be delivered, even if they are too large for the history.
+    const oldestRevision = Math.min(this.#tree.compactRevision, events[0]!.revision);
+    for (const [path, { revision }] of this.#deletedAclIds) {
+      if (revision >= oldestRevision) break;
+      this.#deletedAclIds.delete(path);
     }
   }
 
@@ -155,7 +160,7 @@ export class WatchAclFilter {
       nodePath !== undefined;
       nodePath = uncachedPaths.pop()
     ) {
-      const previousAclId = this.#deletedAclIds.peek(nodePath) ?? 0;
+      const previousAclId = this.#deletedAclIds.get(nodePath)?.aclId ?? 0;
       const { since: createdAtRevision, aclId: currentAclId } = this.#tree.accessAt(nodePath) ?? {
         since: 0,
         aclId: previousAclId,
