@@ -279,7 +279,7 @@ export class ApplyContext {
     const retainedValues = this.#replacedValues.filter(
       ({ path }) => nodes.get(extractNamespaceRoot(path)) !== undefined,
     );
-    valueHistory.add(retainedValues, this);
+    valueHistory.add(retainedValues, this, this.state.storage.capacityBytes);
   }
 
   /**

@@ -87,10 +87,10 @@ export const VALUE_HISTORY_SHORT_LIVED_WINDOW_MS = VALUE_HISTORY_STABLE_MS;
  * largest node.
  */
 export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
-/**
- * Maximum size of the value history of all paths. It equals the size of the watch event history.
- */
+/** Maximum size of the value history of all paths. */
 export const VALUE_HISTORY_BYTES_MAX = 32 * 1024 * 1024;
+/** In a cluster with little memory, the value history gets only this share of the voters' capacity. */
+export const VALUE_HISTORY_SHARE = 1 / 12;
 /**
  * Maximum bytes that one change may add to the value history. Evicting small entries to make room
  * for that much takes about 10 ms.
@@ -106,7 +106,7 @@ export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
 /** Maximum size of the results that one session stores for deduplicating retries. */
 export const SESSION_WINDOW_BYTES_MAX = 1024 * 1024;
 /** Deduplication windows shrink once their total size exceeds this share of the memory budget. */
-export const SESSION_WINDOWS_SHARE = 1 / 4;
+export const SESSION_WINDOWS_SHARE = 1 / 8;
 /** The size to which a window shrinks. */
 export const SESSION_WINDOW_BYTES_MIN = 4 * 1024;
 /**

@@ -36,6 +36,7 @@ import {
   VALUE_HISTORY_OVERHEAD_BYTES,
   VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
+  VALUE_HISTORY_SHARE,
   VALUE_HISTORY_SHORT_LIVED_MAX,
   VALUE_HISTORY_SHORT_LIVED_WINDOW_MS,
   VALUE_HISTORY_STABLE_MS,
@@ -343,15 +344,24 @@ export class ValueHistory {
 
   /**
    * Adds the values that one change replaced. To bound the apply time, values beyond the per-change
-   * size limit are skipped.
+   * size limit are skipped. `capacityBytes` is that of the storage quota, or 0 if it is unknown.
    */
-  add(replacedValues: readonly ReplacedValue[], change: ReplacingChange): void {
+  add(
+    replacedValues: readonly ReplacedValue[],
+    change: ReplacingChange,
+    capacityBytes: number,
+  ): void {
+    const bytesMax = Math.min(
+      VALUE_HISTORY_BYTES_MAX,
+      capacityBytes * VALUE_HISTORY_SHARE || Infinity,
+    );
     let remainingBytes = VALUE_HISTORY_CHANGE_BYTES_MAX;
     for (const replacedValue of replacedValues) {
       const size = computeValueSize(replacedValue.row);
       if (size > remainingBytes || size > VALUE_HISTORY_PATH_BYTES_MAX) continue;
       remainingBytes -= size;
       this.#add(replacedValue, change);
+      while (this.bytes > bytesMax) this.remove(this.#partitionsBySize.first!.queue.oldest);
     }
   }
 
@@ -449,8 +459,6 @@ export class ValueHistory {
       pathHistory.records.length > VALUE_HISTORY_PER_PATH_MAX ||
       pathHistory.bytes > VALUE_HISTORY_PATH_BYTES_MAX;
     while (isFull()) this.remove(pickRecordToEvict(pathHistory));
-    while (this.bytes > VALUE_HISTORY_BYTES_MAX)
-      this.remove(this.#partitionsBySize.first!.queue.oldest);
   }
 
   #getOrCreatePathHistory(path: string): PathHistory {
