@@ -104,6 +104,10 @@ groups:
       - record: rollcall:limit_used
         expr: rollcall_connections{job="rollcall"} / rollcall_connections_limit
         labels: { limit: connections }
+      # Servers that share one token are rejected at 76% of this budget.
+      - record: rollcall:limit_used
+        expr: rollcall_resource_used{job="rollcall", resource="client_memory_bytes"} / (0.76 * rollcall_resource_limit)
+        labels: { limit: client memory }
       - record: rollcall:limit_used
         expr: rollcall_pending_bytes{job="rollcall"} / rollcall_pending_bytes_limit
         labels: { limit: pending changes }

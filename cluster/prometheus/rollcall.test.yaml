@@ -369,6 +369,8 @@ tests:
     input_series:
       - { series: 'rollcall_connections{job="rollcall", instance="r1"}', values: '900x120' }
       - { series: 'rollcall_connections_limit{job="rollcall", instance="r1"}', values: '1000x120' }
+      - { series: 'rollcall_resource_used{job="rollcall", instance="r1", resource="client_memory_bytes"}', values: '700x120' }
+      - { series: 'rollcall_resource_limit{job="rollcall", instance="r1", resource="client_memory_bytes"}', values: '1000x120' }
       - { series: 'rollcall_pending_bytes{job="rollcall", instance="r1"}', values: '900x120' }
       - { series: 'rollcall_pending_bytes_limit{job="rollcall", instance="r1"}', values: '1000x120' }
       - { series: 'rollcall_storage_bytes{job="rollcall", instance="r1"}', values: '810x120' }
@@ -382,7 +384,7 @@ tests:
       - eval_time: 15m
         expr: count by (alertname, severity) (ALERTS{alertstate="firing", severity!="watchdog"})
         exp_samples:
-          - { labels: '{alertname="RollcallNearLimit", severity="ticket"}', value: 7 }
+          - { labels: '{alertname="RollcallNearLimit", severity="ticket"}', value: 8 }
       - eval_time: 15m
         expr: count by (limit) (ALERTS{alertstate="firing", limit=~"disk.*"})
         exp_samples:

@@ -6,6 +6,7 @@
 
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { CLIENT_BYTES } from '../common/admission/client-memory.js';
 import { formatRemoteAddress, isLoopback } from '../common/lib/net/address.js';
 import { overloadedError, type RollcallError } from '../common/model/errors.js';
 import type { InheritedSockets } from '../common/rpc/inherited-sockets.js';
@@ -87,7 +88,10 @@ export async function listenForClients(
     // A socket without a peer was reset while it waited in the accept queue.
     if (socket.remoteAddress === undefined) return void socket.destroy();
     if (admit?.(socket) === false) return;
-    const connection = toAdmittedConnection(socket);
+    const connection = toAdmittedConnection(socket, {
+      hasTls: tls !== undefined,
+      hasHttp2: protocols?.includes('h2') === true,
+    });
     if (connections.admit(connection)) {
       const origin = formatRemoteAddress(socket);
       connectionsByOrigin.set(origin, connection);
@@ -118,11 +122,18 @@ export async function listenForClients(
 }
 
 export function connectionLimitError(): RollcallError {
-  return overloadedError('this member has reached its connection limit: try another member');
+  return overloadedError(
+    'this member has reached its connection limit, or its memory budget for clients: try another member',
+  );
 }
 
-export function toAdmittedConnection(socket: Socket): AdmittedConnection {
+export function toAdmittedConnection(
+  socket: Socket,
+  { hasTls, hasHttp2 }: Readonly<Record<'hasTls' | 'hasHttp2', boolean>>,
+): AdmittedConnection {
+  const { connection, tls, http2 } = CLIENT_BYTES;
   return {
+    bytes: connection + (hasTls ? tls : 0) + (hasHttp2 ? http2 : 0),
     host: socket.remoteAddress ?? '',
     traffic: () => ({ received: socket.bytesRead, sent: socket.bytesWritten }),
     evict: () => void socket.destroy(),

@@ -44,7 +44,7 @@ export async function startHttpApi(
   options: HttpApiOptions,
 ): Promise<Listener> {
   const listenerDeps = createListenerDeps(context, options.listen);
-  const { sendBufferBudget } = listenerDeps.service.connections;
+  const { memory, sendBufferBudget } = listenerDeps.service.connections;
   const clients = new Map<Socket, Client>();
   const onFault = createFaultHandler(context.logger);
   const app = new Hono<HttpEnv>();
@@ -53,7 +53,7 @@ export async function startHttpApi(
   app.use(createClientMiddleware(context, options, clients, sendBufferBudget));
   app.get('/', (c) => c.text(GUIDE));
   if (context.network === undefined) addMetrics(app, options.registries ?? [context.metrics]);
-  const longPollLimiter = new LongPollLimiter();
+  const longPollLimiter = new LongPollLimiter(memory);
   app.route('/api/v1', createApi(context, options.catalog, sendBufferBudget, longPollLimiter));
   app.notFound(rejectRoute);
   const listener = await startHttpListener(listenerDeps, {

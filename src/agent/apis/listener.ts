@@ -1,7 +1,10 @@
 /** The parts that the listeners of the agent's local APIs share. */
 import type { IncomingMessage } from 'node:http';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { extractHost, isLoopback } from '../../common/lib/net/address.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { CONNECTIONS_MAX } from '../../common/model/limits.js';
 import type { ListenerDeps } from '../../protocols/client-listener.js';
 import { HostCheck } from '../../protocols/http-common/host-check.js';
 import { ConnectionLimiter } from '../../server/member/connection-limiter.js';
@@ -10,9 +13,14 @@ import type { AgentContext } from '../context.js';
 const BEARER_PATTERN = /^bearer +(\S+)$/i;
 const HOST_ADVICE = 'by the agent: add it to --allowed-hosts, or use localhost or an IP address';
 
+/** Returns the limiter that all listeners of an agent share. */
+const getConnectionLimiter = memoizeWeak(
+  (_client: object) => new ConnectionLimiter(CONNECTIONS_MAX, getMemoryBudgets()),
+);
+
 /** Throws INVALID_ARGUMENT unless `listen` is a loopback address or its clients are restricted. */
 export function createListenerDeps(
-  { logger, time, inheritedSockets, network }: AgentContext,
+  { client, logger, time, inheritedSockets, network }: AgentContext,
   listen: string,
 ): ListenerDeps {
   if (network === undefined && !isLoopback(extractHost(listen)))
@@ -23,7 +31,7 @@ export function createListenerDeps(
     inheritedSockets,
     logger,
     time,
-    service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },
+    service: { connections: getConnectionLimiter(client), access: { isOperator: () => false } },
     metrics: { plaintext: () => {} },
   };
 }

@@ -2,6 +2,8 @@
 
 /** Maximum number of client connections of one listener. */
 export const CONNECTIONS_MAX = 2_048;
+/** Estimated memory of a client connection with a call in progress, including its upstream one. */
+export const CONNECTION_BYTES = 48 * 1024;
 /** Maximum number of requests of one connection that wait for a response. */
 export const PIPELINED_REQUESTS_MAX = 32;
 /** Maximum number of services that are subscribed to at once. */

@@ -137,8 +137,9 @@ export class ProxyListener implements Listener {
     if (this.#runtime.network?.admit(socket) === false) return;
     const mode = this.#mode;
     if (mode === undefined) return void socket.destroy();
-    if (this.#connections.size >= limits.CONNECTIONS_MAX) {
-      const message = `${limits.CONNECTIONS_MAX} connections are open: close idle ones`;
+    const { size } = this.#connections;
+    if (size >= limits.CONNECTIONS_MAX || !this.#runtime.memory.admits(`${socket.localPort}`)) {
+      const message = `${size} connections are open: close idle ones`;
       return this.#reject(socket, new ProxyError('overloaded', message));
     }
     this.#queue.onAccepted();
@@ -157,7 +158,8 @@ export class ProxyListener implements Listener {
   }
 
   #track(socket: Socket): Connection {
-    const { metrics, time } = this.#runtime;
+    const { metrics, time, memory } = this.#runtime;
+    const quotaKey = `${socket.localPort}`;
     const connection: Connection = {
       socket,
       current: undefined,
@@ -169,9 +171,11 @@ export class ProxyListener implements Listener {
     };
     this.#connections.set(socket, connection);
     metrics.connections.inc();
+    memory.add(quotaKey, limits.CONNECTION_BYTES);
     socket.once('close', () => {
       this.#connections.delete(socket);
       metrics.connections.dec();
+      memory.add(quotaKey, -limits.CONNECTION_BYTES);
     });
     return connection;
   }

@@ -1,6 +1,8 @@
 /** The state that the proxy and the fixed ports of one agent share. */
 
+import { ClientMemory } from '../../common/admission/client-memory.js';
 import type { Logger, Time } from '../../common/lib/environment.js';
+import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { parseHostName } from '../../common/lib/net/address.js';
 import { RunningClock } from '../../common/lib/time/running-time.js';
 import type { InheritedSockets } from '../../common/rpc/inherited-sockets.js';
@@ -23,6 +25,8 @@ export interface ProxyRuntime {
   readonly allowedHosts: readonly string[];
   readonly metrics: ProxyMetrics;
   readonly network: NetworkAccess | undefined;
+  /** The memory of all connections. Each listener counts as one client. */
+  readonly memory: ClientMemory;
   readonly dialer: Dialer;
   readonly services: ServiceTable;
   readonly writeBatch: WriteBatch;
@@ -51,6 +55,7 @@ function createRuntime(context: AgentContext): ProxyRuntime {
     allowedHosts: settings.allowedHosts?.map(parseHostName) ?? [],
     metrics,
     network: context.network,
+    memory: new ClientMemory(getMemoryBudgets().proxy),
     dialer: new Dialer(time, context.network?.host),
     services: new ServiceTable(context, metrics),
     writeBatch: new WriteBatch(),

@@ -103,6 +103,8 @@ export class SharedBudget {
   /** The usage per quota key, summed over all of its connections. */
   readonly usageByKey = new UsageCounter();
   used = 0;
+  /** The listeners that wait for their clients' shares, with their quota keys, oldest first. */
+  readonly #waiters = new Map<() => void, string>();
 
   constructor(limit: number) {
     this.limit = limit;
@@ -111,6 +113,25 @@ export class SharedBudget {
   /** The amount that one client may use right now. */
   get share(): number {
     return Math.max(0, this.limit - this.used) * FAIR_SHARE_FACTOR;
+  }
+
+  isWithinShare(key: string): boolean {
+    return this.usageByKey.get(key) < this.share;
+  }
+
+  /** Calls `wake` once, from a `wakeWaiters` at which the client is within its share. */
+  waitForShare(key: string, wake: () => void): void {
+    this.#waiters.set(wake, key);
+  }
+
+  cancelWait(wake: () => void): void {
+    this.#waiters.delete(wake);
+  }
+
+  wakeWaiters(): void {
+    if (this.#waiters.size === 0) return;
+    for (const [wake, key] of [...this.#waiters])
+      if (this.isWithinShare(key) && this.#waiters.delete(wake)) wake();
   }
 }
 

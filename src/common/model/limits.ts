@@ -144,15 +144,10 @@ export const SUSPECT_TIMEOUT_MS_MAX = 3_600_000;
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 export const PENDING_REQUESTS_MAX = 200_000;
 /**
- * Default maximum number of client connections per member. At about 10 KB each, they take a few
- * hundred megabytes.
+ * Default maximum number of client connections per member. It bounds file descriptors; their
+ * memory has a budget.
  */
 export const CONNECTIONS_MAX = 20_000;
-/**
- * Maximum bytes of responses and events buffered for clients across all connections: about sixty
- * full send buffers.
- */
-export const SEND_BUFFER_BYTES_MAX = 256 * 1024 * 1024;
 /**
  * A client that reads fewer bytes than this between two checks for slow consumers counts as
  * stalled, because ping replies alone could account for them.
@@ -177,6 +172,11 @@ export const ATTACHMENT_UNSENT_BYTES_MAX = 256 * 1024;
  * all requests above three times the limit.
  */
 export const CONNECTION_UNSENT_BYTES_MAX = 16 * ATTACHMENT_UNSENT_BYTES_MAX;
+/**
+ * A connection with an empty send buffer may always be sent this much, so that it is notified of
+ * changes while other connections of its client are stalled. More needs the client's fair share.
+ */
+export const SEND_BYTES_GUARANTEED = 16 * 1024;
 export const RETRY_AFTER_MS = 250;
 /**
  * Minimum time that a server waits between announcing that it is draining and deregistering.
@@ -203,11 +203,6 @@ export const POLL_REPORT_ROWS_MAX = 200;
  * kilobytes.
  */
 export const HTTP_BODY_BYTES_MAX = 64 * 1024;
-/**
- * Maximum total size of HTTP request bodies that are still being received: about sixty maximum-size
- * values. Small bodies are still admitted beyond it.
- */
-export const HTTP_BODIES_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * Maximum nesting depth of objects and arrays in an HTTP request body. No API message is deeper
  * than four levels.
@@ -332,7 +327,6 @@ export const RAFT_APPEND_BYTES_MAX = 256 * 1024;
  * each connection is limited to a few calls.
  */
 export const UNAUTHORIZED_CALLS_MAX = 10_000;
-export const UNAUTHORIZED_CALLS_GUARANTEED = 8;
 /** Maximum number of addresses and identities tracked for failed logins (about 100 bytes each). */
 export const AUTH_FAILURES_TRACKED_MAX = 10_000;
 

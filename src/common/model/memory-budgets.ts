@@ -35,6 +35,8 @@ const MEMBER_BUDGETS = {
   retainedLists: { share: 4, max: 32 * MIB },
   /** The decoded instances of services with a traffic split, for unary reads. */
   routingLists: { share: 4, max: 128 * MIB },
+  /** The Raft log, which grows while it is retained for a member that fetches a checkpoint. */
+  log: { share: 48, max: 1_024 * MIB },
   /** Writes that are accepted but not yet applied. */
   pendingWrites: { share: 8, max: PENDING_BYTES_MAX },
   /** Events for watches that resume or lag behind. */

@@ -3,6 +3,7 @@
  * memory. Usage is an estimate of that memory, computed from replicated data and constants alone.
  */
 import type { ChangeAuthor } from './audit-records.js';
+import { type MemoryLimits, REFERENCE_MEMORY_BYTES, sumMemberBudgets } from './memory-budgets.js';
 
 const MIB = 1024 * 1024;
 
@@ -36,7 +37,7 @@ export function describeThreshold(writeClass: WriteClass): string {
 /** The share of the quota from which operators are warned. */
 export const STORAGE_WARNING_THRESHOLD = 0.8;
 
-/** Memory of a member besides its state: the process, its buffers, and the bounded histories. */
+/** Memory of a member with REFERENCE_MEMORY_BYTES besides its state: the process and its budgets. */
 const FIXED_MEMORY_BYTES = 320 * MIB;
 /** Memory per byte of usage. It covers garbage, and a second state during a snapshot installation. */
 const MEMORY_FACTOR = 2;
@@ -82,13 +83,12 @@ export interface SetStorageCapacity {
 }
 
 /** Returns the largest usage that fits a member with these limits on its memory and its heap. */
-export function computeStorageCapacity(memory: {
-  readonly limitBytes: number;
-  readonly heapMaxBytes: number;
-}): number {
+export function computeStorageCapacity(memory: MemoryLimits): number {
   const { limitBytes, heapMaxBytes } = memory;
+  const reference = { limitBytes: REFERENCE_MEMORY_BYTES, heapMaxBytes: Infinity };
+  const budgetGrowth = Math.max(0, sumMemberBudgets(memory) - sumMemberBudgets(reference));
   const bytes = Math.max(
-    (limitBytes - FIXED_MEMORY_BYTES) / MEMORY_FACTOR,
+    (limitBytes - FIXED_MEMORY_BYTES - budgetGrowth) / MEMORY_FACTOR,
     limitBytes * MEMORY_SHARE_MIN,
   );
   return roundUpToMib(Math.min(bytes, heapMaxBytes * HEAP_SHARE));

@@ -49,6 +49,6 @@ export function attachIsolated(
         sink.fail(onFault(error));
       }
     },
-    unsentBytes: () => sink.unsentBytes(),
+    unsentBytes: (measureNext) => sink.unsentBytes(measureNext),
   });
 }

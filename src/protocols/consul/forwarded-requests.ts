@@ -36,7 +36,7 @@ const MEMBER_ERRORS: readonly ErrorCode[] = ['NO_QUORUM', 'UNAVAILABLE', 'TIMEOU
 
 export function createForwardedHandler(context: ProtocolContext): ForwardedConsulHandler {
   const backend = createMemberBackend(context);
-  const waiters = new LongPollLimiter();
+  const waiters = new LongPollLimiter(context.service.connections.memory);
   const scheduler = new ResponseScheduler(
     context.time,
     context.service.connections.sendBufferBudget,

@@ -11,16 +11,18 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
+import {
+  CLIENT_BYTES,
+  type ClientMemory,
+  GUARANTEED,
+  MemoryAccount,
+} from '../../common/admission/client-memory.js';
 import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
 import type { ConnectionFence } from '../../common/model/command.js';
-import {
-  READ_BYTES_MIN,
-  UNAUTHORIZED_CALLS_GUARANTEED,
-  UNAUTHORIZED_CALLS_MAX,
-} from '../../common/model/limits.js';
+import { READ_BYTES_MIN, UNAUTHORIZED_CALLS_MAX } from '../../common/model/limits.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { RequestScheduler } from '../request-scheduler.js';
-import { UNAUTHORIZED_BYTES_GUARANTEED, UNFINISHED_REQUESTS_BYTES_MAX } from './limits.js';
+import { UNFINISHED_REQUESTS_BYTES_MAX } from './limits.js';
 import { getSendBudget } from './send-budget.js';
 import {
   type CallConnection,
@@ -54,8 +56,7 @@ export interface ConnectionOptions extends CallOptions {
    */
   readonly everyMs: number;
   readonly timeoutMs: number;
-  /** The budget for open calls, shared by all connections to this member. */
-  readonly calls: SharedBudget;
+  readonly memory: ClientMemory;
   readonly sendBufferBudget: SharedBudget;
   /** Returns whether a client with only these identities has no role on this cluster. */
   isUnauthorized(caller: {
@@ -113,6 +114,7 @@ export class Connection implements CallConnection {
   #isAbortedLocally = false;
   #unfinishedBytes = 0;
   #calls = 0;
+  readonly #account: MemoryAccount;
   #isAuthorized = false;
   /**
    * The key under which the connection counts against quotas: its address until the client is
@@ -140,6 +142,7 @@ export class Connection implements CallConnection {
     this.#retainConnection = keep;
     this.fence = fence;
     this.options = options;
+    this.#account = new MemoryAccount(options.memory);
     const sendBudget = getSendBudget(this, options.sendBufferBudget);
     this.#shared = serverState;
     this.#session = session;
@@ -169,6 +172,7 @@ export class Connection implements CallConnection {
     this.#isAuthorized = true;
     this.#quotaKey = quotaKey(identities);
     getSendBudget(this).assignQuotaKey(this.#quotaKey);
+    this.#updateAccount();
     this.#shared.unauthorizedUsage.calls -= this.#calls;
     this.#shared.unauthorizedUsage.bytes -= this.#unfinishedBytes;
     return true;
@@ -176,14 +180,26 @@ export class Connection implements CallConnection {
 
   onCallEnded(): void {
     this.#calls--;
-    this.options.calls.used--;
+    this.#updateAccount();
     if (!this.#isAuthorized) this.#shared.unauthorizedUsage.calls--;
   }
 
   reserveRequestBytes(bytes: number): boolean {
     this.#unfinishedBytes += bytes;
     if (!this.#isAuthorized) this.#shared.unauthorizedUsage.bytes += bytes;
+    this.#updateAccount();
+    if (bytes < 0 || this.#unfinishedBytes < GUARANTEED.requestBytes) return true;
+    if (!this.options.memory.admits(this.#accountKey)) return false;
     return this.#unfinishedBytes <= UNFINISHED_REQUESTS_BYTES_MAX && !this.#isBufferingTooMuch();
+  }
+
+  /** All unauthorized connections count as one client, because an address costs nothing. */
+  get #accountKey(): string {
+    return this.#isAuthorized ? this.#quotaKey : '';
+  }
+
+  #updateAccount(): void {
+    this.#account.set(this.#calls * CLIENT_BYTES.call + this.#unfinishedBytes, this.#accountKey);
   }
 
   /** Closes the connection gracefully, after its open calls have ended. */
@@ -211,7 +227,7 @@ export class Connection implements CallConnection {
       if (stream.closed || stream.destroyed) return;
       if (this.#hasTooManyCalls()) return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
       this.#calls++;
-      this.options.calls.used++;
+      this.#updateAccount();
       if (!this.#isAuthorized) unauthorizedUsage.calls++;
       new ServerCall(this, routes.get(headers[':path']!), { stream, headers }).begin();
     });
@@ -222,8 +238,9 @@ export class Connection implements CallConnection {
    * together hold too many calls open, each is limited to a few, enough to authenticate.
    */
   #hasTooManyCalls(): boolean {
-    if (this.#calls >= this.options.calls.share) return true;
-    if (this.#isAuthorized || this.#calls < UNAUTHORIZED_CALLS_GUARANTEED) return false;
+    if (this.#calls < GUARANTEED.calls) return false;
+    if (!this.options.memory.admits(this.#accountKey)) return true;
+    if (this.#isAuthorized) return false;
     return this.#shared.unauthorizedUsage.calls >= UNAUTHORIZED_CALLS_MAX && this.#isUnauthorized();
   }
 
@@ -232,7 +249,7 @@ export class Connection implements CallConnection {
    * while all such clients together are over the limit.
    */
   #isBufferingTooMuch(): boolean {
-    if (this.#isAuthorized || this.#unfinishedBytes < UNAUTHORIZED_BYTES_GUARANTEED) return false;
+    if (this.#isAuthorized) return false;
     return (
       this.#shared.unauthorizedUsage.bytes >= UNFINISHED_REQUESTS_BYTES_MAX &&
       this.#isUnauthorized()
@@ -252,8 +269,8 @@ export class Connection implements CallConnection {
    */
   checkActivity(): void {
     if (this.#pingTimer !== undefined) return;
-    // The member's total send buffer is exhausted, so evict clients that read almost nothing.
-    if (this.#isSlowClient() && this.options.sendBufferBudget.share === 0) return this.abort();
+    // Other connections wait for this memory, so evict one that reads almost nothing.
+    if (this.#isSlowClient() && getSendBudget(this).isOverShare) return this.abort();
     const { bytesRead } = this.#socket;
     this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;
@@ -361,6 +378,8 @@ export class WireServer {
 
   readonly #checkActivity = (): void => {
     for (const connection of this.#connections) connection.checkActivity();
+    // Other protocols release memory without waking anyone.
+    this.#options.sendBufferBudget.wakeWaiters();
   };
 
   #remove(connection: Connection): void {

@@ -15,8 +15,3 @@ export const UNFINISHED_REQUESTS_BYTES_MAX = 64 * 1024 * 1024;
  * the slowest network.
  */
 export const UNAUTHORIZED_REQUEST_MS_MAX = 30_000;
-/**
- * Bytes of partially received requests that each unauthorized connection may always buffer. Above
- * that, all such connections share UNFINISHED_REQUESTS_BYTES_MAX.
- */
-export const UNAUTHORIZED_BYTES_GUARANTEED = 16 * 1024;

@@ -5,7 +5,8 @@
  */
 
 import { SharedBudget } from '../../common/admission/fair-share.js';
-import { CONNECTION_UNSENT_BYTES_MAX, SEND_BUFFER_BYTES_MAX } from '../../common/model/limits.js';
+import { CONNECTION_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../../common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../../common/model/memory-budgets.js';
 
 export class SendBudget {
   readonly #memberBudget: SharedBudget;
@@ -71,6 +72,21 @@ export class SendBudget {
     return this.#unsentBytes > 3 * this.#limit;
   }
 
+  /** Whether the client's connections together hold their share of the member's budget. */
+  get isOverShare(): boolean {
+    return !this.#memberBudget.isWithinShare(this.#quotaKey);
+  }
+
+  /**
+   * Returns true if the next message must wait for the client's share, and then calls `wake` later.
+   * Otherwise each of a thousand connections could hold one message of a megabyte.
+   */
+  waitIfTooLarge(measureNext: () => number, wake: () => void): boolean {
+    if (!this.isOverShare || measureNext() <= SEND_BYTES_GUARANTEED) return false;
+    this.#memberBudget.waitForShare(this.#quotaKey, wake);
+    return true;
+  }
+
   get isEmpty(): boolean {
     return this.#unsentBytes === 0;
   }
@@ -85,6 +101,7 @@ export class SendBudget {
     this.#unsentBytes -= bytes;
     this.#memberBudget.used -= bytes;
     this.#memberBudget.usageByKey.add(this.#quotaKey, -bytes);
+    if (bytes > SEND_BYTES_GUARANTEED) this.#memberBudget.wakeWaiters();
     if (this.#waiting.size === 0 || this.#unsentBytes > this.#limit / 2) return;
     const waiters = this.#waiting;
     this.#waiting = new Set();
@@ -97,6 +114,7 @@ export class SendBudget {
 
   cancelWait(wake: () => void): void {
     this.#waiting.delete(wake);
+    this.#memberBudget.cancelWait(wake);
   }
 
   /** Registers a listener that is called when the connection closes. */
@@ -117,7 +135,7 @@ const budgets = new WeakMap<object, SendBudget>();
  */
 export function getSendBudget(
   connection: object,
-  memberBudget = new SharedBudget(SEND_BUFFER_BYTES_MAX),
+  memberBudget = new SharedBudget(MAX_MEMORY_BUDGETS.sendBuffers),
 ): SendBudget {
   let budget = budgets.get(connection);
   if (budget === undefined) {

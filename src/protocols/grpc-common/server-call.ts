@@ -93,7 +93,7 @@ const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
 const TOO_LARGE = { code: status.RESOURCE_EXHAUSTED, details: 'the message is too large' };
 const TOO_MANY_PARTIAL_REQUESTS = {
   code: status.RESOURCE_EXHAUSTED,
-  details: 'too many incomplete requests on this connection: finish sending some first',
+  details: 'too many incomplete requests from this client: finish sending some first',
 };
 const COMPRESSED = { code: status.UNIMPLEMENTED, details: 'compression is not supported' };
 const REQUEST_TIMED_OUT = {

@@ -16,6 +16,8 @@ export interface WritableCall {
   once(event: 'close', listener: () => void): unknown;
 }
 
+const measureSmall = (): number => 0;
+
 export class StreamWriter {
   readonly #call: WritableCall;
   readonly #onDrained: () => void;
@@ -55,11 +57,13 @@ export class StreamWriter {
   /**
    * Returns the stream's unsent bytes, for backpressure. If the send buffer that all streams of the
    * connection share is full, returns a value above the per-stream limit so that producers pause.
+   * `measureNext` returns the size of the next write.
    */
-  backpressureBytes(): number {
+  backpressureBytes(measureNext = measureSmall): number {
     const streamBytes = this.unsentBytes();
-    if (this.#isClosed || !this.#sendBudget.isFull) return streamBytes;
-    this.#sendBudget.wait(this.#onDrained);
+    if (this.#isClosed) return streamBytes;
+    if (this.#sendBudget.isFull) this.#sendBudget.wait(this.#onDrained);
+    else if (!this.#sendBudget.waitIfTooLarge(measureNext, this.#onDrained)) return streamBytes;
     return Math.max(streamBytes, ATTACHMENT_UNSENT_BYTES_MAX + 1);
   }
 
@@ -67,8 +71,8 @@ export class StreamWriter {
    * Returns whether more can be written. If not, `onDrained` is called once there is capacity
    * again.
    */
-  hasCapacity(): boolean {
-    return this.backpressureBytes() <= ATTACHMENT_UNSENT_BYTES_MAX;
+  hasCapacity(measureNext?: () => number): boolean {
+    return this.backpressureBytes(measureNext) <= ATTACHMENT_UNSENT_BYTES_MAX;
   }
 
   end(): void {

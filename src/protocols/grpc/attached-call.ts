@@ -38,8 +38,8 @@ export abstract class AttachedCall implements CallSink, LongCall {
 
   abstract deliver(batch: readonly Delivery[]): void;
 
-  unsentBytes(): number {
-    return this.writer.backpressureBytes();
+  unsentBytes(measureNext?: () => number): number {
+    return this.writer.backpressureBytes(measureNext);
   }
 
   /**

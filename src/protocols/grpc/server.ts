@@ -61,7 +61,7 @@ export async function startGrpcServer(
     streamsMax: STREAMS_PER_CONNECTION_MAX,
     sessionMegabytes: SESSION_MEMORY_MB,
     fault: (error) => toCallStatus(grpcContext.onFault(error)),
-    calls: service.connections.calls,
+    memory: service.connections.memory,
     sendBufferBudget: service.connections.sendBufferBudget,
     isUnauthorized: (caller) => service.access.hasNoRole(getIdentities(caller)),
   });

@@ -75,7 +75,7 @@ class Subscription extends AttachedCall {
           this.#batchWrites(update);
           return encodeUpdate(update, state);
         },
-        hasCapacity: () => this.writer.hasCapacity(),
+        hasCapacity: (measureNext) => this.writer.hasCapacity(measureNext),
         write: (bytes) => this.writer.write(bytes),
       },
     });

@@ -164,11 +164,11 @@ class UnaryCaller implements CallSink, CallerInfo {
   }
 
   /**
-   * Always returns 0, so that the member never holds back responses to writes: they are small, and
-   * a call is waiting for each.
+   * Ignores the connection's own buffer, so that responses to writes pass stalled reads: they are
+   * small, and a call is waiting for each.
    */
-  unsentBytes(): number {
-    return 0;
+  unsentBytes(measureNext: () => number): number {
+    return this.#sendBudget.waitIfTooLarge(measureNext, this.#onDrained) ? Infinity : 0;
   }
 
   /** Fails all pending calls with the error. */

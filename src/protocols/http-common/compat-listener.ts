@@ -8,11 +8,9 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
-import { SharedBudget } from '../../common/admission/fair-share.js';
 import { unmapIpv4 } from '../../common/lib/net/address.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
-  HTTP_BODIES_BYTES_MAX,
   HTTP_BODY_BYTES_MAX,
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
 } from '../../common/model/limits.js';
@@ -95,14 +93,14 @@ class CompatDispatcher<Deps> {
   readonly clients = new Map<Socket, Client>();
   readonly #context: CompatBackend<Deps>;
   readonly #api: CompatApi<Deps>;
-  readonly #waiters = new LongPollLimiter();
+  readonly #waiters: LongPollLimiter;
   readonly #responseScheduler: ResponseScheduler;
-  readonly #bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
 
   constructor(context: CompatBackend<Deps>, api: CompatApi<Deps>) {
     const { service, time, onFault } = context;
     this.#context = context;
     this.#api = api;
+    this.#waiters = new LongPollLimiter(service.connections.memory);
     this.#responseScheduler = new ResponseScheduler(time, service.connections.sendBufferBudget);
     for (const route of api.routes) this.app.on(route.verb, route.path, this.#createHandler(route));
     this.app.notFound((c) => {
@@ -171,7 +169,8 @@ class CompatDispatcher<Deps> {
     const hostError = this.#context.hostCheck.validate(incoming, identities);
     if (hostError !== undefined) throw hostError;
     const bytes = async (bytesMax: number) => {
-      const body = await readBody(incoming, this.#bodyBudget, bytesMax);
+      const { memory } = this.#context.service.connections;
+      const body = await readBody(incoming, { memory, identities }, bytesMax);
       // A client can delay its body until its token has expired or been rotated.
       const tokenError = validate?.();
       if (tokenError !== undefined) throw tokenError;

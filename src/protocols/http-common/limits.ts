@@ -1,7 +1,5 @@
 /** Limits of all HTTP listeners, each with the reason for its value. */
 
-/** Maximum number of HTTP event streams and long polls per member (about 10 KB each). */
-export const HTTP_WAITING_MAX = 5_000;
 /**
  * Maximum number of pipelined requests per HTTP connection (a few kilobytes each). Few clients use
  * pipelining.

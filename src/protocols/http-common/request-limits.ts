@@ -6,11 +6,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import {
-  quotaKey,
-  type SharedBudget,
-  UsageCounter,
-  withinFairShare,
-} from '../../common/admission/fair-share.js';
+  CLIENT_BYTES,
+  type ClientMemory,
+  GUARANTEED,
+} from '../../common/admission/client-memory.js';
+import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
 import { Fifo } from '../../common/lib/collections/queue.js';
 import type { Time } from '../../common/lib/environment.js';
 import {
@@ -24,11 +24,7 @@ import {
   HTTP_STALL_TIMEOUT_MS,
 } from '../../common/model/limits.js';
 import type { SlowClientMonitor } from '../slow-clients.js';
-import {
-  HTTP_PIPELINED_REQUESTS_MAX,
-  HTTP_RESPONSES_AT_ONCE_MAX,
-  HTTP_WAITING_MAX,
-} from './limits.js';
+import { HTTP_PIPELINED_REQUESTS_MAX, HTTP_RESPONSES_AT_ONCE_MAX } from './limits.js';
 
 /**
  * Minimum number of bytes that a response is charged against the per-iteration send budget. This
@@ -89,11 +85,13 @@ export class ResponseScheduler {
  * while it waits.
  */
 export class LongPollLimiter {
-  #count = 0;
+  readonly #memory: ClientMemory;
   #closeError: RollcallError | undefined;
-  /** The number of waiting requests for each quota key (see `admission/fair-share.ts`). */
-  readonly #countByQuotaKey = new UsageCounter();
   readonly #closeListeners = new Set<(error: RollcallError) => void>();
+
+  constructor(memory: ClientMemory) {
+    this.#memory = memory;
+  }
 
   /**
    * Acquires a slot and returns a function that releases it. `connection` is the client's socket,
@@ -106,17 +104,9 @@ export class LongPollLimiter {
     onClose: (error: RollcallError) => void,
   ): () => void {
     const key = quotaKey(identities);
-    const usage = {
-      limit: HTTP_WAITING_MAX,
-      used: this.#count,
-      usedByClient: this.#countByQuotaKey.get(key),
-    };
-    if (!withinFairShare(usage, () => false)) {
-      const text = `${this.#count} requests are waiting for changes on this member, ${usage.usedByClient} of them from this client: try another member`;
-      throw overloadedError(text);
-    }
-    this.#count++;
-    this.#countByQuotaKey.add(key, 1);
+    const memory = this.#memory;
+    if (!memory.admits(key)) throw overloadedError(memory.describeRejection(key));
+    memory.add(key, CLIENT_BYTES.longPoll);
     connection.setTimeout(0);
     this.#closeListeners.add(onClose);
     const error = this.#closeError;
@@ -124,8 +114,7 @@ export class LongPollLimiter {
       queueMicrotask(() => this.#closeListeners.has(onClose) && onClose(error));
     return () => {
       this.#closeListeners.delete(onClose);
-      this.#count--;
-      this.#countByQuotaKey.add(key, -1);
+      memory.add(key, -CLIENT_BYTES.longPoll);
       connection.setTimeout(HTTP_STALL_TIMEOUT_MS);
     };
   }
@@ -183,29 +172,27 @@ export function serializePipelined(
 
 /**
  * Reads a request body. Stops early with TOO_LARGE if it exceeds `bytesMax`, or with OVERLOADED if
- * all clients together are sending too much. `bodyBudget` counts the bytes of incomplete bodies
- * across all connections.
+ * the client is over its share of the memory.
  */
 export async function readBody(
   incoming: IncomingMessage,
-  bodyBudget: SharedBudget,
+  { memory, identities }: { readonly memory: ClientMemory; readonly identities: readonly string[] },
   bytesMax: number,
 ): Promise<Buffer> {
+  const key = quotaKey(identities);
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {
     for await (const chunk of incoming.iterator({ destroyOnReturn: false })) {
       bytes += chunk.length;
-      bodyBudget.used += chunk.length;
+      memory.add(key, chunk.length);
       if (bytes > bytesMax)
         throw new RollcallError(
           'TOO_LARGE',
           `the request body must be at most ${bytesMax / 1024} KiB`,
         );
-      if (bytes > bodyBudget.share)
-        throw overloadedError(
-          'this member is receiving too much request data at once: try another member',
-        );
+      if (bytes > GUARANTEED.requestBytes && !memory.admits(key))
+        throw overloadedError(memory.describeRejection(key));
       chunks.push(chunk);
     }
   } catch (error) {
@@ -214,7 +201,7 @@ export async function readBody(
       ? error
       : invalidArgument('the request body was interrupted before it was complete');
   } finally {
-    bodyBudget.used -= bytes;
+    memory.add(key, -bytes);
   }
   return Buffer.concat(chunks);
 }

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
-import type { SharedBudget } from '../../common/admission/fair-share.js';
+import type { ClientMemory } from '../../common/admission/client-memory.js';
 import type { Time } from '../../common/lib/environment.js';
 import {
   formatHostPort,
@@ -57,8 +57,7 @@ export interface HttpEnv {
     /** Absent on an agent, which has no slow request log. */
     timer: RequestTimer | undefined;
     responseScheduler: ResponseScheduler;
-    /** The budget for incomplete request bodies, shared by all connections. */
-    bodyBudget: SharedBudget;
+    clientMemory: ClientMemory;
   };
 }
 

@@ -15,12 +15,14 @@ import { HTTP_CONNECTIONS_MAX } from './limits.js';
 
 export class HttpConnectionAdmission {
   readonly #service: Pick<MemberApi, 'connections' | 'access'>;
+  readonly #hasTls: boolean;
   readonly #probeSlots = new UnauthorizedConnections<string>();
   readonly #sockets = new Map<string, Socket>();
   /** Connections that hold a client slot but have not sent an authenticated request yet. */
   readonly #admitted = new Map<string, AdmittedConnection>();
 
-  constructor(service: Pick<MemberApi, 'connections' | 'access'>) {
+  constructor(service: Pick<MemberApi, 'connections' | 'access'>, hasTls: boolean) {
+    this.#hasTls = hasTls;
     this.#service = service;
   }
 
@@ -60,7 +62,11 @@ export class HttpConnectionAdmission {
 
   #admit(origin: string, socket: Socket): boolean {
     const { connections } = this.#service;
-    const connection = toAdmittedConnection(socket);
+    // Clients negotiate HTTP/2 in the TLS handshake.
+    const connection = toAdmittedConnection(socket, {
+      hasTls: this.#hasTls,
+      hasHttp2: this.#hasTls,
+    });
     if (!connections.admit(connection)) return false;
     this.#releaseProbeSlot(connection.host, origin);
     this.#admitted.set(origin, connection);

@@ -29,7 +29,7 @@ export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): Htt
   const context = { service, onFault, deps: env, ticker };
   const { connections } = service;
   const streamBase = { deps: env, ticker };
-  const longPollLimiter = new LongPollLimiter();
+  const longPollLimiter = new LongPollLimiter(connections.memory);
   const streams = {
     ...streamBase,
     longPollLimiter,

@@ -9,13 +9,12 @@ import { TLSSocket } from 'node:tls';
 import { getRequestListener } from '@hono/node-server';
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { matchedRoutes } from 'hono/route';
-import { SharedBudget } from '../../common/admission/fair-share.js';
 import { SERVICES_ROOT } from '../../common/codec/instance.js';
 import type { Time } from '../../common/lib/environment.js';
 import { formatHostPort, parseHostPort } from '../../common/lib/net/address.js';
 import { startTimer } from '../../common/lib/time/timeout.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
-import { HTTP_BODIES_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
+import { HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { MemberApi } from '../../server/member/member-api.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
@@ -47,7 +46,7 @@ const HEADERS_TIMEOUT_MS = 10_000;
 const TIMEOUT_CHECK_INTERVAL_MS = 2_000;
 
 export async function startHttpServer(context: ProtocolContext): Promise<ProtocolServer> {
-  const admission = new HttpConnectionAdmission(context.service);
+  const admission = new HttpConnectionAdmission(context.service, context.tls !== undefined);
   const { app, close: closeRoutes } = createRoutes(context, admission);
   // Do not replace the global Request and Response, because a member may run inside a user's
   // application.
@@ -181,10 +180,9 @@ export function createRoutes(
     context.time,
     service.connections.sendBufferBudget,
   );
-  const bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
   app.use((c, next) => {
     c.set('responseScheduler', responseScheduler);
-    c.set('bodyBudget', bodyBudget);
+    c.set('clientMemory', service.connections.memory);
     return next();
   });
   app.use(createSlowLogMiddleware(context));

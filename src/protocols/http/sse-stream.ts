@@ -10,7 +10,11 @@ import type { Context } from 'hono';
 import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
 import type { Clock } from '../../common/lib/environment.js';
 import { RollcallError } from '../../common/model/errors.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
+import {
+  ATTACHMENT_UNSENT_BYTES_MAX,
+  HTTP_STALL_TIMEOUT_MS,
+  SEND_BYTES_GUARANTEED,
+} from '../../common/model/limits.js';
 import type { TokenValidator } from '../../common/security/auth/token-authenticator.js';
 import type { SharedTicker } from '../api/shared-ticker.js';
 import type { LongPollLimiter } from '../http-common/request-limits.js';
@@ -202,11 +206,23 @@ export class EventStream {
    * is exhausted, returns a value above the per-connection limit so that no more events are
    * produced.
    */
-  unsentBytes(): number {
-    if (!this.#isFull) return 0;
+  unsentBytes(measureNext: () => number): number {
+    if (!this.#isFull) return this.hasCapacity(measureNext) ? 0 : Infinity;
     const isOverBudget = this.#deps.sendBufferBudget.share < this.#unsentBytes;
     return this.#sink.writableLength + (isOverBudget ? ATTACHMENT_UNSENT_BYTES_MAX : 0);
   }
+
+  /** Returns whether an event may be written. If not, `onDrained` is called later. */
+  hasCapacity(measureNext: () => number): boolean {
+    if (this.#isFull || this.isOver) return false;
+    const { sendBufferBudget } = this.#deps;
+    if (sendBufferBudget.isWithinShare(this.#quotaKey) || measureNext() <= SEND_BYTES_GUARANTEED)
+      return true;
+    sendBufferBudget.waitForShare(this.#quotaKey, this.#wake);
+    return false;
+  }
+
+  readonly #wake = (): void => this.onDrained();
 
   /** Writes a final event and closes the stream normally. */
   end(lastEvent: string): void {
@@ -274,6 +290,7 @@ export class EventStream {
       return this.fail(
         new RollcallError('UNAVAILABLE', 'the access rules have changed: reconnect'),
       );
+    this.#deps.sendBufferBudget.wakeWaiters();
     if (!this.#isFull) {
       if (!this.#isInsideEvent) this.write(`${this.#pendingIdLine}: alive\n\n`);
       return;
@@ -281,7 +298,7 @@ export class EventStream {
     // Detect a stalled client here instead of relying on the socket timeout, which never fires on
     // an HTTP/2 connection whose other streams are still active.
     const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_STALL_TIMEOUT_MS;
-    if (isStuck && this.#deps.sendBufferBudget.share < this.#unsentBytes)
+    if (isStuck && !this.#deps.sendBufferBudget.isWithinShare(this.#quotaKey))
       this.#connection.destroy();
   }
 
@@ -296,7 +313,9 @@ export class EventStream {
     const { sendBufferBudget } = this.#deps;
     sendBufferBudget.used += bytes - this.#unsentBytes;
     sendBufferBudget.usageByKey.add(this.#quotaKey, bytes - this.#unsentBytes);
+    const isReleased = bytes < this.#unsentBytes;
     this.#unsentBytes = bytes;
+    if (isReleased) sendBufferBudget.wakeWaiters();
   }
 
   #close(): void {
@@ -305,6 +324,7 @@ export class EventStream {
     this.#abortController.abort();
     this.#stopHeartbeat();
     this.#releaseSlot();
+    this.#deps.sendBufferBudget.cancelWait(this.#wake);
     this.#setUnsentBytes(0);
     this.#resolveStarted(RESPONSE_ALREADY_SENT);
     this.onDrained();

@@ -5,7 +5,8 @@
  * reads slowly gets the newest state once its send buffer has drained.
  */
 
-import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
+import type { ClientMemory } from '../../common/admission/client-memory.js';
+import { quotaKey } from '../../common/admission/fair-share.js';
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { isRoutable } from '../../common/catalog/routing.js';
 import type { DiscoveryRequest } from '../../common/gen/xds.js';
@@ -46,7 +47,7 @@ export interface AdsContext extends StreamContext {
   readonly time: Time;
   /** Runs the updates of all streams, in time slices and fairly between clients. */
   readonly scheduler: RequestScheduler;
-  readonly watchBudget: SharedBudget;
+  readonly memory: ClientMemory;
   onOpen(client: XdsClient): void;
   onSent(): void;
   onRejected(client: XdsClient, update: RejectedUpdate): void;
@@ -113,7 +114,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     this.#watches = new ServiceWatches({
       backend: context.backend,
       time: context.time,
-      budget: context.watchBudget,
+      memory: context.memory,
       client,
       quotaKey: this.#quotaKey,
       onChange: this.#schedule,
@@ -280,7 +281,8 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       const update = { subscription, state, resource };
       // Each assignment has its own response, which streams share and which stays within the limit.
       if (type !== 'ClusterLoadAssignment') updates.push(update);
-      else if (hasChanged(update)) this.#send(type, typeState, [update]);
+      else if (hasChanged(update) && this.#writer.hasCapacity(() => resource.bytes.length))
+        this.#send(type, typeState, [update]);
     }
     // A client deletes the listeners and clusters that a response leaves out.
     if (updates.length < typeState.subscriptions.size) return;

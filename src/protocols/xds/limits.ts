@@ -10,11 +10,6 @@ export const XDS_RESPONSE_BYTES_MAX = 4_000_000;
 export const XDS_STREAMS_PER_CONNECTION_MAX = 2 * RESOURCE_NAMES_MAX;
 /** Maximum HTTP/2 session memory per connection, in megabytes: several of the largest responses. */
 export const XDS_SESSION_MEMORY_MB = 64;
-/**
- * Maximum number of service watches of all streams together, which clients share fairly. In the
- * worst case each is for a different service, and has its own view of a few kilobytes.
- */
-export const XDS_WATCHES_MAX = 100_000;
 /** Maximum requests that a stream may send before its token is verified. Clients send up to four. */
 export const UNAUTHENTICATED_REQUESTS_MAX = 16;
 /** Maximum length of a node's field. The fields are kept for as long as the stream is open. */

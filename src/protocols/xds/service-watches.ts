@@ -1,8 +1,4 @@
-/**
- * The service watches of one ADS stream, with the last state of each. There is one for each resource
- * name, so that the budget also bounds the names that differ only by their port.
- */
-import type { SharedBudget } from '../../common/admission/fair-share.js';
+import { CLIENT_BYTES, type ClientMemory } from '../../common/admission/client-memory.js';
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { Time } from '../../common/lib/environment.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
@@ -11,8 +7,7 @@ import type { ServiceWatch, XdsBackend, XdsClient } from './backend.js';
 interface Options {
   readonly backend: XdsBackend;
   readonly time: Time;
-  /** The count of watches across all streams. */
-  readonly budget: SharedBudget;
+  readonly memory: ClientMemory;
   readonly client: XdsClient;
   readonly quotaKey: string;
   /** Called when a state may have changed. */
@@ -74,9 +69,8 @@ export class ServiceWatches {
   }
 
   #start(name: string, service: string): void {
-    const { backend, budget, client, quotaKey, onChange } = this.#options;
-    if (budget.usageByKey.get(quotaKey) >= budget.share)
-      throw overloadedError('this client subscribes to too many services: subscribe to fewer');
+    const { backend, memory, client, quotaKey, onChange } = this.#options;
+    if (!memory.admits(quotaKey)) throw overloadedError(memory.describeRejection(quotaKey));
     let entry: Entry | undefined;
     const isActive = () => entry !== undefined && this.#entries.get(name) === entry;
     const watch = backend.watchService(service, client, () => {
@@ -125,8 +119,7 @@ export class ServiceWatches {
   }
 
   #count(delta: number): void {
-    const { budget, quotaKey } = this.#options;
-    budget.used += delta;
-    budget.usageByKey.add(quotaKey, delta);
+    const { memory, quotaKey } = this.#options;
+    memory.add(quotaKey, delta * CLIENT_BYTES.xdsWatch);
   }
 }

@@ -1,6 +1,5 @@
 /** The xDS listener, which a member and an agent run over their own backends. */
 
-import { SharedBudget } from '../../common/admission/fair-share.js';
 import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
 import { createFaultHandler } from '../api/fault-isolation.js';
 import type { ProtocolMetrics, ProtocolServer } from '../api/protocol-adapter.js';
@@ -19,7 +18,6 @@ import {
   XDS_REQUEST_BYTES_MAX,
   XDS_SESSION_MEMORY_MB,
   XDS_STREAMS_PER_CONNECTION_MAX,
-  XDS_WATCHES_MAX,
 } from './limits.js';
 import { LrsStream } from './lrs-stream.js';
 import { ADS_SERVICE, LRS_SERVICE } from './schema.js';
@@ -43,7 +41,7 @@ export async function listenForXds(
     streamsMax: XDS_STREAMS_PER_CONNECTION_MAX,
     sessionMegabytes: XDS_SESSION_MEMORY_MB,
     fault: (error) => toCallStatus(context.onFault(error)),
-    calls: service.connections.calls,
+    memory: service.connections.memory,
     sendBufferBudget: service.connections.sendBufferBudget,
     // A token arrives only with a stream's first request.
     isUnauthorized: () => true,
@@ -80,7 +78,7 @@ export async function listenForXds(
 }
 
 function createContext(
-  { time, logger }: ListenerDeps,
+  { time, logger, service }: ListenerDeps,
   { backend, metrics }: XdsOptions,
 ): AdsContext {
   const openLogThrottle = new RejectionLogThrottle();
@@ -91,7 +89,7 @@ function createContext(
     onFault: createFaultHandler(logger),
     calls: new Set(),
     scheduler: new RequestScheduler(time),
-    watchBudget: new SharedBudget(XDS_WATCHES_MAX),
+    memory: service.connections.memory,
     onOpen: ({ address, node: { id, kind, userAgent } }) => {
       if (kind !== 'other') return;
       if (!openLogThrottle.shouldLog({ peer: `${address}:`, reason: kind }, time.nowMs())) return;

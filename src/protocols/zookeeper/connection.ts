@@ -4,6 +4,9 @@
  * is sent as one write. Any error that ZooKeeper's protocol cannot express closes the connection,
  * and the client reconnects.
  */
+
+import { GUARANTEED, MemoryAccount } from '../../common/admission/client-memory.js';
+import { quotaKey } from '../../common/admission/fair-share.js';
 import { encodeBody } from '../../common/codec/command.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
@@ -72,6 +75,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   readonly #context: ZooKeeperContext;
   readonly #transport: ZooKeeperTransport;
   readonly #frames = new FrameDecoder(UNAUTHORIZED_FRAME_BYTES_MAX);
+  readonly #account: MemoryAccount;
   readonly #cancelHandshakeTimeout: Cancel;
   readonly #establishedAt: number;
   #attachment: Attachment | undefined;
@@ -99,6 +103,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   constructor(context: ZooKeeperContext, transport: ZooKeeperTransport) {
     this.#context = context;
     this.#transport = transport;
+    this.#account = new MemoryAccount(context.service.connections.memory);
     this.#establishedAt = context.deps.wallMs();
     this.#cancelHandshakeTimeout = context.deps.after(HANDSHAKE_TIMEOUT_MS, () => this.end());
     context.connections.add(this);
@@ -253,10 +258,20 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
       if (this.#processor !== undefined) this.#processRequests(this.#processor);
       else if (this.#handshake === undefined && this.#fourLetterWriter === undefined)
         this.#startHandshake();
+      this.#chargePartialFrame();
     } catch (error) {
       this.#fail(error);
     }
     this.#flush();
+  }
+
+  /** Disconnects a client that is over its share, because the protocol has no error for that. */
+  #chargePartialFrame(): void {
+    const { bufferedBytes } = this.#frames;
+    if (bufferedBytes <= GUARANTEED.requestBytes || this.#isClosing) return this.#account.set(0);
+    const key = this.#isAuthorized ? quotaKey(this.#client!.identity.names) : '';
+    this.#account.set(bufferedBytes, key);
+    this.#isClosing = !this.#context.service.connections.memory.admits(key);
   }
 
   #processRequests(processor: RequestProcessor): void {
@@ -421,6 +436,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   #close(reason: 'peerClosed' | 'local'): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#account.set(0);
     this.#cancelHandshakeTimeout();
     this.#context.staleConnections.delete(this);
     this.#context.connections.delete(this);

@@ -5,6 +5,7 @@
  * (`admission/fair-share.ts`).
  */
 
+import { ClientMemory } from '../../common/admission/client-memory.js';
 import {
   quotaKey,
   SharedBudget,
@@ -12,13 +13,15 @@ import {
   withinFairShare,
 } from '../../common/admission/fair-share.js';
 import { UnauthorizedConnections } from '../../common/admission/unauthorized-connections.js';
-import { CONNECTIONS_MAX, SEND_BUFFER_BYTES_MAX } from '../../common/model/limits.js';
+import { CONNECTIONS_MAX } from '../../common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../../common/model/memory-budgets.js';
 import type { Traffic } from '../transport/transport.js';
-import { CALLS_MAX } from './limits.js';
 
 export interface AdmittedConnection {
   /** The client's IP address. */
   readonly host: string;
+  /** Estimated memory of the connection. */
+  readonly bytes: number;
   /** Returns the bytes read from and written to the socket so far. */
   traffic(): Traffic;
   /** Closes the connection because its slot was given to another one. */
@@ -32,10 +35,11 @@ export class ConnectionLimiter {
   /** The quota key of each authorized connection. */
   readonly #quotaKeys = new Map<AdmittedConnection, string>();
   readonly #countByQuotaKey = new UsageCounter();
-  /** Budget for the calls that are open on all client connections. */
-  readonly calls = new SharedBudget(CALLS_MAX);
+  readonly memory: ClientMemory;
+  /** Unauthorized connections use only free memory, so that they reduce no client's share. */
+  #unauthorizedBytes = 0;
   /** Budget for the bytes in send buffers that clients have not read yet. */
-  readonly sendBufferBudget = new SharedBudget(SEND_BUFFER_BYTES_MAX);
+  readonly sendBufferBudget: SharedBudget;
   /** Number of connections admitted since startup. */
   opened = 0;
   /** Number of connections rejected or evicted since startup. */
@@ -44,7 +48,9 @@ export class ConnectionLimiter {
   #received = 0;
   #sent = 0;
 
-  constructor(limit = CONNECTIONS_MAX) {
+  constructor(limit = CONNECTIONS_MAX, budgets = MAX_MEMORY_BUDGETS) {
+    this.memory = new ClientMemory(budgets.clients);
+    this.sendBufferBudget = new SharedBudget(budgets.sendBuffers);
     this.limit = limit;
   }
 
@@ -62,7 +68,8 @@ export class ConnectionLimiter {
    * counts a rejection, if none can be evicted.
    */
   admit(connection: AdmittedConnection): boolean {
-    if (this.#open.size >= this.limit) {
+    const freeBytes = this.memory.limit - this.memory.used;
+    while (this.#open.size >= this.limit || this.#unauthorizedBytes >= freeBytes) {
       this.refused++;
       const evicted = this.#unauthorized.takeOldest();
       if (evicted === undefined) return false;
@@ -71,6 +78,7 @@ export class ConnectionLimiter {
     }
     this.#open.add(connection);
     this.#unauthorized.add(connection.host, connection);
+    this.#unauthorizedBytes += connection.bytes;
     this.opened++;
     return true;
   }
@@ -91,7 +99,9 @@ export class ConnectionLimiter {
       used: this.#quotaKeys.size,
       usedByClient: this.#countByQuotaKey.get(key),
     };
-    if (!withinFairShare(usage, isOperator)) return false;
+    if (!withinFairShare(usage, isOperator) || !this.memory.admits(key, isOperator)) return false;
+    this.#unauthorizedBytes -= connection.bytes;
+    this.memory.add(key, connection.bytes);
     this.#quotaKeys.set(connection, key);
     this.#countByQuotaKey.add(key, 1);
     this.#unauthorized.delete(connection.host, connection);
@@ -102,7 +112,11 @@ export class ConnectionLimiter {
     if (!this.#open.delete(connection)) return;
     this.#unauthorized.delete(connection.host, connection);
     const key = this.#quotaKeys.get(connection);
-    if (key !== undefined) this.#countByQuotaKey.add(key, -1);
+    if (key === undefined) this.#unauthorizedBytes -= connection.bytes;
+    else {
+      this.#countByQuotaKey.add(key, -1);
+      this.memory.add(key, -connection.bytes);
+    }
     this.#quotaKeys.delete(connection);
     const { received, sent } = connection.traffic();
     this.#received += received;

@@ -148,8 +148,6 @@ export const CLIENT_INFLIGHT_WRITE_BYTES_MAX = 512 * 1024;
  * write.
  */
 export const FAIR_QUEUE_QUANTUM_BYTES = 64 * 1024;
-/** Maximum number of open calls per member across all connections (about 2 KB each). */
-export const CALLS_MAX = 250_000;
 /**
  * Maximum number of instances that a read counts or indexes without yielding (a few milliseconds).
  */
@@ -197,11 +195,6 @@ export const LOG_RETAINED_BYTES = 8 * 1024 * 1024;
  * writes to a manually deleted log.
  */
 export const LOG_FILE_CHECK_INTERVAL_MS = 1_000;
-/**
- * Maximum log retained for members that are fetching a checkpoint. Beyond this, they must start
- * over with a newer checkpoint.
- */
-export const CHECKPOINT_HELD_LOG_BYTES_MAX = 1024 * 1024 * 1024;
 /** Maximum time that synchronous work may run before yielding to the event loop. */
 export const SLICE_MS_MAX = 10;
 /**
@@ -269,15 +262,10 @@ export const SLOW_REQUESTS_PER_MINUTE = 5;
  */
 export const CALLS_PER_REPORT_MAX = 1_000_000_000;
 /**
- * Memory limit for all call statistics: 15 minutes of 5,000 instances. The oldest data is evicted
- * first.
+ * The share of the budget for call statistics that one minute may take. The rows that arrive last,
+ * and are dropped, belong to the least-called instances.
  */
-export const CALLS_BYTES_MAX = 32 * 1024 * 1024;
-/**
- * Memory limit for one minute of call statistics, shared among all reporters. The rows that arrive
- * last, and are dropped, belong to the least-called instances.
- */
-export const CALLS_MINUTE_BYTES_MAX = CALLS_BYTES_MAX / 4;
+export const CALLS_MINUTE_SHARE = 1 / 4;
 /**
  * Maximum number of reporting clients whose call statistics a member keeps for each step of a
  * traffic split (up to 3 KiB each). Reports from further clients are ignored in the canary
@@ -339,8 +327,6 @@ export const BACKUP_START_TIMEOUT_MS = 30_000;
 export const RESTORE_BATCH_BYTES = 2 * 1024 * 1024;
 
 // ---- Limits on watches ----
-/** Maximum number of watches per member (about 500 bytes each). */
-export const WATCHES_MAX = 1_000_000;
 /**
  * Maximum number of watches notified of one change without yielding (a few milliseconds). The
  * others catch up from the event history in later event loop iterations.

@@ -6,6 +6,7 @@
 
 import { VERSION } from '../../common/gen/version.js';
 import type { Cancel, Logger, Time } from '../../common/lib/environment.js';
+import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../common/lib/time/timeout.js';
 import { DEFAULT_CLUSTER_NAME } from '../../common/model/cluster-epoch.js';
@@ -14,6 +15,7 @@ import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import type { MemberId } from '../../common/model/id-types.js';
 import type { BufferingLogger } from '../../common/model/log-buffer.js';
 import { rejectedResponse } from '../../common/model/membership.js';
+import type { MemoryBudgets } from '../../common/model/memory-budgets.js';
 import { normalizeNamespace } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
 import type { PeerAuthMode } from '../../common/model/peer-messages.js';
@@ -54,7 +56,7 @@ import { epochSupersededError } from './membership/membership-planner.js';
 import { createMetrics, type Metrics } from './metrics/metrics.js';
 import { createSnapshotReader } from './metrics/scrape-snapshot.js';
 import { placeholderStatus } from './peers.js';
-import { DEFAULT_TUNING, type Tuning } from './tuning-parameters.js';
+import { DEFAULT_TUNING, type Tuning, toMemoryTuning } from './tuning-parameters.js';
 
 /**
  * Handle of a running member. `service` and `protocolServers` belong to the current boot and change
@@ -83,7 +85,10 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
   const processResources: ProcessResources = {
     time: config.time ?? systemTime,
     metrics: createMetrics(VERSION),
-    connections: new ConnectionLimiter(config.maxConnections),
+    connections: new ConnectionLimiter(config.maxConnections, {
+      ...getMemoryBudgets(),
+      ...config.clientBudgets,
+    }),
     peerListen: config.peerListen,
     listenerAddresses: [],
     signal: AbortSignal.any(signals),
@@ -188,6 +193,8 @@ export interface MemberConfig {
   readonly checkNetworks?: string | undefined;
   /** Maximum number of concurrent client connections. Defaults to CONNECTIONS_MAX. */
   readonly maxConnections?: number;
+  /** Replaces the budgets that follow from the process's memory, for tests. */
+  readonly clientBudgets?: Partial<Pick<MemoryBudgets, 'clients' | 'sendBuffers'>> | undefined;
   readonly tuning?: Partial<Tuning>;
   /** The clock of the member and its protocol adapters. Defaults to the system clock. */
   readonly time?: Time | undefined;
@@ -504,7 +511,7 @@ async function assemble(
     clock: shared.time,
     random: createCryptoRandom(),
     logger: config.logger,
-    tuning: { ...DEFAULT_TUNING, ...config.tuning },
+    tuning: { ...DEFAULT_TUNING, ...toMemoryTuning(getMemoryBudgets()), ...config.tuning },
     describeSelf: () => describeSelf(config, memberId),
     sessionEnded: (cause) => countSessionEnd(metrics, cause),
     accessDenied: createDenialLogger({ logger: config.logger, metrics, clock: shared.time }),

@@ -320,9 +320,9 @@ export interface Sink {
   deliver(batch: readonly Delivery[]): void;
   /**
    * Returns the bytes buffered but not yet passed to the kernel. Above ATTACHMENT_UNSENT_BYTES_MAX,
-   * deliveries are held back.
+   * deliveries are held back. `measureNext` estimates the bytes of those that are ready.
    */
-  unsentBytes(): number;
+  unsentBytes(measureNext: () => number): number;
 }
 
 interface RequestBase {

@@ -8,6 +8,7 @@
  * has been applied.
  */
 
+import { ClientMemory } from '../../common/admission/client-memory.js';
 import { unreachable } from '../../common/lib/assert.js';
 import type { Clock } from '../../common/lib/environment.js';
 import type { CommandBody } from '../../common/model/command.js';
@@ -563,6 +564,8 @@ export interface CoreOptions extends OverloadDetectorDeps {
   readonly quarantine?: string | undefined;
   readonly clock: Clock;
   readonly tuning: Tuning;
+  /** The budget that the member shares with its listeners. Unlimited by default. */
+  readonly clientMemory?: ClientMemory | undefined;
   /** The largest storage quota that fits this member's memory. */
   readonly storageCapacityBytes?: number | undefined;
   readonly describeSelf: () => MemberDescription;
@@ -700,7 +703,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
   const outgoing = new PeerOutbox(self, core.receiveFromSelf);
   const originQueue = new OriginQueue(self, boot, () => state.tree.version);
-  const writeAdmission = new WriteAdmission(originQueue);
+  const writeAdmission = new WriteAdmission(originQueue, tuning.pendingBytesMax);
   const readIndexRounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
   const proposals = new ProposalSizes();
   const clocks = new MemberClocks({ self, boot, clock, peers });
@@ -720,6 +723,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     forwarding,
     recentEvents,
     readers,
+    memory: options.clientMemory ?? new ClientMemory(Infinity),
     versions: new VersionTracker(state, clock),
     disks: new ClusterDisks({ self, clock, peers }, tuning),
     overload: new OverloadDetector(options),

@@ -141,7 +141,13 @@ export class Member implements MemberApi, TransportHandler {
       { limitMs, tickMs, getPeerLatencyMs: () => this.core.parts.disks.peerQuorumLatencyMs },
     );
     const acceptedConnections = () => deps.connections.opened + deps.connections.refused;
-    this.core = new Core({ ...options, acceptedConnections, wake: () => this.#wake() });
+    const clientMemory = deps.connections.memory;
+    this.core = new Core({
+      ...options,
+      acceptedConnections,
+      clientMemory,
+      wake: () => this.#wake(),
+    });
     this.#ticks = new TickScheduler(
       {
         time: deps.clock,

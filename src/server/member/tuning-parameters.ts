@@ -4,14 +4,14 @@
  */
 
 import { MAX_SUPPORTED_VERSION } from '../../common/model/cluster-version.js';
-import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX, SESSIONS_MAX } from '../../common/model/limits.js';
+import { HISTORY_EVENTS_MAX, SESSIONS_MAX } from '../../common/model/limits.js';
+import { MAX_MEMORY_BUDGETS, type MemoryBudgets } from '../../common/model/memory-budgets.js';
 import {
   CHECKPOINT_BYTES,
   CHECKPOINT_ENTRIES,
   CHECKPOINT_INTERVAL_MS,
   CONTAINER_IDLE_MS,
   LOG_RETAINED_BYTES,
-  WATCHES_MAX,
   WATCHES_NOTIFIED_AT_ONCE_MAX,
 } from './limits.js';
 
@@ -57,9 +57,8 @@ export const DEFAULT_TUNING = {
   /** Minimum amount of recent log to retain after compaction. */
   logRetainedBytes: LOG_RETAINED_BYTES,
   historyEventsMax: HISTORY_EVENTS_MAX,
-  historyBytesMax: HISTORY_BYTES_MAX,
+  ...toMemoryTuning(MAX_MEMORY_BUDGETS),
   watchFanOutMax: WATCHES_NOTIFIED_AT_ONCE_MAX,
-  watchesMax: WATCHES_MAX,
   /** Maximum number of sessions in the whole cluster. */
   sessionsMax: SESSIONS_MAX,
   /**
@@ -73,3 +72,14 @@ export const DEFAULT_TUNING = {
    */
   maxSupportedVersion: MAX_SUPPORTED_VERSION,
 };
+
+/** Returns the limits that depend on the member's memory. */
+export function toMemoryTuning(budgets: MemoryBudgets) {
+  return {
+    historyBytesMax: budgets.eventHistory,
+    logBytesMax: budgets.log,
+    pendingBytesMax: budgets.pendingWrites,
+    callStatsBytesMax: budgets.callStats,
+    routingBytesMax: budgets.routingLists,
+  };
+}

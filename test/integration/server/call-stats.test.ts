@@ -8,10 +8,10 @@ import { encodeSettings } from '../../../src/common/codec/service-settings.js';
 import { CallTimes, type CallTimesRow } from '../../../src/common/lib/latency-histogram.js';
 import type { ServiceReport } from '../../../src/common/model/call-stats.js';
 import { CALL_REPORT_ROWS_MAX } from '../../../src/common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../../../src/common/model/memory-budgets.js';
 import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/member/clients/call-stats.js';
 import { SessionBinding } from '../../../src/server/member/clients/connection.js';
-import { CALLS_BYTES_MAX } from '../../../src/server/member/limits.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;
@@ -253,7 +253,7 @@ test('one caller cannot exhaust the call stats memory limit, and other callers a
     fixture.caller('token:quiet')(report('api/x', 1));
     fixture.nowMs += MINUTE_MS;
   }
-  expect(fixture.calls.bytes).toBeLessThanOrEqual(CALLS_BYTES_MAX);
+  expect(fixture.calls.bytes).toBeLessThanOrEqual(MAX_MEMORY_BUDGETS.callStats);
   expect(fixture.rows('api').instances).toEqual(['x 3/0 of 0']);
   expect(fixture.rows('web').services[0]).toMatch(`web ${3 * 79 * names.length}/`);
 });

@@ -7,6 +7,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Context } from 'hono';
 import { expect, onTestFinished, test } from 'vitest';
+import { ClientMemory } from '../../../src/common/admission/client-memory.js';
 import { SharedBudget } from '../../../src/common/admission/fair-share.js';
 import { RollcallError } from '../../../src/common/model/errors.js';
 import type { SharedTicker } from '../../../src/protocols/api/shared-ticker.js';
@@ -28,7 +29,7 @@ async function readStream(use: (stream: EventStream, heartbeat: () => void) => v
     const stream = new EventStream(context as unknown as Context<HttpEnv>, {
       deps: { nowMs: () => 0, wallMs: () => 0 },
       ticker: { add } as SharedTicker,
-      longPollLimiter: new LongPollLimiter(),
+      longPollLimiter: new LongPollLimiter(new ClientMemory(Infinity)),
       sendBufferBudget: new SharedBudget(1_000_000),
     });
     use(stream, heartbeat);

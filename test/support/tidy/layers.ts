@@ -49,7 +49,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   backup: { imports: 'model codec state lib/fs', packages: 'node:' },
   gen: { imports: '' },
   rpc: { imports: 'model codec gen', packages: GRPC },
-  security: { imports: 'model admission codec', packages: 'jose openid-client node:' },
+  security: { imports: 'model admission codec lib/memory', packages: 'jose openid-client node:' },
   transport: { imports: 'model codec gen rpc security lib/time', packages: GRPC },
   health: { imports: 'model lib/time' },
   'health/probes': { imports: 'model rpc health/*', packages: GRPC },

@@ -3,6 +3,7 @@
  * connections evicts its own connections first.
  */
 import { expect, test } from 'vitest';
+import { MAX_MEMORY_BUDGETS } from '../../../src/common/model/memory-budgets.js';
 import {
   type AdmittedConnection,
   ConnectionLimiter,
@@ -14,7 +15,7 @@ test('a member at its connection limit evicts the oldest unauthorized connection
   const connections = new ConnectionLimiter(3);
   const dropped: string[] = [];
   const connect = (name: string, host: string): AdmittedConnection => {
-    const connection = { host, traffic, evict: () => void dropped.push(name) };
+    const connection = { host, bytes: 1, traffic, evict: () => void dropped.push(name) };
     if (!connections.admit(connection)) dropped.push(`${name} itself`);
     return connection;
   };
@@ -35,7 +36,7 @@ test('a member at its connection limit evicts the oldest unauthorized connection
 test('one token may use 80 % of the connection slots, other clients share the rest, and the last slots are reserved for operators', () => {
   const connections = new ConnectionLimiter(100);
   const connectWithToken = (token: string, isOperator = false): boolean => {
-    const connection = { host: 'a', traffic, evict: () => {} };
+    const connection = { host: 'a', bytes: 1, traffic, evict: () => {} };
     connections.admit(connection);
     return connections.markAuthorized(connection, ['ip:a', `token:${token}`], () => isOperator);
   };
@@ -49,4 +50,22 @@ test('one token may use 80 % of the connection slots, other clients share the re
   expect(othersAdmitted).toHaveLength(15);
   expect(connectWithToken('root', true)).toBe(true);
   expect(connections.current).toBe(100);
+});
+
+test('heavy clients and unauthorized connections leave memory for a light client', () => {
+  const connections = new ConnectionLimiter(undefined, { ...MAX_MEMORY_BUDGETS, clients: 1_000 });
+  const all: AdmittedConnection[] = [];
+  const connect = (token?: string): boolean => {
+    const connection = { host: 'a', bytes: 1, traffic, evict: () => {} };
+    all.push(connection);
+    if (!connections.admit(connection) || token === undefined) return false;
+    return connections.markAuthorized(connection, [`token:${token}`]);
+  };
+  const flood = (token?: string) =>
+    Array.from({ length: 2_000 }, () => connect(token)).filter(Boolean).length;
+  expect([flood(), flood('first'), flood('second'), flood()]).toEqual([0, 760, 152, 0]);
+  expect(connect('light')).toBe(true);
+  expect(connections.current).toBe(1_000);
+  for (const connection of all) connections.closed(connection);
+  expect(connections.memory.used).toBe(0);
 });

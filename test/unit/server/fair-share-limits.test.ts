@@ -3,6 +3,7 @@
  * session is closed to make room for another.
  */
 import { describe, expect, it } from 'vitest';
+import { CLIENT_BYTES, ClientMemory } from '../../../src/common/admission/client-memory.js';
 import type { Rule } from '../../../src/common/model/access.js';
 import { SingleMemberCluster } from './support.js';
 
@@ -12,7 +13,8 @@ function exhaustShare(
   kind: 'open' | 'watch',
   greedyIdentities: readonly string[],
 ): { solo: SingleMemberCluster; grantedCount: number } {
-  const solo = SingleMemberCluster.elected({ sessionsMax: LIMIT, watchesMax: LIMIT });
+  const memory = new ClientMemory(LIMIT * (CLIENT_BYTES.watch + '/'.length));
+  const solo = SingleMemberCluster.elected({ sessionsMax: LIMIT }, memory);
   const client = solo.connect({ identities: greedyIdentities, ordered: kind === 'watch' });
   for (let i = 1; i <= 2 * LIMIT; i++) {
     if (kind === 'open') client.open(i);
@@ -36,7 +38,8 @@ describe.each(['open', 'watch'] as const)('fair share of a member-wide limit (%s
 
   it('one token gets at most four fifths of the limit, and other tokens are still admitted', () => {
     const { solo, grantedCount } = exhaustShare(kind, ['ip:10.0.0.1', 'token:greedy']);
-    expect(grantedCount).toBe(0.8 * LIMIT);
+    // A share of the memory excludes the operators' reserve.
+    expect(grantedCount).toBe(kind === 'open' ? 80 : 76);
     expect(request(solo, ['ip:10.0.0.2', 'token:greedy'])).toContain('OVERLOADED');
     expect(request(solo, ['ip:10.0.0.1', 'token:web'])).not.toContain('OVERLOADED');
   });

@@ -2,6 +2,8 @@
  * Test helpers for a single-member cluster that runs in-process, one event-loop iteration at a
  * time: the real core with a manually advanced clock.
  */
+
+import type { ClientMemory } from '../../../src/common/admission/client-memory.js';
 import { encodeBody } from '../../../src/common/codec/command.js';
 import type { CommandBody } from '../../../src/common/model/command.js';
 import {
@@ -150,7 +152,7 @@ export class SingleMemberCluster {
   #busyMs = 0;
   #unpersisted: number[] = [];
 
-  constructor(tuning: Partial<Tuning> = {}, voters = [VOTER]) {
+  constructor(tuning: Partial<Tuning> = {}, voters = [VOTER], clientMemory?: ClientMemory) {
     const fullTuning = { ...DEFAULT_TUNING, ...tuning };
     const { historyEventsMax, historyBytesMax } = fullTuning;
     const appliedAt = { term: NO_TERM, configuration: { voters, learners: [] }, time: 0 };
@@ -174,6 +176,7 @@ export class SingleMemberCluster {
       clock: { nowMs: () => this.nowMs, wallMs: () => 1_790_000_000_000 + this.nowMs },
       idleMs: () => this.nowMs - this.#busyMs,
       tuning: fullTuning,
+      clientMemory,
       describeSelf: () => ({
         id: SELF,
         name: 'r1',
@@ -192,8 +195,8 @@ export class SingleMemberCluster {
   }
 
   /** Creates a single-member cluster that has elected its leader and accepts writes. */
-  static elected(tuning: Partial<Tuning> = {}): SingleMemberCluster {
-    const solo = new SingleMemberCluster(tuning);
+  static elected(tuning: Partial<Tuning> = {}, memory?: ClientMemory): SingleMemberCluster {
+    const solo = new SingleMemberCluster(tuning, undefined, memory);
     solo.advance(2_000);
     return solo;
   }

@@ -12,12 +12,14 @@ import type {
   JWTVerifyOptions,
   JWTVerifyResult,
 } from 'jose';
+import { CLIENT_BYTES } from '../../admission/client-memory.js';
 import { validateIdentities } from '../../codec/command.js';
 import { CONTROL_CHARACTER, validateText } from '../../codec/command-field-codecs.js';
 import { isInlineKeySet, validateKeysUrl } from '../../codec/jwt-issuer.js';
 import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Logger } from '../../lib/environment.js';
+import { getMemoryBudgets } from '../../lib/memory/process-memory.js';
 import type { IssuerRule, TokenIdentity } from '../../model/access.js';
 import { findIssuerName } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
@@ -88,7 +90,10 @@ export class JwtAuthenticator {
    * Verified tokens, oldest first. Keyed by hash so that no usable token is retained in the
    * member's memory.
    */
-  readonly #tokenCache = new LruCache<string, VerifiedToken>(JWT_CACHE_ENTRIES_MAX);
+  readonly #tokenCache = new LruCache<string, VerifiedToken>(
+    // A member with little memory needs no more than it can have connections.
+    Math.min(JWT_CACHE_ENTRIES_MAX, getMemoryBudgets().clients / CLIENT_BYTES.connection),
+  );
   readonly #identityLists = new LruCache<string, readonly string[]>(JWT_IDENTITY_LISTS_MAX);
   readonly #inFlight = new Map<string, Promise<AuthResult>>();
   readonly #verifyQueues: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());

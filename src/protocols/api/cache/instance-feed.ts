@@ -9,7 +9,7 @@ import {
   InstanceCursor,
   type InstanceUpdate,
 } from '../../../common/catalog/instance-cursor.js';
-import { estimateOutdatedBytes } from '../../../common/catalog/instance-size.js';
+import { estimateListBytes, estimateOutdatedBytes } from '../../../common/catalog/instance-size.js';
 import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { overloadedError } from '../../../common/model/errors.js';
 import type { Instance } from '../../../common/model/instance.js';
@@ -54,6 +54,8 @@ export class RetainedLists {
 
 const NO_LISTS: readonly Instances[] = [];
 
+const estimateSnapshotBytes = memoizeWeak(estimateListBytes);
+
 const listChangedInstances = memoizeWeak((updates: readonly InstanceUpdate[]) =>
   updates.flatMap((update) =>
     update.type === 'changes' ? update.changes.map(({ instance }) => instance) : [],
@@ -74,7 +76,8 @@ export interface FeedDeps {
 export interface FeedSink<Message> {
   /** Encodes an update that was made from `state`. A large one must be encoded lazily, in parts. */
   encode(update: InstanceUpdate, state: ServiceState): Iterator<Message>;
-  hasCapacity(): boolean;
+  /** `measureNext` estimates the size of the next update. */
+  hasCapacity(measureNext: () => number): boolean;
   write(message: Message): void;
 }
 
@@ -126,7 +129,7 @@ export class InstanceFeed<Message> {
     if (this.#phase !== 'open') return undefined;
     const { sink } = this.#options;
     const state = this.#deps.view.getState();
-    while (sink.hasCapacity()) {
+    while (sink.hasCapacity(this.#measureNext)) {
       const message = this.#nextMessage(state);
       if (message === undefined) {
         this.#release();
@@ -144,6 +147,12 @@ export class InstanceFeed<Message> {
     this.#release();
     this.#deps.view.stop();
   }
+
+  /** Subscribers share the encodings of changes, so only a snapshot counts. */
+  readonly #measureNext = (): number => {
+    const [update] = this.#pending?.updates ?? [];
+    return update?.type === 'snapshot' ? estimateSnapshotBytes(update.instances) : 0;
+  };
 
   #advance(state: ServiceState): void {
     this.#pending = { state, updates: this.#cursor.advance(state), next: 0 };

@@ -42,7 +42,7 @@ export function streamService(
       onChange: () => flush(),
       sink: {
         encode: encodeUpdate,
-        hasCapacity: () => !stream.isFull && !stream.isOver,
+        hasCapacity: (measureNext) => stream.hasCapacity(measureNext),
         write: (text) => stream.write(text),
       },
     });

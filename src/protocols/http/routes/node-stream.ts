@@ -89,8 +89,8 @@ class ValueStream implements CallSink {
     }
   }
 
-  unsentBytes(): number {
-    return this.#stream.unsentBytes();
+  unsentBytes(measureNext: () => number): number {
+    return this.#stream.unsentBytes(measureNext);
   }
 
   fail(error: RollcallError): void {

@@ -100,7 +100,9 @@ function exceedsDepth(value: unknown, depth: number): boolean {
 }
 
 export function readBodyBytes(c: Request, bytesMax: number): Promise<Buffer> {
-  return readBody(c.env.incoming!, c.get('bodyBudget'), bytesMax);
+  // A request to sign in has no authenticated client yet.
+  const identities = c.get('client')?.identities ?? [];
+  return readBody(c.env.incoming!, { memory: c.get('clientMemory'), identities }, bytesMax);
 }
 
 /**

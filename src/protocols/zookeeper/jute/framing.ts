@@ -29,6 +29,11 @@ export class FrameDecoder {
     return this.#rejectedLength;
   }
 
+  /** Memory of the frame that has not fully arrived. */
+  get bufferedBytes(): number {
+    return this.#partial.length;
+  }
+
   /** Changes the maximum frame size, starting with the next frame. */
   setMaxFrameBytes(bytesMax: number): void {
     this.#bytesMax = bytesMax;

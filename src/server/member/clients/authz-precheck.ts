@@ -12,11 +12,7 @@ import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import type { Envelope, RemoveRule, SetRule } from '../../../common/model/command.js';
 import type { RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { asRevision, NO_SESSION } from '../../../common/model/id-types.js';
-import {
-  ATTACHMENT_REQUESTS_MAX,
-  PENDING_BYTES_MAX,
-  UNAUTHORIZED_CALLS_MAX,
-} from '../../../common/model/limits.js';
+import { ATTACHMENT_REQUESTS_MAX, UNAUTHORIZED_CALLS_MAX } from '../../../common/model/limits.js';
 import { toNamespaceRoot } from '../../../common/model/namespace.js';
 import { ROOT } from '../../../common/model/path.js';
 import { allowsUnauthenticatedPeers } from '../../../common/model/peer-messages.js';
@@ -45,7 +41,7 @@ type Sender = Omit<Envelope, 'origin'>;
 interface AuthzPrecheckDeps {
   readonly state: State;
   readonly clock: Clock;
-  readonly writeAdmission: WriteQueue;
+  readonly writeAdmission: WriteQueue & { readonly bytesMax: number };
   readonly host: ConnectionHandler;
   members(): readonly MemberView[];
 }
@@ -98,7 +94,7 @@ export class AuthzPrecheck {
     if (this.#queuedRequests.size === 0 || request.type === 'touch') return false;
     const queue = this.#queuedRequests.get(connection);
     if (queue === undefined) return false;
-    if (queue.length < ATTACHMENT_REQUESTS_MAX && this.bytes < PENDING_BYTES_MAX) {
+    if (queue.length < ATTACHMENT_REQUESTS_MAX && this.bytes < this.#deps.writeAdmission.bytesMax) {
       queue.push(request);
       this.#recordQueued(request);
       return true;

@@ -41,6 +41,7 @@ import {
   CALLS_ROWS_MAX,
   EARLY_CALL_REPORT_BURST,
 } from '../../../common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../../../common/model/memory-budgets.js';
 import {
   extractNamespaceRoot,
   qualifyName,
@@ -50,12 +51,7 @@ import {
 import { ROOT, validateName } from '../../../common/model/path.js';
 import type { CallerRate } from '../../../common/model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
-import {
-  CALLS_BYTES_MAX,
-  CALLS_MINUTE_BYTES_MAX,
-  CALLS_PER_REPORT_MAX,
-  SPLIT_REPORTERS_MAX,
-} from '../limits.js';
+import { CALLS_MINUTE_SHARE, CALLS_PER_REPORT_MAX, SPLIT_REPORTERS_MAX } from '../limits.js';
 import type { AttachOptions } from '../member-api.js';
 import { CallerRates } from './caller-rates.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
@@ -126,8 +122,10 @@ export class CallStatsStore {
   readonly reportCounts = { received: 0, refused: 0 };
   /** Its times include `#offsetMs`, so that its minutes are the same on all members. */
   readonly #callerRates = new CallerRates();
+  readonly #bytesMax: number;
 
-  constructor(deps: CallStatsDeps) {
+  constructor(deps: CallStatsDeps, bytesMax = MAX_MEMORY_BUDGETS.callStats) {
+    this.#bytesMax = bytesMax;
     this.#deps = deps;
     const { clock, state } = deps;
     this.#splitStats = new SplitCallStats(state);
@@ -355,7 +353,7 @@ export class CallStatsStore {
     const number = this.#minuteNumberAt(nowMs);
     const lastBucket = this.#minutes.at(-1);
     if (lastBucket?.number === number) return lastBucket;
-    const minute = new MinuteBucket(number);
+    const minute = new MinuteBucket(number, this.#bytesMax * CALLS_MINUTE_SHARE);
     this.#minutes.push(minute);
     while (this.#minutes[0]!.number <= number - CALLS_MINUTES) this.#minutes.shift();
     for (const bucket of this.#minutes)
@@ -376,10 +374,10 @@ export class CallStatsStore {
   #evictOldest(): void {
     let { bytes } = this;
     for (const minute of this.#minutes.slice(0, -1)) {
-      if (bytes <= CALLS_BYTES_MAX) return;
+      if (bytes <= this.#bytesMax) return;
       bytes -= minute.dropInstances();
     }
-    while (bytes > CALLS_BYTES_MAX && this.#minutes.length > 1) {
+    while (bytes > this.#bytesMax && this.#minutes.length > 1) {
       const oldest = this.#minutes.shift()!;
       bytes -= oldest.bytes;
       this.#completeSince = this.#minuteStartTime(oldest.number + 1);
@@ -425,8 +423,10 @@ class MinuteBucket {
   /** Memory use in bytes, per quota key of the client that caused it. */
   readonly #bytesByQuotaKey = new UsageCounter();
   #hasInstances = false;
+  readonly #bytesMax: number;
 
-  constructor(number: number) {
+  constructor(number: number, bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.number = number;
   }
 
@@ -481,7 +481,7 @@ class MinuteBucket {
   #withinFairShare(quotaKey: string): boolean {
     const ownBytes = this.#bytesByQuotaKey.get(quotaKey);
     return withinFairShare(
-      { limit: CALLS_MINUTE_BYTES_MAX, used: this.bytes, usedByClient: ownBytes },
+      { limit: this.#bytesMax, used: this.bytes, usedByClient: ownBytes },
       () => false,
     );
   }

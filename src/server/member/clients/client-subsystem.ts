@@ -3,6 +3,7 @@
  * member core drives it, and feeds applied entries into the components that it exposes.
  */
 
+import type { ClientMemory } from '../../../common/admission/client-memory.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { MemberId } from '../../../common/model/id-types.js';
@@ -43,6 +44,7 @@ interface ClientsDeps {
   readonly self: MemberId;
   readonly disks: ConnectionTickerDeps['disks'];
   readonly overload: { readonly isSaturated: boolean };
+  readonly memory: ClientMemory;
   readonly state: State;
   readonly clock: Clock;
   readonly readIndexRounds: ReadIndexRounds;
@@ -69,15 +71,15 @@ export function createClientSubsystem(
   deps: ClientsDeps,
   { boot, watchFanOutMax, ...tuning }: Tuning & { readonly boot: number },
 ) {
-  const { state, clock, events } = deps;
+  const { state, clock, events, memory } = deps;
   const { wake, isUnhealthy } = events;
   const connections = new Set<ClientConnection>();
-  const watches = new WatchHub(state.tree, () => clock.wallMs(), watchFanOutMax);
+  const watches = new WatchHub(state.tree, () => clock.wallMs(), watchFanOutMax, memory);
   const reports = new SessionReporter(boot, () => state.tree.revision);
   const heartbeats = new CheckHeartbeatSender(state, boot);
   const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);
   const authorizer = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
-  const { calls, callCounts, ...catalogViews } = createCatalogViews(deps, authorizer);
+  const { calls, callCounts, ...catalogViews } = createCatalogViews(deps, authorizer, tuning);
   const reads = new ReadScheduler({ ...deps, ...catalogViews, watches, authorizer, wake });
   const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
   const tickerDeps = { ...deps, connections, reads, reports, authorizer, isUnhealthy };
@@ -115,7 +117,7 @@ export function createClientSubsystem(
     host,
     attach(options: AttachOptions, sink: Sink): ClientConnection {
       const openedAtMs = clock.nowMs();
-      const connection = new ClientConnection({ openedAtMs, ...options }, sink, host);
+      const connection = new ClientConnection({ openedAtMs, memory, ...options }, sink, host);
       connections.add(connection);
       ticker.onConnect(connection, openedAtMs);
       return connection;
@@ -144,11 +146,15 @@ export function createClientSubsystem(
  * Creates the read models that a member derives from the service catalog and from clients' call
  * reports: instance counts, routing, call statistics and service health.
  */
-function createCatalogViews(deps: ClientsDeps, authorizer: ReadAuthorizer) {
+function createCatalogViews(
+  deps: ClientsDeps,
+  authorizer: ReadAuthorizer,
+  tuning: Pick<Tuning, 'routingBytesMax' | 'callStatsBytesMax'>,
+) {
   const { state, clock } = deps;
   const counts = new InstanceCounts(state);
-  const routing = new RoutingIndex(state);
-  const calls = new CallStatsStore({ state, authorizer, clock });
+  const routing = new RoutingIndex(state, tuning.routingBytesMax);
+  const calls = new CallStatsStore({ state, authorizer, clock }, tuning.callStatsBytesMax);
   const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
   return { counts, routing, healthOf, calls, callCounts };

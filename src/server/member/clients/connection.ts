@@ -4,6 +4,11 @@
  * responses are sent in request order, so reads stay ordered relative to writes (guarantee C5).
  */
 
+import {
+  CLIENT_BYTES,
+  type ClientMemory,
+  MemoryAccount,
+} from '../../../common/admission/client-memory.js';
 import { quotaKey } from '../../../common/admission/fair-share.js';
 import { unreachable } from '../../../common/lib/assert.js';
 import { Fifo } from '../../../common/lib/collections/queue.js';
@@ -39,6 +44,7 @@ import type {
 import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch-types.js';
 import { ReportLimiter } from './call-stats.js';
 import { withRelativePath } from './query-context.js';
+import { estimateDeliveryBytes } from './response-size.js';
 
 /**
  * An in-flight request. Reads and watch starts carry the request in `work`; writes only wait for
@@ -55,6 +61,8 @@ export interface Slot {
   /** The client's identities at the time of the request. */
   readonly identities: readonly string[];
   work: ReadRequest | WatchStart | undefined;
+  /** Estimated memory of `work`. */
+  readonly workBytes: number;
   /** True if the instance that the request registers is to be watched. */
   watchesInstance: boolean;
   /**
@@ -87,6 +95,15 @@ export interface ConnectionHandler {
 
 interface ConnectionOptions extends AttachOptions {
   readonly openedAtMs: number;
+  /** The budget for pending reads. Absent for the member's own barriers. */
+  readonly memory?: ClientMemory;
+}
+
+function estimateWorkBytes(work: ReadRequest | WatchStart | ReadRequest['query']): number {
+  if ('query' in work) return estimateWorkBytes(work.query);
+  if (work.type === 'batch')
+    return work.queries.reduce((sum, query) => sum + estimateWorkBytes(query), 0);
+  return CLIENT_BYTES.watch + ('path' in work ? work.path.length : 0);
 }
 
 export class ClientConnection implements Attachment, Subscriber {
@@ -130,6 +147,7 @@ export class ClientConnection implements Attachment, Subscriber {
   #areReadsPaused = false;
   #openCount = 0;
   #workCount = 0;
+  readonly #account: MemoryAccount | undefined;
   #outbox: Delivery[] = [];
   /** Approximate size of the responses in the outbox. */
   #outboxBytes = 0;
@@ -156,6 +174,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.isInternal = options.isInternal === true;
     this.protocol = options.protocol;
     this.#deliveredAtMs = options.openedAtMs;
+    this.#account = options.memory && new MemoryAccount(options.memory);
     this.#sink = sink;
     this.#handler = handler;
   }
@@ -260,6 +279,7 @@ export class ClientConnection implements Attachment, Subscriber {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#wasPeerClosed = reason === 'peerClosed';
+    this.#account?.set(0);
     this.#slots.clear();
     this.unaryReads.clear();
     this.#outbox = [];
@@ -277,6 +297,7 @@ export class ClientConnection implements Attachment, Subscriber {
       call: undefined,
       identities: this.binding.identities,
       work,
+      workBytes: work === undefined ? 0 : estimateWorkBytes(work),
       watchesInstance: false,
       index: Number.POSITIVE_INFINITY,
       done: undefined,
@@ -288,6 +309,7 @@ export class ClientConnection implements Attachment, Subscriber {
     };
     this.#openCount++;
     if (work !== undefined) this.#workCount++;
+    this.#charge(slot.workBytes);
     if (this.ordered) this.#slots.push(slot);
     return slot;
   }
@@ -303,10 +325,16 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#bytesThisIteration += bytes;
     this.#openCount--;
     if (slot.work !== undefined) this.#workCount--;
+    this.#charge(-slot.workBytes);
     // A new watch becomes live with its first bookmark.
     if (slot.work?.type === 'watch') this.bookmarkDueMs = 0;
     if (!this.ordered) this.push(delivery);
     else this.#handler.markDirty(this);
+  }
+
+  #charge(bytes: number): void {
+    if (bytes !== 0 && !this.#isClosed)
+      this.#account?.set(this.#account.bytes + bytes, this.binding.quotaKey);
   }
 
   fail(slot: Slot, failure: Failure): void {
@@ -327,8 +355,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * now.
    */
   nextWork(appliedIndex: number): Slot | undefined {
-    if (!this.ordered) return this.#areReadsPaused ? undefined : this.#nextUnaryRead();
     if (this.#isBlocked) return undefined;
+    if (!this.ordered) return this.#areReadsPaused ? undefined : this.#nextUnaryRead();
     if (this.#laggingCount === 0) this.release();
     const head = this.#slots.peek();
     if (head?.work === undefined || head.done !== undefined || head.index > appliedIndex)
@@ -506,8 +534,10 @@ export class ClientConnection implements Attachment, Subscriber {
     );
   }
 
+  readonly #measureOutbox = (): number => estimateDeliveryBytes(this.#outbox);
+
   #mayDeliver(): boolean {
-    this.#isBlocked ||= this.#sink.unsentBytes() > ATTACHMENT_UNSENT_BYTES_MAX;
+    this.#isBlocked ||= this.#sink.unsentBytes(this.#measureOutbox) > ATTACHMENT_UNSENT_BYTES_MAX;
     return !this.#isBlocked;
   }
 

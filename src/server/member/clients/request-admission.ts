@@ -5,6 +5,7 @@
  * rejects that session's later writes, until the client resends the first one.
  */
 
+import { type ClientMemory, GUARANTEED } from '../../../common/admission/client-memory.js';
 import { type ResourceUsage, withinFairShare } from '../../../common/admission/fair-share.js';
 import { encodeBody, hashBody } from '../../../common/codec/command.js';
 import { validateText } from '../../../common/codec/command-field-codecs.js';
@@ -22,7 +23,6 @@ import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   CHECK_ID_BYTES_MAX,
-  PENDING_BYTES_MAX,
   PENDING_REQUESTS_MAX,
   REQUEST_TIMEOUT_MS_DEFAULT,
   REQUEST_TIMEOUT_MS_MAX,
@@ -61,11 +61,13 @@ import { getCallerName } from './subscriber-status.js';
 interface ChangeQueue {
   readonly count: number;
   readonly bytes: number;
+  readonly bytesMax: number;
   isFullFor(quotaKey: string, isOperator: () => boolean): boolean;
   add(sender: Omit<Envelope, 'origin'>, body: Uint8Array, slot: Slot): void;
 }
 
 export interface RequestAdmissionDeps {
+  readonly memory: ClientMemory;
   readonly state: State;
   readonly clock: Clock;
   readonly writeAdmission: ChangeQueue;
@@ -92,28 +94,24 @@ const DEADLINE_MARGIN_MS = 40;
 
 export class RequestAdmission {
   readonly #deps: RequestAdmissionDeps;
-  readonly #limits: Pick<Tuning, 'sessionsMax' | 'watchesMax'>;
+  readonly #limits: Pick<Tuning, 'sessionsMax'>;
   #isShuttingDown = false;
   #closedFailure: Failure | undefined;
 
-  constructor(deps: RequestAdmissionDeps, limits: Pick<Tuning, 'sessionsMax' | 'watchesMax'>) {
+  constructor(deps: RequestAdmissionDeps, limits: Pick<Tuning, 'sessionsMax'>) {
     this.#deps = deps;
     this.#limits = limits;
   }
 
-  /**
-   * Usage and limits of the resources that all clients share: sessions and rules (cluster-wide),
-   * and watches (on this member).
-   */
+  /** Usage and limits of the resources that the clients of all members share. */
   get resourceUsage(): Readonly<
-    Record<'sessions' | 'rules' | 'watches', Pick<ResourceUsage, 'used' | 'limit'>>
+    Record<'sessions' | 'rules', Pick<ResourceUsage, 'used' | 'limit'>>
   > {
-    const { state, watches } = this.#deps;
-    const { sessionsMax, watchesMax } = this.#limits;
+    const { state } = this.#deps;
+    const { sessionsMax } = this.#limits;
     return {
       sessions: { used: state.tree.sessionCount, limit: sessionsMax },
       rules: { used: state.tree.rbac.size, limit: RULES_MAX },
-      watches: { used: watches.count, limit: watchesMax },
     };
   }
 
@@ -352,7 +350,7 @@ export class RequestAdmission {
     const error = validatePath(request.path) ?? validateStartRevision(request.start);
     if (error !== undefined)
       return connection.reject(request.id, notApplied('INVALID_ARGUMENT', error));
-    const limitError = this.#checkWatchLimit(connection.binding);
+    const limitError = this.#checkMemory(connection.binding);
     if (limitError !== undefined) return connection.reject(request.id, limitError);
     const qualifiedWatch = this.#qualifyWatch(request, connection.binding.root);
     const slot = this.#admit(connection, request, qualifiedWatch);
@@ -367,7 +365,7 @@ export class RequestAdmission {
   watchInstance(slot: Slot, relativePath: string): boolean {
     const { connection, id, identities } = slot;
     const { binding } = connection;
-    if (!connection.isNext(slot) || this.#checkWatchLimit(binding) !== undefined) return false;
+    if (!connection.isNext(slot) || this.#checkMemory(binding) !== undefined) return false;
     const { tree } = this.#deps.state;
     const path = qualifyPath(binding.root, relativePath);
     const watch: WatchStart = {
@@ -418,7 +416,11 @@ export class RequestAdmission {
     request: TimedRequest,
     work?: ReadRequest | WatchStart,
   ): Slot | undefined {
-    const rejection = this.#checkOverload(connection) ?? this.#checkNamespaceAccess(connection);
+    const needsMemory = work !== undefined && connection.workCount >= GUARANTEED.calls;
+    const rejection =
+      this.#checkOverload(connection) ??
+      (needsMemory ? this.#checkMemory(connection.binding) : undefined) ??
+      this.#checkNamespaceAccess(connection);
     if (rejection === undefined)
       return connection.open(request.id, this.#computeDeadline(request.timeoutMs), work);
     connection.reject(request.id, rejection);
@@ -432,7 +434,7 @@ export class RequestAdmission {
       return notApplied('UNAVAILABLE', 'this member is shutting down: try another one');
     if (connection.openCount >= ATTACHMENT_REQUESTS_MAX)
       return notApplied('OVERLOADED', 'too many pending requests on this connection');
-    if (writeAdmission.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
+    if (writeAdmission.count >= PENDING_REQUESTS_MAX || bytes >= writeAdmission.bytesMax)
       return notApplied('OVERLOADED', 'this member has too many pending writes: try again shortly');
     const { quotaKey, identities } = connection.binding;
     if (writeAdmission.isFullFor(quotaKey, () => authorizer.isOperator(identities)))
@@ -456,13 +458,10 @@ export class RequestAdmission {
     return notApplied('OVERLOADED', `the cluster's session limit is reached: ${error}`);
   }
 
-  #checkWatchLimit(binding: SessionBinding): Failure | undefined {
-    const { watches } = this.#deps;
-    const usedByClient = watches.countFor(binding.quotaKey);
-    const usage = { limit: this.#limits.watchesMax, used: watches.count, usedByClient };
-    const error = this.#checkFairShare(binding, usage);
-    if (error === undefined) return undefined;
-    return notApplied('OVERLOADED', `this member's watch limit is reached: ${error}`);
+  #checkMemory({ quotaKey, identities }: SessionBinding): Failure | undefined {
+    const { memory, authorizer } = this.#deps;
+    if (memory.admits(quotaKey, () => authorizer.isOperator(identities))) return undefined;
+    return notApplied('OVERLOADED', memory.describeRejection(quotaKey));
   }
 
   /**

@@ -1,6 +1,8 @@
-/** The size of query results. */
+/** The size of query results and events. */
 import { estimateHealthBytes } from '../../../common/model/health-check.js';
+import type { Delivery } from '../member-api.js';
 import type { QueryResult } from '../read-query-types.js';
+import { estimateBytes } from '../watches/watch-dispatcher.js';
 
 /**
  * Estimates the wire size of a response, for the per-connection send limits. Only responses that
@@ -25,6 +27,14 @@ export function estimateResponseBytes(response: QueryResult): number {
     default:
       return 0;
   }
+}
+
+export function estimateDeliveryBytes(deliveries: readonly Delivery[]): number {
+  return sum(deliveries, (delivery) => {
+    if (delivery.type === 'events') return estimateBytes(delivery.batch.events);
+    if (delivery.type === 'snapshot') return estimateBytes(delivery.nodes);
+    return delivery.type === 'queryResult' ? estimateResponseBytes(delivery.result) : 0;
+  });
 }
 
 function sum<Item>(items: readonly Item[], measure: (item: Item) => number): number {

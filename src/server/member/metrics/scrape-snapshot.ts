@@ -135,6 +135,7 @@ function readCoreStats({
     attachments: connections.size,
     pendingRequests: writeAdmission.count,
     pendingBytes: writeAdmission.bytes,
+    pendingBytesMax: writeAdmission.bytesMax,
     unconfirmedReads: reads.awaitingLeaderCount,
     watches: watches.count,
     laggingWatches: [...connections].reduce((sum, { laggingCount }) => sum + laggingCount, 0),
@@ -213,11 +214,11 @@ export function createSnapshotReader(
 }
 
 function readResourceUsage({ core, connections }: Member): ScrapeSnapshot['resources'] {
-  const { calls, sendBufferBudget } = connections;
+  const { memory, sendBufferBudget } = connections;
   return {
     ...core.parts.clients.requestAdmission.resourceUsage,
     connections: { used: connections.authorizedCount, limit: connections.limit },
-    calls: { used: calls.used, limit: calls.limit },
+    client_memory_bytes: { used: memory.used, limit: memory.limit },
     send_buffer_bytes: { used: sendBufferBudget.used, limit: sendBufferBudget.limit },
   };
 }

@@ -24,7 +24,6 @@ import type { CheckpointSnapshot, CheckpointStore } from '../../storage/checkpoi
 import type { RowSlice } from '../../storage/state-database.js';
 import type { LogStore } from '../../storage/wal.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
-import { CHECKPOINT_HELD_LOG_BYTES_MAX } from '../limits.js';
 import type { Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
 import type { Applier } from './log-applier.js';
@@ -250,7 +249,7 @@ export class Checkpointer {
       ({ id, mode }) => mode === 'snapshot' && peers.isReachable(id, nowMs),
     );
     const sinceMs = nowMs - CHECKPOINT_HELD_MS;
-    const isLogTooLarge = this.#options.log.sizeBytes > CHECKPOINT_HELD_LOG_BYTES_MAX;
+    const isLogTooLarge = this.#options.log.sizeBytes > this.#options.tuning.logBytesMax;
     for (const [index, pinnedSnapshot] of [...this.#pinned]) {
       if (isInstalling) pinnedSnapshot.usedAtMs = nowMs;
       if (pinnedSnapshot.usedAtMs > sinceMs && !isLogTooLarge) continue;

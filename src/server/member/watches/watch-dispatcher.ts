@@ -6,7 +6,7 @@
  * the event history.
  */
 
-import { UsageCounter } from '../../../common/admission/fair-share.js';
+import { CLIENT_BYTES, type ClientMemory } from '../../../common/admission/client-memory.js';
 import { isServicePath, isServicesRoot, servicePath } from '../../../common/codec/instance.js';
 import { assert } from '../../../common/lib/assert.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../../common/model/event.js';
@@ -42,12 +42,18 @@ export class WatchHub {
   #aclFilter: WatchAclFilter;
   #catchUp: WatchCatchUp;
   #count = 0;
-  readonly #countByQuotaKey = new UsageCounter();
+  readonly #memory: ClientMemory | undefined;
   /** Number of resyncs since startup, caused by slow clients or compacted history. */
   resyncs = 0;
   #hasPublished = false;
 
-  constructor(tree: Tree, wallMs: () => number, fanOutMax = WATCHES_NOTIFIED_AT_ONCE_MAX) {
+  constructor(
+    tree: Tree,
+    wallMs: () => number,
+    fanOutMax = WATCHES_NOTIFIED_AT_ONCE_MAX,
+    memory?: ClientMemory,
+  ) {
+    this.#memory = memory;
     this.#wallMs = wallMs;
     this.#fanOutMax = fanOutMax;
     this.managedInstances = new ManagedInstanceFeed(tree);
@@ -57,10 +63,6 @@ export class WatchHub {
 
   get count(): number {
     return this.#count;
-  }
-
-  countFor(key: string): number {
-    return this.#countByQuotaKey.get(key);
   }
 
   /** Returns whether any event was published to a subscriber since the last call. */
@@ -171,7 +173,7 @@ export class WatchHub {
 
   #adjustCounts({ channel, subscriber, quotaKey }: Watch, delta: 1 | -1): void {
     this.#count += delta;
-    this.#countByQuotaKey.add(quotaKey, delta);
+    this.#memory?.add(quotaKey, delta * (CLIENT_BYTES.watch + channel.path.length));
     if (subscriber.isInternal) return;
     if (getWatchedService(channel) !== undefined || watchesAllServices(channel))
       subscriber.instanceWatchCount += delta;
@@ -424,7 +426,9 @@ function groupByChannel(watches: readonly Watch[]): ChannelRouter<ChannelGroup> 
   return groups;
 }
 
-function estimateBytes(items: readonly Pick<TreeEvent, 'path' | 'data' | 'extension'>[]): number {
+export function estimateBytes(
+  items: readonly Pick<TreeEvent, 'path' | 'data' | 'extension'>[],
+): number {
   let bytes = ITEM_BYTES;
   for (const { path, data, extension } of items)
     bytes += ITEM_BYTES + path.length + data.length + estimateExtensionBytes(extension);

@@ -19,7 +19,7 @@ import { memberIdentity } from '../../../common/model/access.js';
 import { minVersionForCommand } from '../../../common/model/cluster-version.js';
 import type { Envelope, LeaderCommand } from '../../../common/model/command.js';
 import { type MemberId, NO_SESSION } from '../../../common/model/id-types.js';
-import { PENDING_BYTES_MAX, RAFT_APPEND_BYTES_MAX } from '../../../common/model/limits.js';
+import { RAFT_APPEND_BYTES_MAX } from '../../../common/model/limits.js';
 import type { Forward, ForwardReply } from '../../../common/model/peer-messages.js';
 import type { EntryBatch } from '../../../common/model/raft-log.js';
 import type { Raft } from '../../raft/raft.js';
@@ -582,6 +582,7 @@ interface ConnectionBacklog {
  * in one queue, even if its quota key changes meanwhile.
  */
 export class WriteAdmission {
+  readonly bytesMax: number;
   readonly #queue: OriginQueue;
   readonly #inFlight: InFlightBytes;
   readonly #fairQueue = new FairQueue<QueuedWrite>();
@@ -592,7 +593,8 @@ export class WriteAdmission {
   /** The earliest time at which a queued write can reach its deadline. */
   #earliestDeadlineMs = Number.POSITIVE_INFINITY;
 
-  constructor(queue: OriginQueue) {
+  constructor(queue: OriginQueue, bytesMax: number) {
+    this.bytesMax = bytesMax;
     this.#queue = queue;
     this.#inFlight = new InFlightBytes(queue);
   }
@@ -619,7 +621,7 @@ export class WriteAdmission {
     if (this.#fairQueue.length === 0) return false;
     const ownBytes = this.#queuedBytes.get(quotaKey);
     return !withinFairShare(
-      { limit: PENDING_BYTES_MAX, used: this.#bytes, usedByClient: ownBytes },
+      { limit: this.bytesMax, used: this.bytes, usedByClient: ownBytes },
       isOperator,
     );
   }

@@ -7,12 +7,9 @@ import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
+import { ClientMemory } from '../../../../src/common/admission/client-memory.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
-import {
-  HTTP_BODIES_BYTES_MAX,
-  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-} from '../../../../src/common/model/limits.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../../src/protocols/http/limits.js';
 import { HTTP_PIPELINED_REQUESTS_MAX } from '../../../../src/protocols/http-common/limits.js';
 import {
@@ -22,9 +19,11 @@ import {
 import { until } from '../../../support/fault-injection/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
+const CLIENTS_BYTES = 64 * 1024 * 1024;
+
 let http: HttpHarness;
 beforeAll(async () => {
-  http = await HttpHarness.start();
+  http = await HttpHarness.start({ clientBudgets: { clients: CLIENTS_BYTES } });
 });
 afterAll(() => http.stop());
 
@@ -120,17 +119,17 @@ test('a HEAD request for an event stream returns only the headers', async () => 
 test('a truncated request body fails with INVALID_ARGUMENT and releases its memory budget', async () => {
   const incoming = new Readable({ read: () => {} });
   incoming.push('half of it');
-  const bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
-  const pendingBody = readBody(incoming as IncomingMessage, bodyBudget, 1_000);
+  const memory = new ClientMemory(CLIENTS_BYTES);
+  const pendingBody = readBody(incoming as IncomingMessage, { memory, identities: [] }, 1_000);
   setImmediate(() => incoming.destroy());
   await expect(pendingBody).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(bodyBudget.used).toBe(0);
+  expect(memory.used).toBe(0);
 });
 
 test('many unfinished uploads are limited by the request body budget, and small writes still succeed', async () => {
   const size = 1024 * 1024;
   const { host } = new URL(http.base);
-  const slowUploads = Array.from({ length: 2 * (HTTP_BODIES_BYTES_MAX / size) }, async () => {
+  const slowUploads = Array.from({ length: 2 * (CLIENTS_BYTES / size) }, async () => {
     const socket = openSocket().setEncoding('utf8');
     socket.write(
       `PUT /api/v1/nodes/slow HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${size}\r\n\r\n`,

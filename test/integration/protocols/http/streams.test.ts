@@ -3,6 +3,7 @@
  * it missed while disconnected.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { CLIENT_BYTES, ClientMemory } from '../../../../src/common/admission/client-memory.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
 import { toInstanceMessage } from '../../../../src/common/rpc/proto-conversions.js';
@@ -10,7 +11,6 @@ import { toJson } from '../../../../src/common/rpc/proto-json.js';
 import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../../../../src/protocols/api/limits.js';
 import { serializeInstance } from '../../../../src/protocols/http/routes/instance-json.js';
-import { HTTP_WAITING_MAX } from '../../../../src/protocols/http-common/limits.js';
 import { LongPollLimiter } from '../../../../src/protocols/http-common/request-limits.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import {
@@ -183,15 +183,16 @@ test('a member shuts down despite an open stream, and sends that stream a retrya
 });
 
 test('concurrent long polls are limited, one client cannot take all slots, and a released slot can be reused', () => {
-  const waiters = new LongPollLimiter();
+  const slots = 100;
+  const waiters = new LongPollLimiter(new ClientMemory(slots * CLIENT_BYTES.longPoll));
   const socket = { setTimeout: () => socket as never };
   const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`], () => {});
   const releaseCallbacks: (() => void)[] = [];
   const fill = () => {
-    while (releaseCallbacks.length <= HTTP_WAITING_MAX) releaseCallbacks.push(enter('10.0.0.1'));
+    while (releaseCallbacks.length <= slots) releaseCallbacks.push(enter('10.0.0.1'));
   };
   expect(fill).toThrow(/OVERLOADED/);
-  expect(releaseCallbacks.length).toBeGreaterThan(HTTP_WAITING_MAX / 2);
+  expect(releaseCallbacks.length).toBeGreaterThan(slots / 2);
   expect(() => enter('10.0.0.2')).not.toThrow();
   for (const release of releaseCallbacks.splice(0, 10)) release();
   expect(() => enter('10.0.0.1')).not.toThrow();

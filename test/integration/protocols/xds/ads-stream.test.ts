@@ -2,18 +2,19 @@
 
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { CLIENT_BYTES } from '../../../../src/common/admission/client-memory.js';
 import type { ServiceState } from '../../../../src/common/catalog/catalog-reader.js';
 import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
 import { RollcallError } from '../../../../src/common/model/errors.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
 import { RESTORED_SESSION_MS } from '../../../../src/common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../../../../src/common/model/memory-budgets.js';
 import type { CallerStatus } from '../../../../src/common/model/subscribers.js';
 import type { XdsBackend } from '../../../../src/protocols/xds/backend.js';
 import {
   CATCH_UP_MS,
   RESOURCE_NAMES_MAX,
   WILDCARD_INTERVAL_MS,
-  XDS_WATCHES_MAX,
 } from '../../../../src/protocols/xds/limits.js';
 import { TYPE_URLS } from '../../../../src/protocols/xds/schema.js';
 import { listenForXds } from '../../../../src/protocols/xds/xds-server.js';
@@ -91,6 +92,9 @@ class ScriptedBackend implements XdsBackend {
   }
 }
 
+const WATCHES_MAX = 20_000;
+const BUDGETS = { ...MAX_MEMORY_BUDGETS, clients: WATCHES_MAX * CLIENT_BYTES.xdsWatch };
+
 async function setUp() {
   const backend = new ScriptedBackend();
   const time = new FastForwardClock();
@@ -101,7 +105,10 @@ async function setUp() {
       listen: '127.0.0.1:0',
       logger: { ...NOOP_LOGGER, warn },
       time,
-      service: { connections: new ConnectionLimiter(), access: { isOperator: () => false } },
+      service: {
+        connections: new ConnectionLimiter(undefined, BUDGETS),
+        access: { isOperator: () => false },
+      },
       metrics: { plaintext: () => {} },
     },
     { backend, metrics: { xdsUpdate: (result) => void updates[result]++ } },
@@ -240,7 +247,7 @@ test("the ports of one service count toward a client's share of the subscription
   const { open } = await setUp();
   const ports = Array.from({ length: RESOURCE_NAMES_MAX }, (_, i) => `web~p${i}`);
   const subscribeAll = async () => {
-    for (let count = 0; count <= XDS_WATCHES_MAX; count += ports.length)
+    for (let count = 0; count <= WATCHES_MAX; count += ports.length)
       // The version keeps the server from encoding the assignments.
       await open()
         .request('assignment', ports, { versionInfo: 'c.1:5' })

@@ -12,7 +12,11 @@ import { codec, ERROR_TRAILER, services } from '../../../../src/common/rpc/servi
 import type { ProtocolServerFactory } from '../../../../src/protocols/api/protocol-adapter.js';
 import { withConsulHandler } from '../../../../src/protocols/client-port.js';
 import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/server.js';
-import { type RunningMember, startMember } from '../../../../src/server/member/main.js';
+import {
+  type MemberConfig,
+  type RunningMember,
+  startMember,
+} from '../../../../src/server/member/main.js';
 import { startProbes } from '../../../../src/server/member/probes/start-probes.js';
 import { WAIT_TIMEOUT_MS } from '../../runner/timeouts.js';
 import { FastForwardClock } from '../../time/fast-forward-clock.js';
@@ -59,6 +63,7 @@ export class Harness {
       readonly name?: string | undefined;
       readonly keepalive?: Keepalive;
       readonly maxConnections?: number;
+      readonly clientBudgets?: MemberConfig['clientBudgets'];
       readonly extraListeners?: readonly ProtocolServerFactory[];
       /** The IP ranges that the member may probe for health checks. */
       readonly checkNetworks?: string | undefined;
@@ -81,6 +86,7 @@ export class Harness {
       logger: NOOP_LOGGER,
       time,
       checkNetworks: options.checkNetworks,
+      clientBudgets: options.clientBudgets,
       tasks: [startProbes],
       protocols: [
         {

@@ -1,6 +1,5 @@
 /** Test harness with one member and its HTTP listener, queried as an untyped REST client would. */
 
-import type { Time } from '../../../../src/common/lib/environment.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { Harness } from '../grpc/harness.js';
 
@@ -23,8 +22,8 @@ export class HttpHarness {
     this.base = `http://${harness.member.protocolServers[1]!.address}`;
   }
 
-  static async start({ time }: { readonly time?: Time } = {}): Promise<HttpHarness> {
-    return new HttpHarness(await Harness.start({ extraListeners: [startHttpServer], time }));
+  static async start(options: Parameters<typeof Harness.start>[0] = {}): Promise<HttpHarness> {
+    return new HttpHarness(await Harness.start({ extraListeners: [startHttpServer], ...options }));
   }
 
   stop(): Promise<void> {
