@@ -13,13 +13,13 @@ const KIB = 1024;
 export const CLIENT_BYTES = {
   connection: 8 * KIB,
   /** Added to `connection` for a connection with HTTP/2. */
-  http2: 24 * KIB,
+  http2: 28 * KIB,
   /** Added to `connection` for a connection with TLS. */
   tls: 24 * KIB,
   /** An open gRPC call. */
-  call: 6 * KIB,
+  call: 8 * KIB,
   /** A long poll, a blocking query or an event stream. */
-  longPoll: 12 * KIB,
+  longPoll: 18 * KIB,
   /** A watch on a node, or a read that waits, besides its path. */
   watch: 384,
   /** A subscription to one xDS resource. */

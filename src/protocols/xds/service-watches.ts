@@ -1,3 +1,7 @@
+/**
+ * The service watches of one ADS stream, with the last state of each. There is one for each resource
+ * name, so that the budget also bounds the names that differ only by their port.
+ */
 import { CLIENT_BYTES, type ClientMemory } from '../../common/admission/client-memory.js';
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { Time } from '../../common/lib/environment.js';

@@ -1,8 +1,10 @@
 /** Tests that the agent's view of all services loads in slices, and does little for each change. */
 import { expect, test, vi } from 'vitest';
 import { CatalogSubscription } from '../../../src/agent/catalog/catalog-subscription.js';
+import { Pool } from '../../../src/agent/catalog/pool.js';
 import { toTreeNode } from '../../../src/client/core/responses.js';
 import type { WatchEvent } from '../../../src/client/index.js';
+import { ViewBudget } from '../../../src/common/admission/view-budget.js';
 import { CatalogCacheEntry } from '../../../src/protocols/api/cache/cache-entries.js';
 import { cachedInstanceList, instance } from '../../support/client/disk-cache-setup.js';
 import { node } from '../../support/client/service-cache-setup.js';
@@ -32,20 +34,22 @@ function setUp({ hasFile = true } = {}) {
     nowMs: () => nowMs++,
     wallMs: () => clock.wallMs(),
     after: clock.after.bind(clock),
+    every: clock.every.bind(clock),
   };
   const load = async () =>
     hasFile ? cachedInstanceList({ instances: IDS.slice(50).map(instance) }) : undefined;
   const markDirty = vi.fn();
   const subscribe = vi.fn((_: (event: WatchEvent) => void) => {});
+  const assembler = { pendingNodes: [] as readonly unknown[] };
   const client = {
     diskCache: { open: () => ({ load, markDirty, end: () => {} }) },
     getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
-    watch: () => ({ subscribe, close: async () => {}, assembler: { pendingNodes: [] } }),
+    watch: () => ({ subscribe, close: async () => {}, assembler }),
   };
   const view = new CatalogSubscription({ client, time, logger: NOOP_LOGGER } as never).start();
   const send = (...events: WatchEvent[]) => events.forEach(subscribe.mock.calls[0]![0]);
   const count = () => view.getState().services.get('s')?.length;
-  return { clock, view, send, count, markDirty, client };
+  return { clock, view, send, count, markDirty, client, assembler };
 }
 
 test('reads wait for the rest of a snapshot only while a leader confirms the stream', async () => {
@@ -102,3 +106,23 @@ test('changes build no state, and are saved together or when an outage begins', 
   send(toJoin(13), { type: 'stale', ageMs: 0 }, toJoin(14));
   expect([markDirty.mock.calls.length, count()]).toEqual([2, 103]);
 });
+
+test.each(['is arriving', 'has grown'])(
+  'a catalog that %s beyond the budget is freed, and its readers get an error',
+  async (phase) => {
+    const { clock, view, send, count, assembler } = setUp({ hasFile: false });
+    const budget = new ViewBudget(100_000);
+    const pool = new Pool({ time: clock, sizeMax: 1, name: 'catalogs', budget });
+    pool.acquire('', () => view);
+    if (phase === 'is arriving') assembler.pendingNodes = [{ data: Buffer.alloc(budget.limit) }];
+    else {
+      send(SNAPSHOT, LIVE);
+      await clock.advance(1_000);
+      expect(count()).toBe(IDS.length);
+      send(...IDS.map((_, i) => toJoin(11 + i)));
+    }
+    await clock.advance(1_000);
+    expect(count).toThrow(expect.objectContaining({ code: 'OVERLOADED' }));
+    expect([pool.size, budget.used]).toEqual([0, 0]);
+  },
+);

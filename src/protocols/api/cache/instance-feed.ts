@@ -56,10 +56,13 @@ const NO_LISTS: readonly Instances[] = [];
 
 const estimateSnapshotBytes = memoizeWeak(estimateListBytes);
 
+/** Lists the instances of a replay. Its first update is already being sent, and cannot be freed. */
 const listChangedInstances = memoizeWeak((updates: readonly InstanceUpdate[]) =>
-  updates.flatMap((update) =>
-    update.type === 'changes' ? update.changes.map(({ instance }) => instance) : [],
-  ),
+  updates
+    .slice(1)
+    .flatMap((update) =>
+      update.type === 'changes' ? update.changes.map(({ instance }) => instance) : [],
+    ),
 );
 
 export interface FeedDeps {

@@ -127,8 +127,7 @@ describe.each([false, true])('with a traffic split: %s', (isRouted) => {
     const service = `shared-${isRouted}`;
     const { calls, call, retainedLists } = await stallSubscribers(service, isRouted, 0);
     for (const id of ['b', 'c']) await register(service, id, 1);
-    // One list of instances, and one of the changes that are being sent.
-    expect(retainedLists.size).toBe(2);
+    expect(retainedLists.size).toBe(1);
     for (const slowCall of calls) slowCall.readAll();
     const missed = call.messages
       .flatMap(({ changes }) => changes ?? [])
