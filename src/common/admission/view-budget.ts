@@ -15,6 +15,7 @@ export class ViewBudget {
   readonly limit: number;
   used = 0;
   readonly #views = new Map<BudgetedView, { bytes: number; quotaKey: string }>();
+  readonly #usageByKey = new UsageCounter();
   /** Least recently used first. */
   readonly #unused = new Set<BudgetedView>();
 
@@ -26,7 +27,11 @@ export class ViewBudget {
   markUsed(view: BudgetedView, quotaKey: string): void {
     const usage = this.#views.get(view);
     if (usage === undefined) this.#views.set(view, { bytes: 0, quotaKey });
-    else if (this.#unused.delete(view)) usage.quotaKey = quotaKey;
+    else if (this.#unused.delete(view)) {
+      this.#add(usage.quotaKey, -usage.bytes);
+      this.#add(quotaKey, usage.bytes);
+      usage.quotaKey = quotaKey;
+    }
   }
 
   markUnused(view: BudgetedView): void {
@@ -37,7 +42,7 @@ export class ViewBudget {
   resize(view: BudgetedView, bytes: number): void {
     const usage = this.#views.get(view);
     if (usage === undefined) return;
-    this.used += bytes - usage.bytes;
+    this.#add(usage.quotaKey, bytes - usage.bytes);
     usage.bytes = bytes;
     while (this.used > this.limit) {
       const [evicted = this.#findHeaviest()] = this.#unused;
@@ -48,19 +53,27 @@ export class ViewBudget {
   }
 
   delete(view: BudgetedView): void {
-    this.used -= this.#views.get(view)?.bytes ?? 0;
+    const usage = this.#views.get(view);
+    if (usage !== undefined) this.#add(usage.quotaKey, -usage.bytes);
     this.#views.delete(view);
     this.#unused.delete(view);
   }
 
+  #add(quotaKey: string, bytes: number): void {
+    this.used += bytes;
+    this.#usageByKey.add(quotaKey, bytes);
+  }
+
   #findHeaviest(): BudgetedView {
-    const totals = new UsageCounter();
-    for (const { quotaKey, bytes } of this.#views.values()) totals.add(quotaKey, bytes);
-    const [view] = [...this.#views].reduce((heaviest, candidate) => {
-      const [a, b] = [heaviest[1], candidate[1]];
-      const difference = totals.get(b.quotaKey) - totals.get(a.quotaKey) || b.bytes - a.bytes;
-      return difference >= 0 ? candidate : heaviest;
+    let heaviest: BudgetedView | undefined;
+    let [clientBytes, viewBytes] = [0, 0];
+    this.#views.forEach(({ quotaKey, bytes }, view) => {
+      const total = this.#usageByKey.get(quotaKey);
+      if ((total - clientBytes || bytes - viewBytes) < 0) return;
+      heaviest = view;
+      clientBytes = total;
+      viewBytes = bytes;
     });
-    return view;
+    return heaviest!;
   }
 }

@@ -114,6 +114,8 @@ export class Connection implements CallConnection {
   #isAbortedLocally = false;
   #unfinishedBytes = 0;
   #calls = 0;
+  /** Open HTTP/2 streams. One also takes memory before its call starts, and after it has ended. */
+  #streams = 0;
   readonly #account: MemoryAccount;
   #isAuthorized = false;
   /**
@@ -180,7 +182,6 @@ export class Connection implements CallConnection {
 
   onCallEnded(): void {
     this.#calls--;
-    this.#updateAccount();
     if (!this.#isAuthorized) this.#shared.unauthorizedUsage.calls--;
   }
 
@@ -199,7 +200,7 @@ export class Connection implements CallConnection {
   }
 
   #updateAccount(): void {
-    this.#account.set(this.#calls * CLIENT_BYTES.call + this.#unfinishedBytes, this.#accountKey);
+    this.#account.set(this.#streams * CLIENT_BYTES.call + this.#unfinishedBytes, this.#accountKey);
   }
 
   /** Closes the connection gracefully, after its open calls have ended. */
@@ -216,6 +217,11 @@ export class Connection implements CallConnection {
     // Ignore stream errors, because an error also closes the stream and the 'close' handler ends
     // the call.
     stream.on('error', () => {});
+    if (this.#streams >= GUARANTEED.calls && !this.options.memory.admits(this.#accountKey))
+      return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    this.#streams++;
+    this.#updateAccount();
+    stream.on('close', this.#onStreamClosed);
     if (!headers['content-type']?.startsWith('application/grpc'))
       return stream.respond({ ':status': 415 }, { endStream: true });
     const { routes, scheduler, unauthorizedUsage } = this.#shared;
@@ -227,20 +233,22 @@ export class Connection implements CallConnection {
       if (stream.closed || stream.destroyed) return;
       if (this.#hasTooManyCalls()) return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
       this.#calls++;
-      this.#updateAccount();
       if (!this.#isAuthorized) unauthorizedUsage.calls++;
       new ServerCall(this, routes.get(headers[':path']!), { stream, headers }).begin();
     });
   }
 
+  readonly #onStreamClosed = (): void => {
+    this.#streams--;
+    this.#updateAccount();
+  };
+
   /**
-   * Returns whether the connection has reached its fair share of calls. While unauthorized clients
-   * together hold too many calls open, each is limited to a few, enough to authenticate.
+   * Returns whether an unauthorized client has too many calls. While such clients together hold too
+   * many open, each is limited to a few, enough to authenticate.
    */
   #hasTooManyCalls(): boolean {
-    if (this.#calls < GUARANTEED.calls) return false;
-    if (!this.options.memory.admits(this.#accountKey)) return true;
-    if (this.#isAuthorized) return false;
+    if (this.#isAuthorized || this.#calls < GUARANTEED.calls) return false;
     return this.#shared.unauthorizedUsage.calls >= UNAUTHORIZED_CALLS_MAX && this.#isUnauthorized();
   }
 

@@ -416,6 +416,9 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#wasLost = this.connection.isLost;
     this.#cancelDeadline?.();
     clearTimeout(this.#requestTimer);
+    // The client may keep its side of the stream open. Unread data would prevent it from closing.
+    this.#reader.clear();
+    this.#stream.resume();
     this.#setBufferedBytes(0);
     if (this.#unsentResponseBytes > 0) this.#sendBudget.release(this.#unsentResponseBytes);
     this.connection.onCallEnded();
@@ -496,6 +499,12 @@ export class MessageReader {
     return this.#split(bytes);
   }
 
+  /** Frees the buffered bytes. */
+  clear(): void {
+    this.#buffer = EMPTY;
+    this.#length = 0;
+  }
+
   #split(bytes: Buffer): readonly Buffer[] | undefined {
     const messages: Buffer[] = [];
     let offset = 0;
@@ -509,8 +518,7 @@ export class MessageReader {
       offset += this.#neededBytes;
       this.#neededBytes = FRAME_HEADER_BYTES;
     }
-    this.#buffer = EMPTY;
-    this.#length = 0;
+    this.clear();
     if (offset < bytes.length) this.#append(bytes.subarray(offset));
     return messages;
   }

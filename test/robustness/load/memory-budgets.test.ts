@@ -12,6 +12,7 @@ import {
   createMemoryLimit,
   describeMissingCgroupSupport,
 } from '../../support/fault-injection/cgroup.mjs';
+import { recordMeasurement } from '../../support/fault-injection/drill.js';
 import {
   FLOODS,
   Flooder,
@@ -88,9 +89,7 @@ test.for([
     const response = await fetch(`http://127.0.0.1:${member.consulPort}/v1/health/service/web`);
     expect(await response.json()).toHaveLength(1);
     const peakKib = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))![1];
-    console.log(
-      `${name}: peak ${Number(peakKib) >> 10} MiB, ${Math.round(await readClientMib(member))} MiB for clients`,
-    );
+    recordMeasurement(`peak MiB with ${name}`, Number(peakKib) >> 10);
 
     flooder.close();
     await expect
