@@ -25,12 +25,18 @@ const MIB = 1024 * 1024;
 const TIMEOUT_MS = 60_000;
 /** How long the flood is held after its last connection, so that the member reads all of it. */
 const HOLD_MS = 4_000;
+/** The allocator's settings in the systemd unit, the image and the chart, which the budgets assume. */
+const MALLOC_ENV = {
+  MALLOC_ARENA_MAX: '2',
+  MALLOC_MMAP_THRESHOLD_: '262144',
+  MALLOC_TRIM_THRESHOLD_: '1048576',
+};
 
 async function startFullMember() {
   const cluster = await ProcessCluster.create({ members: 1, consul: true, zookeeper: true });
   const limit = createMemoryLimit(512 * MIB);
   onTestFinished(limit.remove);
-  cluster.start('r1', limit);
+  cluster.start('r1', { ...limit, env: MALLOC_ENV });
   await cluster.untilReady('r1');
   const open = () => {
     const client = connect(cluster.endpoints, { timeoutMs: TIMEOUT_MS });
