@@ -147,7 +147,7 @@ function createChangeLookup(
     if (changes === undefined) {
       const view = new ServiceView(toPreselectedFilter({ region }));
       view.replaceWith({ instances: previousInstances, revision: after });
-      // An instance's own revision goes back when its override is lifted.
+      // A stream can resume only from a revision that this view has had.
       changes = view
         .replaceWith({ instances, revision: lastChangeRevision })
         .map((change) => ({ ...change, revision: lastChangeRevision }));

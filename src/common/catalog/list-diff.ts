@@ -39,3 +39,24 @@ export function isSameServer(a: Instance, b: Instance | undefined): boolean {
   if (a.createRevision !== b?.createRevision || a.incarnation !== b.incarnation) return false;
   return a.cluster === b.cluster;
 }
+
+/**
+ * Returns true if all fields are equal. Equal revisions do not imply that: the end of an override,
+ * routing and a client's merge after a restore all change an instance without raising its revision.
+ */
+export function isEqualInstance(a: Instance, b: Instance | undefined): boolean {
+  return isDeepEqual(a, b);
+}
+
+function isDeepEqual(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
+  if (a instanceof Uint8Array && b instanceof Uint8Array)
+    return a.length === b.length && a.every((byte, i) => byte === b[i]);
+  if (a instanceof Map && b instanceof Map) return isDeepEqual([...a], [...b]);
+  const keys = Object.keys(a);
+  return (
+    keys.length === Object.keys(b).length &&
+    keys.every((key) => isDeepEqual(Reflect.get(a, key), Reflect.get(b, key)))
+  );
+}

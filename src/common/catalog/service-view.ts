@@ -16,6 +16,7 @@ import { getClusterId } from './epoch-compare.js';
 import { classifyChange, type InstanceChange } from './instance-changes.js';
 import { applyFilter, decodeInstances } from './instance-filter.js';
 import { estimateInstanceBytes, estimateListBytes } from './instance-size.js';
+import { isEqualInstance } from './list-diff.js';
 
 /** The revision of a full snapshot, and the token of the cluster epoch that it belongs to. */
 export interface SnapshotInfo {
@@ -144,8 +145,10 @@ function diffInstanceLists(
     const previousInstance = previousList.get(instance.id);
     if (!isSameRegistration(instance, previousInstance)) {
       changes.push({ type: 'join', instance, revision: instance.createRevision });
-    } else if (previousInstance!.revision !== instance.revision) {
-      changes.push({ type: 'change', instance, revision: instance.revision });
+    } else if (!isEqualInstance(instance, previousInstance)) {
+      // The revision at which an override ended is not recorded.
+      const isNewer = instance.revision > previousInstance!.revision;
+      changes.push({ type: 'change', instance, revision: isNewer ? instance.revision : revision });
     }
   }
   return changes.sort(compareByRevision);

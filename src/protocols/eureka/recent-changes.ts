@@ -5,7 +5,7 @@
  * member.
  */
 import type { CatalogState } from '../../common/catalog/catalog-reader.js';
-import { diffLists } from '../../common/catalog/list-diff.js';
+import { diffLists, isEqualInstance } from '../../common/catalog/list-diff.js';
 import { instancePath, servicePath } from '../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
@@ -110,13 +110,9 @@ class RecentChanges {
     const { removed, added } = diffLists(listed?.instances ?? [], instances);
     const previous = new Map(removed.map((instance) => [instance.id, instance]));
     for (const instance of this.#catalog === undefined ? [] : added) {
-      const { id, revision, weight, state } = instance;
-      const before = previous.get(id);
-      previous.delete(id);
-      // Routing changes the weight without a new revision.
-      const isSame =
-        before?.revision === revision && before.weight === weight && before.state === state;
-      if (!isSame) this.#record(this.#updated, instance);
+      const before = previous.get(instance.id);
+      previous.delete(instance.id);
+      if (!isEqualInstance(instance, before)) this.#record(this.#updated, instance);
       yield;
     }
     const hiddenIds: string[] = [];

@@ -64,6 +64,20 @@ test('GET /services lists the services with their health', async () => {
   );
 });
 
+test('an event stream reports the undrain of an instance that changed while drained', async () => {
+  const registration = await register('drained', 'a');
+  await admin.admin.drain('drained', 'a', { force: true });
+  await registration.set({ tags: { version: '2' } });
+  const events = await watch('drained');
+  await events.next('snapshot');
+  await admin.admin.undrain('drained', 'a');
+  await register('drained', 'b');
+  const { changes } = (await events.next('changes'))!.data;
+  expect(changes).toContainEqual(
+    expect.objectContaining({ instance: expect.objectContaining({ id: 'a', state: 'UP' }) }),
+  );
+});
+
 test('a long poll and an event stream both receive a new instance', async () => {
   await register('cart', 'a');
   const events = await watch('cart');

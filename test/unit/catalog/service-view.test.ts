@@ -46,6 +46,15 @@ function formatChanges(changes: readonly InstanceChange[]): string[] {
 }
 
 describe('service view', () => {
+  test.each([2, 4])('a resync reports the end of an override from revision %i', (revision) => {
+    const view = new ServiceView();
+    const undrained = node('a', { modified: 3 });
+    const override = { revision } as NonNullable<TreeNode['override']>;
+    view.replace({ nodes: [{ ...undrained, override }, node('b')], revision: 5 });
+    const changes = view.replace({ nodes: [undrained, node('b')], revision: 6 });
+    expect(formatChanges(changes)).toEqual(['6 change a']);
+  });
+
   test("a subscriber's instance list is ordered by creation revision, then by position within the same transaction", () => {
     const view = new ServiceView();
     const nodes = [node('c', { created: 9 }), node('b', { created: 3, ordinal: 1 })];
