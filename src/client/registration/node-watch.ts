@@ -27,6 +27,8 @@ export interface InstanceNodeListener {
  */
 type RegisterResultWithEpoch = RegisterResult & { readonly clusterEpoch: string };
 
+type NodeEvent = WatchEvent & { readonly type: 'snapshot' | 'change' };
+
 export interface WatchedRegisterResult extends RegisterResult {
   /** The node's watch, if the member has started it. The receiver must use or close it. */
   readonly watch?: TreeWatch;
@@ -114,7 +116,7 @@ export class InstanceNodeWatch {
   }
 
   #onEvent(event: WatchEvent): void {
-    if (event.type === 'change') for (const change of event.changes) this.#onChange(change);
+    if (event.type === 'change') for (const change of event.changes) this.#onChange(change, event);
     if (event.type !== 'snapshot') return;
     // Revisions from another cluster epoch are not comparable. Re-register to find out who holds
     // the ID there.
@@ -127,10 +129,10 @@ export class InstanceNodeWatch {
     const isAmbiguous = node === undefined || event.revision < this.#revision;
     if (isAmbiguous && !event.resync) this.#startWatch(this.#revision);
     else if (node === undefined) this.#listener.onMissing();
-    else this.#onChange({ type: 'changed', path: node.path, node, cause: 'client' });
+    else this.#onChange({ type: 'changed', path: node.path, node, cause: 'client' }, event);
   }
 
-  #onChange({ type, node, cause }: TreeChange): void {
+  #onChange({ type, node, cause }: TreeChange, event: NodeEvent): void {
     if (this.#watch === undefined) return;
     const { instance } = this.#registered;
     if (node.stat.incarnation !== instance.incarnation) {
@@ -142,14 +144,15 @@ export class InstanceNodeWatch {
       const reason = new RollcallError('REPLACED', describeTakeover(replacingInstance, instance));
       this.#listener.onReplaced(reason, replacingInstance);
     } else if (type === 'deleted') this.#onDeleted(cause);
-    else this.#onWritten(decodeInstance(node));
+    else this.#onWritten(decodeInstance(node), event);
   }
 
-  #onWritten(instance: Instance | undefined): void {
-    if (instance === undefined || instance.revision < this.#revision) return;
-    this.#revision = instance.revision;
+  /** The event decides the order, because an instance's revision goes back when its override ends. */
+  #onWritten(instance: Instance | undefined, { type, revision }: NodeEvent): void {
+    if (instance === undefined || revision < this.#revision) return;
+    this.#revision = type === 'change' ? revision : Math.max(this.#revision, instance.revision);
     this.#hasTimedOut = instance.suspect === true;
-    this.#listener.onChanged({ instance, revision: instance.revision });
+    this.#listener.onChanged({ instance, revision: this.#revision });
   }
 
   /**

@@ -223,7 +223,10 @@ export class Applier {
   }
 
   /** Sends the outcome to the client if the command was submitted through this member. */
-  #respondToOrigin(envelope: Envelope, { applied, missingGrant: denial }: ApplyResult): void {
+  #respondToOrigin(
+    envelope: Envelope,
+    { applied, events, missingGrant: denial }: ApplyResult,
+  ): void {
     if (applied === undefined || !this.#isFromThisMember(envelope)) return;
     if (denial !== undefined) this.#deps.authorizer.recordDenial(envelope.identities, denial);
     const slot = this.#deps.originQueue.markApplied(envelope.origin.number);
@@ -232,11 +235,13 @@ export class Applier {
     if (envelope.kind === 'cancel') failCancelledWrite(slot, envelope, outcome);
     if (outcome.type === 'attached') this.#deps.sessions.attached(connection, outcome);
     const writeOutcome = registered ?? outcome;
-    // A retry gets a stored result, and the instance may have changed since its revision.
+    // A retry gets a stored result, and the instance may have changed since its revision. A result
+    // also lacks the annotations. In both cases the client must start its watch with a snapshot.
     const isWatching =
       slot.watchesInstance &&
       writeOutcome.type === 'registered' &&
       revision === this.#deps.state.tree.revision &&
+      !events.some(({ extension }) => extension?.health.annotations) &&
       this.#deps.requestAdmission.watchInstance(slot, writeOutcome.path);
     connection.complete(slot, { type: 'outcome', id, outcome, revision, registered, isWatching });
     if (isWatching) connection.release(slot);
