@@ -46,3 +46,13 @@ export const asClusterId = (s: string): ClusterId => s as ClusterId;
 export const NO_SESSION = asSessionId(0);
 export const NO_INDEX = asIndex(0);
 export const NO_TERM = asTerm(0);
+
+/**
+ * Parses a decimal revision, or returns undefined. Any safe integer is valid, because a restore
+ * derives revisions of 16 digits from the clock.
+ */
+export function parseRevisionText(text = ''): Revision | undefined {
+  return /^\d+$/.test(text) && Number.isSafeInteger(Number(text))
+    ? asRevision(Number(text))
+    : undefined;
+}

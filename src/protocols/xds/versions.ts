@@ -5,13 +5,14 @@
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { route } from '../../common/catalog/routing.js';
 import { isLaterEpoch, parseEpochToken } from '../../common/model/cluster-epoch.js';
+import { parseRevisionText } from '../../common/model/id-types.js';
 import { hasReason } from '../../common/model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../../common/model/limits.js';
 import { CATCH_UP_MS } from './limits.js';
 
 export type Version = Pick<ServiceState, 'clusterEpoch' | 'revision'>;
 
-const VERSION_PATTERN = /^([\w.-]{0,160}):(\d{1,15})$/;
+const VERSION_PATTERN = /^([\w.-]{0,160}):(\d+)$/;
 
 export function formatVersion({ clusterEpoch, revision }: Version): string {
   return `${clusterEpoch}:${revision}`;
@@ -19,8 +20,9 @@ export function formatVersion({ clusterEpoch, revision }: Version): string {
 
 /** Returns undefined if the client has no version, or one from another kind of xDS server. */
 export function parseVersion(text: string): Version | undefined {
-  const [, clusterEpoch, revision] = VERSION_PATTERN.exec(text) ?? [];
-  return clusterEpoch === undefined ? undefined : { clusterEpoch, revision: Number(revision) };
+  const [, clusterEpoch = '', digits] = VERSION_PATTERN.exec(text) ?? [];
+  const revision = parseRevisionText(digits);
+  return revision === undefined ? undefined : { clusterEpoch, revision };
 }
 
 export function isSameOrLater(version: Version, other: Version): boolean {

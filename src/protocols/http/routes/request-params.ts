@@ -9,6 +9,7 @@ import { isJsonObject } from '../../../common/codec/untrusted-json.js';
 import type { Messages } from '../../../common/gen/index.js';
 import { parseDuration } from '../../../common/lib/duration.js';
 import { invalidArgument } from '../../../common/model/errors.js';
+import { parseRevisionText } from '../../../common/model/id-types.js';
 import { HTTP_BODY_BYTES_MAX, HTTP_BODY_DEPTH_MAX } from '../../../common/model/limits.js';
 import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../../common/model/namespace.js';
 import { fieldSchema, type JsonSchema } from '../../../common/rpc/proto-json.js';
@@ -111,7 +112,7 @@ export function readBodyBytes(c: Request, bytesMax: number): Promise<Buffer> {
  */
 export type WriteCondition = number | 'any' | 'exists' | 'none';
 
-const ETAG_PATTERN = /^"(\d{1,15})"$/;
+const ETAG_PATTERN = /^"(\d+)"$/;
 
 export function toEtag(revision: number): string {
   return `"${revision}"`;
@@ -126,10 +127,10 @@ export function parseWriteCondition(c: Request): WriteCondition {
     throw invalidArgument('if-none-match must be * on a write request');
   if (ifMatch === undefined) return 'any';
   if (ifMatch === '*') return 'exists';
-  const [, revisionText] = ETAG_PATTERN.exec(ifMatch) ?? [];
-  if (revisionText === undefined)
+  const revision = parseRevisionText(ETAG_PATTERN.exec(ifMatch)?.[1]);
+  if (revision === undefined)
     throw invalidArgument('if-match must be * or the etag of a previous read, such as "1234"');
-  return Number(revisionText);
+  return revision;
 }
 
 /** Returns the principal of a lookup, with the region that `?region=` names. */

@@ -6,6 +6,7 @@
 import type { ResumePoint } from '../../../common/catalog/instance-cursor.js';
 import { parseEpochToken } from '../../../common/model/cluster-epoch.js';
 import { invalidArgument } from '../../../common/model/errors.js';
+import { parseRevisionText } from '../../../common/model/id-types.js';
 import type { Request } from './request-params.js';
 
 /** Formats one server-sent event. `data` must be JSON without line breaks. */
@@ -14,16 +15,17 @@ export function formatSseEvent(event: string, data: string, id?: ResumePoint): s
   return `${idLine}event: ${event}\ndata: ${data}\n\n`;
 }
 
-const EVENT_ID_PATTERN = /^(.+):(\d{1,15})$/;
+const EVENT_ID_PATTERN = /^(.+):(\d+)$/;
 
 /** Parses the Last-Event-ID header of a reconnecting client. Returns undefined if it is absent. */
 export function parseLastEventId(c: Request): ResumePoint | undefined {
   const id = c.req.header('last-event-id') ?? '';
   if (id === '') return undefined;
-  const [, clusterEpoch = '', revision] = EVENT_ID_PATTERN.exec(id) ?? [];
-  if (parseEpochToken(clusterEpoch) === undefined)
+  const [, clusterEpoch = '', digits] = EVENT_ID_PATTERN.exec(id) ?? [];
+  const revision = parseRevisionText(digits);
+  if (revision === undefined || parseEpochToken(clusterEpoch) === undefined)
     throw invalidArgument('last-event-id must be the id of an event of this stream');
-  return { clusterEpoch, revision: Number(revision) };
+  return { clusterEpoch, revision };
 }
 
 /**
