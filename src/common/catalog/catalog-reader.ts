@@ -38,7 +38,7 @@ export interface ServiceState {
   readonly staleMs?: number;
   /**
    * Set if ACLs hide anything from the client. It identifies the hidden instances, because a change
-   * of an ACL changes the list without changing `lastChangeRevision`.
+   * of a role can change the list without changing `lastChangeRevision`.
    */
   readonly hiddenKey?: string;
   /**

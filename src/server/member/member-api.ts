@@ -231,7 +231,7 @@ export interface AccessChecker {
    * rule change, so callers can detect changes by comparing references.
    */
   readonly rulesVersion: object;
-  /** Like `rulesVersion`, for the ACLs of nodes. Replacing an ACL emits no event. */
+  /** Like `rulesVersion`, for the ACLs of nodes. Only an instance's new ACL emits an event. */
   readonly aclVersion: object;
   /** True if authorization can depend on the client's address. */
   readonly dependsOnAddress: boolean;
@@ -482,6 +482,8 @@ export interface WatchStart extends RequestBase {
   readonly start: 'now' | 'snapshot' | 'epochChanged' | Revision;
   /** Set if the client reads the changes from a shared view, so that they need not be delivered. */
   readonly skipsEvents?: true;
+  /** Set if the protocol has no snapshots. A new ACL of an instance then causes no resync. */
+  readonly ignoresAclChanges?: true;
 }
 
 export interface WatchEnd {

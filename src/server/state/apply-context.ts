@@ -399,12 +399,18 @@ export class ApplyContext {
 
   /**
    * Replaces a node's ACL. As in ZooKeeper, this does not change the data version and emits no
-   * event.
+   * event, except for an instance, which may thereby join or leave its callers' lists. That event
+   * has the previous ACL, so that a member can tell whose access has changed.
    */
   setAcl(node: NodeRecord, access: AccessList): NodeStat {
     this.#beforeChange(node);
     const { stat } = node;
     stat.aclVersion = nextVersion(stat.aclVersion);
+    if (isInstance(node)) {
+      this.state.rewrite(node, stat);
+      this.touchParent(node);
+      this.emit('changed', node, 'client', isVacant(node));
+    }
     this.state.setAccess(node, access);
     this.state.rewrite(node, stat);
     return stat;

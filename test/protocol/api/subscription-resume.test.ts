@@ -79,6 +79,7 @@ const read = (service: string) => createCache().read(service, READER);
 test.each<[string, (service: string) => Promise<unknown>]>([
   ['undrain', (service) => client.admin.undrain(service, 'a')],
   ['overwrite', (service) => client.set(`/services/${service}/a`, 'no instance')],
+  ['acl', (service) => client.setAcl(`/services/${service}/a`, HIDDEN)],
   ['deregister', (service) => client.deregister(service, 'a')],
 ])('a newly loaded view knows of an %s that was the last change', async (service, change) => {
   await register(service, 'a');

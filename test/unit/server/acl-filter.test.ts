@@ -8,6 +8,7 @@ import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js
 import type { WatchScope } from '../../../src/server/member/member-api.js';
 import { create, remove, set } from '../../support/state/driver.js';
 import {
+  ALL_PERMISSIONS,
   ANN,
   annOnlyAcl,
   connectAs,
@@ -344,5 +345,40 @@ describe('sharing of filtered event batches', () => {
     expect(getEventBatch(annClients[1]!)).toBe(getEventBatch(annClients[0]!));
     expect(getEventBatch(anonymousClients[0]!)?.events).toHaveLength(1);
     expect(getEventBatch(anonymousClients[1]!)).toBe(getEventBatch(anonymousClients[0]!));
+  });
+});
+
+describe('a new ACL of an instance', () => {
+  const openAcl = [{ scheme: 'world', id: 'anyone', permissions: ALL_PERMISSIONS }];
+  const path = '/services/web/a';
+
+  it.each([
+    ['hides it from a live', openAcl, annOnlyAcl, []],
+    ['hides it from a resumed', openAcl, annOnlyAcl, []],
+    ['reveals it to a live', annOnlyAcl, openAcl, [{ path }]],
+    ['reveals it to a resumed', annOnlyAcl, openAcl, [{ path }]],
+  ])('that %s watch resyncs only that watch', (title, before, after, nodes) => {
+    const { solo, admin } = setUpAclFixture();
+    for (const parent of ['/services', '/services/web']) admin.write(create(parent));
+    admin.write(create(path, { acl: before }));
+    solo.turn();
+    const { revision } = solo.core.tree;
+    const [anonymous, ann] = [connectAs(solo, []), connectAs(solo, ANN)];
+    const zookeeper = connectAs(solo, []);
+    const startWatches = () => {
+      const request = { type: 'watch', id: 900, timeoutMs: 0, watch: 1, start: revision } as const;
+      const watch = { ...request, path: '/services/web', scope: 'children' } as const;
+      for (const client of [anonymous, ann]) client.submit(watch);
+      zookeeper.submit({ ...watch, ignoresAclChanges: true });
+    };
+    const steps = [startWatches, () => admin.write(setAcl(path, after))];
+    for (const step of title.endsWith('live') ? steps : steps.reverse()) {
+      step();
+      for (let i = 0; i < 3; i++) solo.turn();
+    }
+    const snapshots = [anonymous, ann, zookeeper].map(({ deliveries }) =>
+      deliveries.filter(({ type }) => type === 'snapshot'),
+    );
+    expect(snapshots).toMatchObject([[{ resync: true, nodes }], [], []]);
   });
 });

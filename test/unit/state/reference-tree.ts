@@ -213,6 +213,8 @@ export class ReferenceTree {
         if (body.version !== -1 && body.version !== node.aclVersion) return 'BAD_VERSION';
         node.acl = body.acl;
         node.aclVersion++;
+        if (/^\/services\/[^/]+\/[^/]+$/.test(body.path))
+          this.#parentOf(body.path).childrenRevision = this.#revision;
         return 'set';
       }
       case 'setQuota': {

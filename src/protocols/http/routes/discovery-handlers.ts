@@ -101,7 +101,7 @@ async function sendInstanceList(
   { state: serviceState, getBody, hasWaited }: Listing,
 ): Promise<Response> {
   const { revision, lastChangeRevision, clusterEpoch, staleMs = getStaleAgeMs?.() } = serviceState;
-  // A change of an ACL changes the list without a revision, so the ETag covers what is visible.
+  // A new role can change what ACLs hide without a revision, so the ETag covers what is visible.
   const visibleIds = serviceState.hiddenKey
     ? serviceState.instances.map(({ id }) => id).join('/')
     : undefined;

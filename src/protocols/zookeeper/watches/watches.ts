@@ -320,7 +320,16 @@ export class Watches {
       const watch = ++this.#lastFeed;
       watchedPath[scope] = watch;
       this.#feeds.set(watch, { watchedPath, scope });
-      requests.push({ type: 'watch', id: -watch, timeoutMs: 0, watch, path, scope, start });
+      requests.push({
+        type: 'watch',
+        id: -watch,
+        timeoutMs: 0,
+        watch,
+        path,
+        scope,
+        start,
+        ignoresAclChanges: true,
+      });
     }
     return watchedPath;
   }

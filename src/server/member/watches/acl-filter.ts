@@ -78,6 +78,24 @@ export class WatchAclFilter {
     return cache.get(key);
   }
 
+  /**
+   * Returns whether a new ACL has hidden or revealed an instance of the batch since its event. The
+   * watch then needs a resync, because it may be sent no event that would correct its list.
+   */
+  hasAccessChanged({ events }: EventBatch, watch: Watch): boolean {
+    const { channel, subscriber } = watch;
+    if (watch.ignoresAclChanges || channel.scope === 'node' || channel.scope === 'names')
+      return false;
+    const { identities } = subscriber.binding;
+    const isReader = (aclId: number) => this.#tree.allows(aclId, READ, identities, channel.path);
+    const cache = new Map<string, AclChainNode>();
+    return events.some(({ type, path, aclId, stat }) => {
+      if (type !== 'changed' || !isInstancePath(path)) return false;
+      const latestAclId = getLatestAclId(this.#getAclChain(path, channel, cache)!, stat);
+      return isReader(aclId) !== isReader(latestAclId);
+    });
+  }
+
   #isRegistrantWatch({ subscriber, channel }: Watch): boolean {
     const { rbac } = this.#tree;
     return (
@@ -123,18 +141,14 @@ export class WatchAclFilter {
   ): (event: TreeEvent) => boolean {
     const cache = new Map<string, AclChainNode>();
     const isByName = channel.scope === 'names';
-    return ({ type, path, aclId, stat: { createRevision } }) => {
+    return ({ type, path, aclId, stat }) => {
       if (!isByName && !allows(aclId)) return false;
       let chainNode: AclChainNode | undefined = this.#getAclChain(path, channel, cache);
       // Start the check at the parent if the node's own ACL is not needed here: a deletion event
       // carries that ACL itself, and a name is visible to any client that may read the parent.
       if (isByName || type === 'deleted') chainNode = chainNode?.parent;
-      for (; chainNode !== undefined; chainNode = chainNode.parent) {
-        // An ancestor that is newer than the event's node has been deleted and recreated since, so
-        // check the ACL of the deleted ancestor instead.
-        const isRecreated = chainNode.createdAtRevision > createRevision;
-        if (!allows(isRecreated ? chainNode.previousAclId : chainNode.currentAclId)) return false;
-      }
+      for (; chainNode !== undefined; chainNode = chainNode.parent)
+        if (!allows(getLatestAclId(chainNode, stat))) return false;
       return true;
     };
   }
@@ -184,6 +198,14 @@ interface AclChainNode {
   readonly currentAclId: number;
   /** ACL ID of the previously deleted node at this path. */
   readonly previousAclId: number;
+}
+
+/**
+ * Returns the ACL that applies to an event with this stat. A node that is newer than the event's has
+ * been deleted and recreated since, so the ACL of the deleted one applies.
+ */
+function getLatestAclId(node: AclChainNode, { createRevision }: NodeStat): number {
+  return node.createdAtRevision > createRevision ? node.previousAclId : node.currentAclId;
 }
 
 const NO_REVISION = asRevision(0);

@@ -43,7 +43,7 @@ export class WatchHub {
   #catchUp: WatchCatchUp;
   #count = 0;
   readonly #memory: ClientMemory | undefined;
-  /** Number of resyncs since startup, caused by slow clients or compacted history. */
+  /** Number of resyncs since startup, caused by slow clients, compacted history or new ACLs. */
   resyncs = 0;
   #hasPublished = false;
 
@@ -101,6 +101,7 @@ export class WatchHub {
       channel,
       quotaKey: subscriber.binding.quotaKey,
       skipsEvents: request.skipsEvents === true,
+      ignoresAclChanges: request.ignoresAclChanges === true,
       position: undefined,
       scan: undefined,
     };
@@ -199,6 +200,11 @@ export class WatchHub {
       }
       remainingBudget--;
       const visibleBatch = isVisibleToAll ? batch : this.#aclFilter.filterBatch(batch, watch);
+      if (visibleBatch !== batch && this.#aclFilter.hasAccessChanged(batch, watch)) {
+        this.#catchUp.resync(watch);
+        subscriber.scheduleCatchUp();
+        continue;
+      }
       if (visibleBatch === undefined) continue;
       // Flush the connection's completed responses first, because they reflect an older revision
       // than this event.
@@ -294,7 +300,7 @@ class WatchCatchUp {
       ({ position }) => position !== undefined,
     );
     for (const watch of laggingWatches)
-      if (watch.position! < this.#tree.compactRevision) this.#resync(watch);
+      if (watch.position! < this.#tree.compactRevision) this.resync(watch);
     // A snapshot that has sent no page yet has no events to replay.
     const watchesToReplay = laggingWatches.filter(
       ({ scan }) => scan === undefined || scan.cursor !== undefined,
@@ -312,7 +318,7 @@ class WatchCatchUp {
    * Restarts a watch with a snapshot, which is flagged as a resync unless the watch was still in
    * its initial snapshot.
    */
-  #resync(watch: Watch): void {
+  resync(watch: Watch): void {
     const { scan } = watch;
     const hasSentNothing = scan !== undefined && scan.cursor === undefined;
     markLagging(watch, this.#tree.revision);
@@ -352,15 +358,16 @@ class WatchCatchUp {
         through = asRevision(batch.revision - 1);
         break;
       }
-      this.#replay(batch, groups);
-      if (subscriber.hasCapacity) continue;
+      if (this.#replay(batch, groups) && subscriber.hasCapacity) continue;
       through = batch.revision;
       break;
     }
     for (const watch of watchesToReplay) if (watch.position! < through) watch.position = through;
   }
 
-  #replay(batch: EventBatch, groups: ChannelRouter<ChannelGroup>): void {
+  /** Returns false if a watch has begun a resync, which later responses must not overtake. */
+  #replay(batch: EventBatch, groups: ChannelRouter<ChannelGroup>): boolean {
+    let isComplete = true;
     const matchedGroups: ChannelGroup[] = [];
     for (const event of batch.events) groups.route(event, matchedGroups);
     for (const group of matchedGroups) {
@@ -368,17 +375,26 @@ class WatchCatchUp {
       const matchesWholeBatch = group.scope !== 'names' && events.length === batch.events.length;
       const groupBatch = matchesWholeBatch ? batch : { revision: batch.revision, events };
       for (const watch of group.watches)
-        if (watch.position! < batch.revision) this.#push(watch, groupBatch);
+        if (watch.position! < batch.revision && !this.#push(watch, groupBatch)) {
+          this.resync(watch);
+          isComplete = false;
+        }
     }
+    return isComplete;
   }
 
-  #push(watch: Watch, batch: EventBatch): void {
+  /** Returns false, and sends nothing, if the watch needs a resync instead. */
+  #push(watch: Watch, batch: EventBatch): boolean {
     const { subscriber, id, scan } = watch;
     const scannedPart = scan?.cursor === undefined ? batch : filterUpToCursor(batch, scan.cursor);
-    const visibleBatch = scannedPart && this.#aclFilter.filterBatch(scannedPart, watch);
-    if (visibleBatch === undefined) return;
+    if (scannedPart === undefined) return true;
+    const visibleBatch = this.#aclFilter.filterBatch(scannedPart, watch);
+    if (visibleBatch !== scannedPart && this.#aclFilter.hasAccessChanged(scannedPart, watch))
+      return false;
+    if (visibleBatch === undefined) return true;
     const page = { type: 'events', watch: id, batch: visibleBatch } as const;
     subscriber.pushPage(page, estimateBytes(visibleBatch.events));
+    return true;
   }
 
   /**

@@ -81,6 +81,7 @@ export interface Watch {
   /** Quota key of the client at the time it started the watch. */
   readonly quotaKey: string;
   readonly skipsEvents: boolean;
+  readonly ignoresAclChanges: boolean;
   /** Set while the watch lags: all events up to this revision have been delivered. */
   position: Revision | undefined;
   /**
