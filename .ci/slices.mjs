@@ -116,6 +116,7 @@ export const SLICES = {
   'compat/site': {},
   'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
+  'robustness/coherence': {},
   'robustness/crash-points': {},
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/fuzz': {},

@@ -68,6 +68,7 @@ export function listTargets(propertyFiles) {
     FUZZING,
     testFiles('crash-points', ['test/robustness/crash-points/']),
     testFiles('properties', ['--tier', 'integration', ...propertyFiles]),
+    testFiles('coherence', ['test/robustness/coherence/']),
     testFiles('faults', ['test/robustness/soak/']),
   ];
 }
