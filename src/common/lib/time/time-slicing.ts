@@ -1,14 +1,18 @@
 /**
  * Cooperative scheduler for long computations, such as a walk of the catalog. Each runs its first
- * slice at once. After that, all of them together get at most half of the event loop, in round-robin
- * order, so that Raft and notifications keep running however many there are.
+ * slice at once. After that, all of them together get at most half of the event loop, so that Raft
+ * and notifications keep running however many there are. Only a few computations for clients run at
+ * once, because in round-robin order all would hold their memory, and none would finish in time.
  */
 import { memoizeWeak } from '../collections/group-by.js';
-import { Fifo } from '../collections/queue.js';
 import type { Time } from '../environment.js';
 
 /** Length of a slice, and of the pause after it. */
 export const TIME_SLICE_MS = 2;
+/** Number of the oldest computations for clients that run. With two, a very long one blocks none. */
+export const LONG_TASKS_MAX = 2;
+/** A computation is short for this many slices: enough to assemble a list from cached parts. */
+export const SHORT_TASK_SLICES = 16;
 
 export interface SliceTime extends Pick<Time, 'nowMs' | 'after'> {
   /** The clock that this one wraps. All wrappers of a clock share its queue. */
@@ -18,18 +22,70 @@ export interface SliceTime extends Pick<Time, 'nowMs' | 'after'> {
 /** A computation that yields after each short step. Mutable data may change between steps. */
 export type Steps<Result = void> = Generator<unknown, Result, undefined>;
 
-/** Runs a slice, and returns true once the computation has ended. */
-type Task = () => boolean;
+/** The request, or the requests, for which a computation runs. */
+export interface Requester {
+  readonly isAbandoned: boolean;
+  throwIfAbandoned(): void;
+}
 
-/** The unfinished tasks. A timer is pending exactly while there are any. */
-const getQueue = memoizeWeak((_: SliceTime) => new Fifo<Task>());
+interface Task {
+  readonly requester: Requester | undefined;
+  sliceCount: number;
+  /** Runs a slice, and returns true once the computation has ended. */
+  run(): boolean;
+}
 
-/** Resolves with the result of the computation, or rejects with its error. */
-export function runInSlices<Result>(steps: Steps<Result>, time: SliceTime): Promise<Result> {
+class Scheduler {
+  /** The unfinished tasks, oldest first. A timer is pending exactly while there are any. */
+  readonly #tasks = new Set<Task>();
+  /** The tasks that have not had their slice of the current round, the next one last. */
+  #round: Task[] = [];
+
+  add(task: Task, time: SliceTime): void {
+    if (this.#tasks.add(task).size === 1) this.#scheduleNext(time);
+  }
+
+  #scheduleNext(time: SliceTime): void {
+    time.after(TIME_SLICE_MS, () => {
+      if (this.#round.length === 0) this.#round = this.#planRound().reverse();
+      // The task stays listed while it runs, so that one that it starts sets no second timer.
+      const task = this.#round.pop();
+      if (task?.run()) this.#tasks.delete(task);
+      if (this.#tasks.size > 0) this.#scheduleNext(time);
+    });
+  }
+
+  /** Selects the process's own tasks, the oldest ones of clients, and the newest short one. */
+  #planRound(): Task[] {
+    const round: Task[] = [];
+    let requestedCount = 0;
+    let newestShort: Task | undefined;
+    for (const task of this.#tasks) {
+      if (task.requester?.isAbandoned && task.run()) this.#tasks.delete(task);
+      else if (task.requester === undefined || requestedCount++ < LONG_TASKS_MAX) round.push(task);
+      else if (task.sliceCount < SHORT_TASK_SLICES) newestShort = task;
+    }
+    return newestShort === undefined ? round : [...round, newestShort];
+  }
+}
+
+const getScheduler = memoizeWeak((_: SliceTime) => new Scheduler());
+
+/**
+ * Resolves with the result of the computation, or rejects with its error. One with a `requester` may
+ * be queued, and is dropped once that is abandoned. The caller must bound the number of the others.
+ */
+export function runInSlices<Result>(
+  steps: Steps<Result>,
+  time: SliceTime,
+  requester?: Requester,
+): Promise<Result> {
   return new Promise((resolve, reject) => {
-    const task: Task = () => {
+    const run = () => {
       const endMs = time.nowMs() + TIME_SLICE_MS;
+      task.sliceCount++;
       try {
+        requester?.throwIfAbandoned();
         let step = steps.next();
         for (; !step.done; step = steps.next()) if (time.nowMs() >= endMs) return false;
         resolve(step.value);
@@ -38,19 +94,7 @@ export function runInSlices<Result>(steps: Steps<Result>, time: SliceTime): Prom
       }
       return true;
     };
-    if (task()) return;
-    const queue = getQueue(time.base ?? time);
-    queue.push(task);
-    if (queue.length === 1) scheduleNext(queue, time);
-  });
-}
-
-function scheduleNext(queue: Fifo<Task>, time: SliceTime): void {
-  time.after(TIME_SLICE_MS, () => {
-    // The task stays queued while it runs, so that one that it starts sets no second timer.
-    const isDone = queue.peek()!();
-    const task = queue.shift()!;
-    if (!isDone) queue.push(task);
-    if (queue.length > 0) scheduleNext(queue, time);
+    const task: Task = { requester, sliceCount: 0, run };
+    if (!run()) getScheduler(time.base ?? time).add(task, time);
   });
 }
