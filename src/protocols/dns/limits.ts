@@ -14,11 +14,6 @@ export const DNS_REFUSALS_PER_SECOND_MAX = 1_000;
 export const DNS_WAITING_MAX = 1_000;
 export const DNS_WAIT_MS_MAX = 900;
 /**
- * Maximum number of cached DNS replies for the current state of a service: one per queried name,
- * type and size, each up to 64 KiB.
- */
-export const DNS_CACHED_REPLIES_MAX = 64;
-/**
  * Idle timeout for DNS connections over TCP. Proxies keep one connection open and query every
  * second.
  */

@@ -8,8 +8,8 @@ import { route } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { getFailoverPolicy } from '../../common/codec/balancing-fields.js';
 import type { IpAddress } from '../../common/lib/net/address.js';
-import type { Instance } from '../../common/model/instance.js';
 import { validateRegionName } from '../../common/model/regions.js';
+import { BUFFER_OVERHEAD_BYTES, copyUnpooled, responseCache } from '../api/cache/response-cache.js';
 import { SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { DnsBackend } from './backend.js';
 import type { DnsClient } from './client-limiter.js';
@@ -21,7 +21,6 @@ import {
   toSrvTargets,
   UNWEIGHTED,
 } from './instance-selection.js';
-import { DNS_CACHED_REPLIES_MAX } from './limits.js';
 import { formatAddressName, type ParsedName } from './name-parser.js';
 import {
   HEADER_BYTES,
@@ -74,8 +73,6 @@ const GRPC_SERVICE_CONFIG = '{"loadBalancingConfig":[{"round_robin":{}}]}';
 
 export class Zone {
   readonly #options: ZoneOptions;
-  /** Cached replies, keyed by the instance list they were built from. */
-  readonly #replies = new WeakMap<readonly Instance[], Map<string, Reply>>();
 
   constructor(options: ZoneOptions) {
     this.#options = options;
@@ -173,11 +170,10 @@ export class Zone {
     context: QueryContext,
   ): Reply {
     const { name, type, end } = context.question;
-    const replies = this.#replies.get(instances) ?? new Map<string, Reply>();
-    this.#replies.set(instances, replies);
+    const { zone, addressDomain } = context;
     const getOrEncodeReply = (bytesMax: number): Reply => {
-      const key = `${name} ${type} ${bytesMax}`;
-      const cachedReply = replies.get(key);
+      const key = `dns ${zone} ${addressDomain} ${this.#options.ttl} ${type} ${bytesMax} ${name}`;
+      const cachedReply = responseCache.get<Reply>(instances, key);
       if (cachedReply !== undefined) return cachedReply;
       const format = {
         versions: parseVersionPolicy(settings),
@@ -188,11 +184,12 @@ export class Zone {
       const sized = { ...context, bytesMax };
       const content = this.#instanceContent(selectEndpoints(instances, selector, format), sized);
       const reply = this.#write(sized, content);
-      if (replies.size >= DNS_CACHED_REPLIES_MAX) replies.clear();
       // Do not cache NXDOMAIN replies: there is no limit to the nonexistent tags that clients can
       // query.
-      if (content.rcode === RCODE.ok) replies.set(key, reply);
-      return reply;
+      if (content.rcode !== RCODE.ok) return reply;
+      const copy = { ...reply, records: copyUnpooled(reply.records) };
+      responseCache.set(instances, key, copy, BUFFER_OVERHEAD_BYTES + copy.records.length);
+      return copy;
     };
     // The reply of the next larger size may fit, and costs far less than that of the whole service.
     const reply = getOrEncodeReply(

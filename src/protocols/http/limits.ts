@@ -29,15 +29,10 @@ export const UI_CPU_SHARE_MAX = 0.03;
 /** How long a web UI view stays cached after its last use, in case the user returns. */
 export const UI_VIEW_IDLE_MS = 10_000;
 /**
- * Maximum number of cached web UI views. Views differ by query and by the viewer's permissions, and
- * each takes up to a few hundred kilobytes.
+ * Maximum number of web UI views in use, which differ by query and by the viewer's permissions. It
+ * bounds the builds that run at once. The response cache holds their content.
  */
 export const UI_CACHED_VIEWS_MAX = 200;
-/**
- * Maximum number of API responses (members, call statistics and a few services) that a member
- * caches per web UI viewer.
- */
-export const UI_CACHED_RESPONSES_MAX = 100;
 /**
  * Maximum number of concurrent streams per HTTP/2 connection, including event streams and long
  * polls. This is the minimum that clients expect; a client that needs more opens another

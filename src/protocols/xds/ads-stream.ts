@@ -18,7 +18,13 @@ import { StreamWriter } from '../grpc-common/stream-writer.js';
 import type { RequestScheduler } from '../request-scheduler.js';
 import type { RejectedUpdate, ResourceType, XdsClient } from './backend.js';
 import { type StreamContext, type StreamHandler, toDisplayText } from './client-stream.js';
-import { getResource, getResponse, type Resource, URL_BY_TYPE } from './encodings.js';
+import {
+  getResource,
+  getResponse,
+  getSource,
+  type ResourceVersion,
+  URL_BY_TYPE,
+} from './encodings.js';
 import {
   NODE_FIELD_LENGTH_MAX,
   REJECTION_REASON_LENGTH_MAX,
@@ -65,7 +71,7 @@ interface Subscription {
   readonly name: string;
   readonly service: string;
   previous: PreviousVersion | undefined;
-  sent: Resource | undefined;
+  sent: ResourceVersion | undefined;
 }
 
 interface TypeState {
@@ -85,7 +91,7 @@ interface TypeState {
 interface Update {
   readonly subscription: Subscription;
   readonly state: ServiceState;
-  readonly resource: Resource;
+  readonly version: ResourceVersion;
 }
 
 export class AdsStream implements StreamHandler<DiscoveryRequest> {
@@ -277,11 +283,15 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
       if (state === undefined || !this.#maySend(subscription, state)) continue;
       // A stream that is not being read must not cause any encoding.
       if (!this.#writer.hasCapacity()) continue;
-      const resource = getResource(subscription, state, this.#client.node);
-      const update = { subscription, state, resource };
+      // An unchanged service must not be encoded again, even if the cache has evicted it.
+      const version =
+        subscription.sent?.source === getSource(state)
+          ? subscription.sent
+          : getResource(subscription, state, this.#client.node).version;
+      const update = { subscription, state, version };
       // Each assignment has its own response, which streams share and which stays within the limit.
       if (type !== 'ClusterLoadAssignment') updates.push(update);
-      else if (hasChanged(update) && this.#writer.hasCapacity(() => resource.bytes.length))
+      else if (hasChanged(update) && this.#writer.hasCapacity(() => version.size))
         this.#send(type, typeState, [update]);
     }
     // A client deletes the listeners and clusters that a response leaves out.
@@ -358,12 +368,14 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
   }
 
   #send(type: ResourceType, typeState: TypeState, updates: readonly Update[]): void {
-    for (const { subscription, state, resource } of updates) {
+    for (const { subscription, state, version } of updates) {
       advanceVersion(typeState, state);
-      subscription.sent = resource;
+      subscription.sent = version;
     }
     typeState.isResponseDue = false;
-    const resources = updates.map(({ resource }) => resource);
+    const resources = updates.map(({ subscription, state }) =>
+      getResource(subscription, state, this.#client.node),
+    );
     const response = getResponse(type, resources, formatVersion(getVersionToSend(typeState)));
     if (response.length > XDS_RESPONSE_BYTES_MAX)
       throw new RollcallError(
@@ -429,11 +441,9 @@ function hasSameNames(known: ReadonlySet<string>, names: readonly string[]): boo
   return count === known.size && names.every((name) => known.has(name));
 }
 
-function hasChanged({ subscription, resource }: Update): boolean {
-  const { sent } = subscription;
-  if (sent === resource) return false;
-  if (sent === undefined || Buffer.compare(sent.bytes, resource.bytes) !== 0) return true;
-  // Keep the equal, newer object, so that the next comparison is by reference.
-  subscription.sent = resource;
+function hasChanged({ subscription, version }: Update): boolean {
+  if (subscription.sent?.digest !== version.digest) return true;
+  // The newer source lets the next comparison skip the encoding.
+  subscription.sent = version;
   return false;
 }

@@ -2,11 +2,12 @@
  * Encoded resources and responses that streams share. A change of a service is encoded once for
  * each name, zone and kind of client, and the same buffer is written to all of its streams.
  */
+
+import { createHash } from 'node:crypto';
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import { BUFFER_OVERHEAD_BYTES, copyUnpooled, responseCache } from '../api/cache/response-cache.js';
 import type { ResourceType, XdsNode } from './backend.js';
-import { ENCODINGS_PER_SERVICE_MAX } from './limits.js';
 import { encodeAssignment, encodeCluster, encodeListener, parseResourceName } from './resources.js';
 import { TYPE_URLS, xdsCodec } from './schema.js';
 
@@ -16,33 +17,43 @@ export const URL_BY_TYPE: Readonly<Record<ResourceType, string>> = {
   ClusterLoadAssignment: TYPE_URLS.assignment,
 };
 
+/** Identifies a resource that was sent, without retaining its bytes or its instances. */
+export interface ResourceVersion {
+  readonly source: object;
+  readonly digest: string;
+  readonly size: number;
+}
+
 export interface Resource {
   readonly name: string;
   readonly bytes: Uint8Array;
+  readonly version: ResourceVersion;
   /** The last response that consisted of only this resource. */
   response?: { readonly version: string; readonly bytes: Buffer };
 }
 
-const getEncodings = memoizeWeak((instances: ServiceState['instances']) => {
+const getSources = memoizeWeak((instances: ServiceState['instances']) => {
   const zones = new Set(instances.map(({ zone }) => zone));
   const portNames = new Set(instances.flatMap(({ ports }) => Object.keys(ports)));
-  return memoizeWeak((_: ServiceState['settings']) => ({
-    zones,
-    portNames,
-    resources: new LruCache<string, Resource>(ENCODINGS_PER_SERVICE_MAX),
-  }));
+  return memoizeWeak((_: ServiceState['settings']) => ({ zones, portNames }));
 });
+
+/** Returns an object that keeps its identity while the service's instances and settings do. */
+export function getSource({ instances, settings }: ServiceState) {
+  return getSources(instances)(settings);
+}
 
 export function getResource(
   { type, name }: { readonly type: ResourceType; readonly name: string },
   state: ServiceState,
   { zone: clientZone, kind }: Pick<XdsNode, 'zone' | 'kind'>,
 ): Resource {
-  const { zones, portNames, resources } = getEncodings(state.instances)(state.settings);
+  const source = getSource(state);
+  const { zones, portNames } = source;
   // Clients choose their zones freely, so those without an instance share one encoding.
   const zone = type === 'ClusterLoadAssignment' && zones.has(clientZone) ? clientZone : '';
   const key = `${type}/${kind}/${name}/${zone}`;
-  let resource = resources.get(key);
+  let resource = responseCache.get<Resource>(source, key);
   if (resource === undefined) {
     const encodeSettings = type === 'Listener' ? encodeListener : encodeCluster;
     // Clients also choose port names freely, so an unknown one must not cost a pass over the list.
@@ -52,8 +63,11 @@ export function getResource(
       type === 'ClusterLoadAssignment'
         ? encodeAssignment(name, { instances, settings: state.settings }, { zone, kind })
         : encodeSettings(name, state.settings, kind);
-    resource = { name, bytes };
-    resources.set(key, resource);
+    const digest = createHash('sha256').update(bytes).digest('base64');
+    const version = { source, digest, size: bytes.length };
+    resource = { name, bytes: copyUnpooled(bytes), version };
+    // The size includes that of its `response`.
+    responseCache.set(source, key, resource, 2 * (BUFFER_OVERHEAD_BYTES + bytes.length));
   }
   return resource;
 }
@@ -73,6 +87,7 @@ export function getResponse(
     nonce: `${version}/${only?.name ?? ''}`,
     resources: resources.map(({ bytes: value }) => ({ typeUrl, value })),
   });
-  if (only !== undefined) only.response = { version, bytes };
-  return bytes;
+  if (only === undefined) return bytes;
+  only.response = { version, bytes: copyUnpooled(bytes) };
+  return only.response.bytes;
 }

@@ -16,8 +16,6 @@ export const UNAUTHENTICATED_REQUESTS_MAX = 16;
 export const NODE_FIELD_LENGTH_MAX = 256;
 /** Maximum length of a client's reason for rejecting an update, which is logged and listed. */
 export const REJECTION_REASON_LENGTH_MAX = 1_024;
-/** Maximum encoded resources per state of a service: a few for each port, zone and client kind. */
-export const ENCODINGS_PER_SERVICE_MAX = 256;
 /** A member is isolated after this long without a leader, which is longer than an election. */
 export const ISOLATED_AFTER_MS = 3_000;
 /**

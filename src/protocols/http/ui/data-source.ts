@@ -4,7 +4,6 @@
  */
 
 import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
-import { LruCache } from '../../../common/lib/collections/lru-cache.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { SliceTime } from '../../../common/lib/time/time-slicing.js';
 import { ignoreErrorCodes, RollcallError } from '../../../common/model/errors.js';
@@ -14,6 +13,7 @@ import { toPlainMessage } from '../../../common/rpc/protobuf-schema.js';
 import { services } from '../../../common/rpc/service-definitions.js';
 import type { MemberApi } from '../../../server/member/member-api.js';
 import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
+import { measureData, partCache } from '../../api/cache/response-cache.js';
 import { withLocalClient } from '../../api/local-client.js';
 import {
   type FanOutResult,
@@ -24,7 +24,6 @@ import {
 } from '../../api/member-fanout.js';
 import { checkPermission, MEMBER_OPERATIONS } from '../../api/member-operations.js';
 import { createMemberNameLookup, expectQueryResult } from '../../api/operation.js';
-import { UI_CACHED_RESPONSES_MAX } from '../limits.js';
 import type { RouteDeps } from '../routes/route-builders.js';
 
 export interface Viewer {
@@ -195,8 +194,6 @@ interface CacheEntry {
  */
 export class ViewDataCache {
   readonly #clock: Clock;
-  /** The entries by key, in LRU order with the most recently used last. */
-  readonly #entries = new LruCache<string, CacheEntry>(UI_CACHED_RESPONSES_MAX);
   /**
    * Number of completed loads into this cache. It increases whenever cached data may have changed.
    */
@@ -235,22 +232,23 @@ export class ViewDataCache {
    */
   cached<Result>(key: string, ageMsMax: number, load: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.nowMs();
-    const existingEntry = this.#entries.get(key);
+    const existingEntry = partCache.get<CacheEntry>(this, key);
     if (existingEntry !== undefined && nowMs - existingEntry.requestedAtMs < ageMsMax)
       return existingEntry.result as Promise<Result>;
     const pendingLoad = load();
-    const entry: CacheEntry = {
-      requestedAtMs: nowMs,
-      result: existingEntry?.result ?? pendingLoad,
-    };
-    this.#entries.set(key, entry);
+    const entry = existingEntry ?? { requestedAtMs: nowMs, result: pendingLoad };
+    entry.requestedAtMs = nowMs;
+    if (existingEntry === undefined) partCache.set(this, key, entry, 0);
     pendingLoad.then(
-      () => {
+      (result) => {
+        // A newer load has superseded this one.
+        if (entry.requestedAtMs !== nowMs && entry.result !== pendingLoad) return;
         entry.result = pendingLoad;
+        partCache.set(this, key, entry, measureData(result));
         this.updateCount++;
       },
       // Any waiting caller gets the error; drop the entry so that the next call retries.
-      () => this.#entries.delete(key),
+      () => partCache.delete(this, key),
     );
     return entry.result as Promise<Result>;
   }

@@ -89,22 +89,23 @@ class ViewStreams {
     const { access } = this.#deps.context.service;
     const { rulesVersion } = access;
     stream.mustReconnect = () => access.rulesVersion !== rulesVersion;
-    let latestView: BuiltView | undefined;
-    let lastSentView: BuiltView | undefined;
+    let unsentView: BuiltView | undefined;
+    let sentTag: string | undefined;
     const sendLatest = (): void => {
-      if (latestView === undefined || latestView === lastSentView || stream.isFull) return;
-      lastSentView = latestView;
-      stream.write(encodeViewEvent(latestView));
+      if (unsentView === undefined || stream.isFull) return;
+      const view = unsentView;
+      [unsentView, sentTag] = [undefined, view.tag];
+      stream.write(encodeViewEvent(view));
     };
     const unsubscribe = this.#viewCache.subscribe(viewRequest, {
       onView: (view) => {
-        latestView = view;
+        unsentView = view.tag === sentTag ? undefined : view;
         sendLatest();
       },
       fail: (error) => {
         // Treat UNAVAILABLE on an established stream as a shutdown, because a stopping member
         // rejects reads just before it would notify the web UI.
-        const isShuttingDown = lastSentView !== undefined && isRollcallError(error, 'UNAVAILABLE');
+        const isShuttingDown = sentTag !== undefined && isRollcallError(error, 'UNAVAILABLE');
         if (isShuttingDown) stream.end(SHUTDOWN_EVENT);
         else stream.fail(toRollcallError(error));
       },

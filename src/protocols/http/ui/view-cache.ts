@@ -3,6 +3,7 @@
  * permissions. A view is built only while it is requested, at most twice a second, and rarely
  * enough that all builds together use a small share of one CPU.
  */
+
 import { createHash } from 'node:crypto';
 import { UsageCounter, withinFairShare } from '../../../common/admission/fair-share.js';
 import { SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
@@ -10,6 +11,7 @@ import type { Cancel } from '../../../common/lib/environment.js';
 import { overloadedError } from '../../../common/model/errors.js';
 import { ROOT } from '../../../common/model/path.js';
 import type { ViewMetadata, Views } from '../../../common/model/ui-views.js';
+import { measureText, responseCache } from '../../api/cache/response-cache.js';
 import {
   UI_CACHED_VIEWS_MAX,
   UI_CPU_SHARE_MAX,
@@ -167,8 +169,7 @@ class CachedView {
   readonly quotaKey: string;
   readonly #options: CachedViewOptions;
   readonly #subscribers = new Set<ViewSubscriber>();
-  #isBuilding = false;
-  #latest: Promise<BuiltView> | undefined;
+  #pendingBuild: Promise<BuiltView> | undefined;
   /**
    * ETag of the view that was last pushed to all subscribers. It can be older than the latest
    * build, which a non-streaming request may have triggered.
@@ -200,8 +201,12 @@ class CachedView {
   }
 
   get(): Promise<BuiltView> {
-    const isStale = this.#latest === undefined || this.#ageMs >= this.#pauseMs;
-    return isStale ? this.#rebuild() : this.#latest!;
+    return this.#ageMs >= this.#pauseMs ? this.#rebuild() : this.#getLatest();
+  }
+
+  #getLatest(): Promise<BuiltView> {
+    const cached = responseCache.get<BuiltView>(this, 'view');
+    return cached === undefined ? this.#rebuild() : Promise.resolve(cached);
   }
 
   subscribe(subscriber: ViewSubscriber): () => void {
@@ -245,7 +250,7 @@ class CachedView {
     const needsRebuild =
       this.#computeFingerprint() !== this.#inputFingerprint || this.#ageMs >= REFRESH_INTERVAL_MS;
     try {
-      const builtView = await (needsRebuild ? this.#rebuild() : (this.#latest ?? this.#rebuild()));
+      const builtView = await (needsRebuild ? this.#rebuild() : this.#getLatest());
       if (builtView.tag !== this.#publishedTag)
         for (const subscriber of this.#subscribers) subscriber.onView(builtView);
       this.#publishedTag = builtView.tag;
@@ -272,20 +277,12 @@ class CachedView {
 
   /** Rebuilds the view, or returns the build that is already in progress. */
   #rebuild(): Promise<BuiltView> {
-    if (this.#isBuilding) return this.#latest!;
-    this.#isBuilding = true;
-    this.#latest = this.#build().then(
-      (builtView) => {
-        this.#isBuilding = false;
-        return builtView;
-      },
-      (error) => {
-        this.#isBuilding = false;
-        this.#latest = undefined;
-        throw error;
-      },
-    );
-    return this.#latest;
+    if (this.#pendingBuild !== undefined) return this.#pendingBuild;
+    responseCache.delete(this, 'view');
+    this.#pendingBuild = this.#build().finally(() => {
+      this.#pendingBuild = undefined;
+    });
+    return this.#pendingBuild;
   }
 
   async #build(): Promise<BuiltView> {
@@ -300,6 +297,8 @@ class CachedView {
     const costMs = Math.min(cpuMs, this.#previousCpuMs);
     this.#previousCpuMs = cpuMs;
     this.#pauseMs = Math.max(UI_REFRESH_INTERVAL_MS, costMs * getPauseFactor());
+    // The size includes that of the server-sent event, which lives as long as the view.
+    responseCache.set(this, 'view', builtView, 2 * measureText(builtView.text));
     return builtView;
   }
 }
