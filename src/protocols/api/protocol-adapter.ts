@@ -198,10 +198,18 @@ export interface ForwardingAgent extends RemoteClient {
   /** Empty unless the client shares the agent's address, as one on loopback does. */
   readonly addressIdentities: readonly string[];
   readonly namespace: string;
+  /** Aborts when the call has ended. */
   readonly signal: AbortSignal;
+  /** Ends the call and discards its unsent data. */
+  readonly reset: () => void;
+}
+
+export interface ForwardedConsulResponse extends Omit<ForwardConsulResponse, 'body'> {
+  /** The body, which other responses may share. It is accounted for until the call has ended. */
+  readonly chunks: readonly Buffer[];
 }
 
 export type ForwardedConsulHandler = (
   request: ForwardConsulRequest,
   agent: ForwardingAgent,
-) => Promise<ForwardConsulResponse>;
+) => Promise<ForwardedConsulResponse>;

@@ -40,7 +40,7 @@ function toAgentService(instance: Instance, localRegion: string) {
   return { ...service, Datacenter: localRegion };
 }
 
-const listServices: Handler = async ({ query }, agent, { time, localRegion }) => {
+const listServices: Handler = async ({ query, lease }, agent, { time, localRegion }) => {
   const filter = parseFilter(query, SERVICE_SELECTORS);
   const services = (await agent.list())
     .filter((item) => !isHostEntry(item))
@@ -48,11 +48,12 @@ const listServices: Handler = async ({ query }, agent, { time, localRegion }) =>
   const body = await encodeInSlices(
     serializeMap(services, filter, ({ ID }) => ID),
     time,
+    lease,
   );
   return { headers: JSON_TYPE, body };
 };
 
-const listChecks: Handler = async ({ query }, agent, { time }) => {
+const listChecks: Handler = async ({ query, lease }, agent, { time }) => {
   const filter = parseFilter(query, CHECK_SELECTORS);
   const [instances, reason] = await Promise.all([agent.list(), agent.getMaintenance()]);
   const { host, address, isLocal } = agent.machine;
@@ -64,6 +65,7 @@ const listChecks: Handler = async ({ query }, agent, { time }) => {
   const body = await encodeInSlices(
     serializeMap(checks, filter, ({ CheckID }) => CheckID),
     time,
+    lease,
   );
   return { headers: JSON_TYPE, body };
 };

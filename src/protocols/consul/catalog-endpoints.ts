@@ -23,6 +23,7 @@ import { SERVER_SERVICE } from '../consul-common/metadata.js';
 import { waitForNewResponse } from '../http-common/blocking-query.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import type { ResponseBody } from '../http-common/response-body.js';
+import type { ResponseLease } from '../http-common/response-lease.js';
 import { createCatalogThrottle } from './catalog-queries.js';
 import { parseConsistency, toLeaderHeaders } from './consistency.js';
 import { createNoPathError, parseDatacenter, requireLocalDatacenter } from './datacenter.js';
@@ -172,7 +173,7 @@ function createListHandler<
 >(
   parse: (request: CompatRequest, deps: Deps) => Omit<NoInfer<Query>, keyof LocalRegion>,
   read: (request: CompatRequest, deps: Deps, options: ReadOptions) => Promise<State>,
-  encode: (state: State, query: Query, time: Time) => Promise<ResponseBody>,
+  encode: (state: State, query: Query, time: Time, lease: ResponseLease) => Promise<ResponseBody>,
 ): ListHandler<Deps> {
   return async (request, deps, localRegion) => {
     const query = { ...parse(request, deps), localRegion } as Query;
@@ -180,8 +181,9 @@ function createListHandler<
     const { time, catalogCache } = deps;
     const list = {
       time,
+      lease: request.lease,
       read: (wait?: CatalogWaitOptions) => read(request, deps, { isRemote, wait }),
-      encode: (state: State) => encode(state, query, time),
+      encode: (state: State) => encode(state, query, time, request.lease),
     };
     const onDelay = (delayMs: number) => catalogCache.recordDelay(toPrincipal(request), delayMs);
     const block = (wait: CatalogWaitOptions) => {

@@ -7,14 +7,16 @@ import { HTTP_BODY_BYTES_MAX } from '../../common/model/limits.js';
 import { findTokenNamespace } from '../../common/model/namespace.js';
 import type {
   ForwardedConsulHandler,
+  ForwardedConsulResponse,
   ForwardingAgent,
   ProtocolContext,
 } from '../api/protocol-adapter.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import { needsAuthentication } from '../http-common/compat-listener.js';
 import { createMemberBackend } from '../http-common/compat-server.js';
+import { toPlainBytes } from '../http-common/gzip-blocks.js';
 import { LongPollLimiter, ResponseScheduler } from '../http-common/request-limits.js';
-import { ResponseBody } from '../http-common/response-body.js';
+import { internBody } from '../http-common/response-body-cache.js';
 import { CATALOG_WRITE_ROUTES } from './catalog-registration.js';
 import { toLocalRoute } from './datacenter.js';
 import { createTooManyKeysError } from './kv/query.js';
@@ -44,7 +46,7 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
   const serve = async (
     message: ForwardConsulRequest,
     agent: ForwardingAgent,
-  ): Promise<CompatResponse> => {
+  ): Promise<ForwardedConsulResponse> => {
     const route = FORWARDED_ROUTES.find(({ verb, path }) => `${verb} ${path}` === message.route);
     if (route === undefined)
       throw new RollcallError('UNIMPLEMENTED', 'the member does not know this route: upgrade it');
@@ -60,33 +62,36 @@ export function createForwardedHandler(context: ProtocolContext): ForwardedConsu
       if (tokenError !== undefined) throw tokenError;
       return result;
     };
-    const request = { ...toRequest(message, agent, identities), longPoll };
+    const lease = scheduler.createLease([...identities, `ip:${agent.address}`]);
+    if (agent.signal.aborted) lease.close();
+    else agent.signal.addEventListener('abort', () => lease.close());
+    const request = { ...toRequest(message, agent, identities), lease, longPoll };
     await backend.authorize(toPrincipal(request));
     const response = await route.handle(request, backend.deps);
-    const bytes = ResponseBody.from(response.body ?? '').length;
-    if (bytes > CONSUL_FORWARDED_BYTES_MAX)
+    const body = internBody(response.body ?? '');
+    if (body.length > CONSUL_FORWARDED_BYTES_MAX)
       throw createTooManyKeysError(CONSUL_FORWARDED_BYTES_MAX);
-    if (route.verb === 'GET') await scheduler.waitOrReject(bytes);
-    return response;
+    lease.holdAdmitted(body);
+    if (route.verb === 'GET') await scheduler.wait(body.length);
+    lease.beginWrite(0, agent.reset);
+    return toForwardedResponse({ ...response, body });
   };
-  return async (message, agent) => {
-    const {
-      status = 200,
-      headers = {},
-      body = '',
-    } = await serve(message, agent).catch((error) => {
+  return (message, agent) =>
+    serve(message, agent).catch((error) => {
       if (!isRollcallError(error) || MEMBER_ERRORS.includes(error.code)) throw error;
-      return CONSUL_PROTOCOL.toErrorResponse(error);
+      return toForwardedResponse(CONSUL_PROTOCOL.toErrorResponse(error));
     });
-    return { status, headers, body: ResponseBody.from(body).toBuffer() };
-  };
+}
+
+function toForwardedResponse({ status = 200, headers = {}, body = '' }: CompatResponse) {
+  return { status, headers, chunks: internBody(body).chunks.map(toPlainBytes) };
 }
 
 function toRequest(
   { pathParams, rawPath, body, host, ...message }: ForwardConsulRequest,
   { address, namespace, signal }: ForwardingAgent,
   identities: readonly string[],
-): Omit<CompatRequest, 'longPoll'> {
+): Omit<CompatRequest, 'lease' | 'longPoll'> {
   const query = new URLSearchParams(message.query);
   if (!query.get('ns')) query.set('ns', findTokenNamespace(identities) ?? namespace);
   const bytes = async (bytesMax: number) => {

@@ -25,6 +25,8 @@ export const CONSUL_KEY_SEGMENTS_MAX = 64;
 export const CONSUL_KV_READ_BYTES_MAX = 16 * 1024 * 1024;
 /** The size that each node adds to a Consul KV read, besides its path and value. */
 export const CONSUL_KV_NODE_OVERHEAD_BYTES = 64;
+/** Estimated heap size of a node that has been read. Its value is shared with the tree. */
+export const CONSUL_KV_NODE_HEAP_BYTES = 512;
 /**
  * Maximum size of the nodes in one batch of a recursive Consul delete: about 6,000 typical keys.
  * With a guard for each, they stay within TRANSACTION_OPERATIONS_MAX and REQUEST_BYTES_MAX.

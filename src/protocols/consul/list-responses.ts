@@ -6,11 +6,18 @@
 
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
-import { memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE, isHostEntry } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
+import {
+  cacheTextOnReuse,
+  measureData,
+  measureText,
+  partCache,
+  responseCache,
+} from '../api/cache/response-cache.js';
 import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
   cachePart,
@@ -19,7 +26,8 @@ import {
   type Piece,
   type ResponseBody,
 } from '../http-common/response-body.js';
-import { BodyCache } from '../http-common/response-body-cache.js';
+import { getSharedBody } from '../http-common/response-body-cache.js';
+import type { ResponseLease } from '../http-common/response-lease.js';
 import { type ConsulCheck, isPassing, toConsulChecks, toNodeChecks } from './check-entries.js';
 import {
   type ListedInstance,
@@ -47,22 +55,32 @@ function toHealthEntry(instance: ListedInstance, localRegion: string) {
  * An entry is retained as an object only once a filter has needed it, and as text only once a second
  * body has. The cached body serves a service that does not change.
  */
-function memoizeEntries(toEntry: (instance: ListedInstance) => object) {
-  return {
-    getEntry: memoizeWeak(toEntry),
-    getText: memoizeWeakOnReuse((instance: ListedInstance) => JSON.stringify(toEntry(instance))),
+function cacheEntries(format: string, toEntry: (instance: ListedInstance) => object) {
+  const key = `consul entry ${format}`;
+  const getEntry = (instance: ListedInstance) => {
+    const cached = responseCache.get<object>(instance, key);
+    if (cached !== undefined) return cached;
+    const entry = toEntry(instance);
+    responseCache.set(instance, key, entry, measureData(entry));
+    return entry;
   };
+  const serialize = (instance: ListedInstance) => JSON.stringify(toEntry(instance));
+  return { getEntry, getText: cacheTextOnReuse(`consul text ${format}`, serialize) };
 }
 
-type Entries = Readonly<Record<Endpoint, ReturnType<typeof memoizeEntries>>>;
+type Entries = Readonly<Record<Endpoint, ReturnType<typeof cacheEntries>>>;
 
 /** By the name of the local region, which changes only if an operator renames it. */
 const entriesByRegion = new Map<string, Entries>();
 
 function getEntries({ localRegion }: LocalRegion): Entries {
   const entries = entriesByRegion.get(localRegion) ?? {
-    health: memoizeEntries((instance) => toHealthEntry(instance, localRegion)),
-    catalog: memoizeEntries((instance) => toCatalogEntry(instance, localRegion)),
+    health: cacheEntries(`health ${localRegion}`, (instance) =>
+      toHealthEntry(instance, localRegion),
+    ),
+    catalog: cacheEntries(`catalog ${localRegion}`, (instance) =>
+      toCatalogEntry(instance, localRegion),
+    ),
   };
   entriesByRegion.set(localRegion, entries);
   return entries;
@@ -76,10 +94,6 @@ export interface LocalRegion {
 }
 
 type Service = Pick<ServiceState, 'instances' | 'settings'>;
-
-const commonBodies = new BodyCache();
-/** Bodies for a filter or a node are cached apart, so that they cannot evict the common ones. */
-const narrowedBodies = new BodyCache();
 
 export interface NodeSelection extends Selection {
   readonly node?: string | undefined;
@@ -96,17 +110,26 @@ export function getBody(
   list: object,
   { variant, filter, nodeMeta, node, machine, localRegion }: BodyKey,
   time: SliceTime,
+  lease: ResponseLease,
   pieces: Iterable<Piece>,
 ): Promise<ResponseBody> {
-  const isCommon = filter.key === '' && nodeMeta.length === 0 && node === undefined;
-  const key = JSON.stringify([variant, node, machine, nodeMeta, localRegion]) + filter.key;
-  return (isCommon ? commonBodies : narrowedBodies).get(list, key, () =>
-    encodeInSlices(pieces, time),
-  );
+  const key = `consul ${JSON.stringify([variant, node, machine, nodeMeta, localRegion])}${filter.key}`;
+  return getSharedBody(list, key, lease, (shared) => encodeInSlices(pieces, time, shared));
 }
 
-export function isUnfiltered({ filter, nodeMeta }: Selection): boolean {
+function isUnfiltered({ filter, nodeMeta }: Selection): boolean {
   return filter.key === '' && nodeMeta.length === 0;
+}
+
+/** Identifies the cached parts of a list, so that a filter is applied only to changed blocks. */
+export interface PartKey {
+  readonly key: string;
+  readonly cache: typeof partCache;
+}
+
+export function toPartKey(format: string, query: Selection, isKnownFormat = true): PartKey {
+  const key = `consul part ${JSON.stringify([format, query.nodeMeta])}${query.filter.key}`;
+  return { key, cache: isKnownFormat && isUnfiltered(query) ? partCache : responseCache };
 }
 
 export function hasNodeMeta(instance: Instance, { nodeMeta }: Selection): boolean {
@@ -134,9 +157,16 @@ export function serviceBody(
   service: Service,
   query: ServiceQuery,
   time: SliceTime,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
   const variant = [query.endpoint, query.passingOnly, query.tags];
-  return getBody(service.instances, { variant, ...query }, time, serializeService(service, query));
+  return getBody(
+    service.instances,
+    { variant, ...query },
+    time,
+    lease,
+    serializeService(service, query),
+  );
 }
 
 /**
@@ -165,27 +195,27 @@ export function serviceChecksBody(
   { instances, settings }: Service,
   query: Selection,
   time: SliceTime,
+  lease: ResponseLease,
 ) {
   function* serialize() {
     const routed = routeInstances(instances, parseVersionPolicy(settings));
     yield* jsonArray([routed], (list) => serializeServiceChecks(list, { ...query, state: 'any' }));
   }
-  return getBody(instances, { ...query, variant: ['checks'] }, time, serialize());
+  return getBody(instances, { ...query, variant: ['checks'] }, time, lease, serialize());
 }
 
 export type CheckQuery = NodeSelection & { readonly state: string };
 
-/** The states whose lists are cached by service. A client can name any other. */
+/** The states that Consul defines. A client can name any other. */
 const CHECK_STATES = ['any', 'passing', 'warning', 'critical'];
 
 export function isSelectedCheck(check: ConsulCheck, { state, filter }: CheckQuery): boolean {
   return (state === 'any' || check.Status === state) && filter.matches(check);
 }
 
-/** Returns whether the query's parts are cached. Those of a client's own filter are not. */
-export function hasCachedChecks(query: CheckQuery): boolean {
-  return isUnfiltered(query) && query.node === undefined && CHECK_STATES.includes(query.state);
-}
+export const getChecksPartKey = memoizeWeak((query: CheckQuery) =>
+  toPartKey(`checks ${query.state}`, query, CHECK_STATES.includes(query.state)),
+);
 
 const splitInstances = createBlockSplitter((instance: Instance) => instance);
 
@@ -196,9 +226,10 @@ export function serializeServiceChecks(instances: readonly ListedInstance[], que
       .map((check) => JSON.stringify(check))
       .join();
   const serialize = (list: readonly Instance[]) => joinLazily(list, serializeInstance, ',');
-  if (!hasCachedChecks(query)) return serialize(instances);
+  if (query.node !== undefined) return serialize(instances);
+  const { key, cache } = getChecksPartKey(query);
   const serializeBlock = (block: readonly Instance[]) =>
-    cachePart(block, `checks ${query.state}`, () => serialize(block));
+    cachePart(block, key, () => serialize(block), cache);
   return joinLazily(splitInstances(instances), serializeBlock, ',');
 }
 
@@ -206,44 +237,44 @@ const listTags = memoizeWeak((list: readonly Instance[]) => [
   ...new Set(list.flatMap(toConsulTags)),
 ]);
 
-/** Each service's entry in the unfiltered list of services. */
-const serviceEntries = new WeakMap<readonly Instance[], string>();
-
 /** Returns the body for /v1/catalog/services: the names and tags of the selected instances. */
 export function servicesBody(
   { services }: Catalog,
   query: Selection & LocalRegion,
   time: SliceTime,
+  lease: ResponseLease,
 ) {
   const { filter } = query;
   const isSelected = (instance: Instance) =>
     !isHostEntry(instance) &&
     hasNodeMeta(instance, query) &&
-    (filter.key === '' || filter.matches(getEntries(query).catalog.getEntry(instance)));
-  const cache = isUnfiltered(query) ? serviceEntries : undefined;
+    (filter.key === '' || filter.matches(toCatalogEntry(instance, query.localRegion)));
+  const { key, cache } = toPartKey(`services ${query.localRegion}`, query);
   function* serializeEntry(name: string, instances: readonly Instance[]) {
     const tagLists: (readonly string[])[] = [];
     for (const block of splitInstances(instances)) {
       const selected =
-        cache && name !== HOSTS_SERVICE ? block : yield* selectLazily(block, isSelected);
+        isUnfiltered(query) && name !== HOSTS_SERVICE
+          ? block
+          : yield* selectLazily(block, isSelected);
       if (selected.length > 0) tagLists.push(listTags(selected));
       yield '';
     }
     const tags = JSON.stringify([...new Set(tagLists.flat())]);
     const text = tagLists.length === 0 ? '' : `${JSON.stringify(name)}:${tags}`;
-    cache?.set(instances, text);
+    cache.set(instances, key, text, measureText(text));
     yield text;
   }
   function* serialize() {
     yield '{';
     yield* joinLazily(
       services,
-      ([name, list]) => cache?.get(list) ?? serializeEntry(name, list),
+      ([name, list]) => cache.get<string>(list, key) ?? serializeEntry(name, list),
       ',',
     );
     yield '}\n';
   }
-  return getBody(services, { ...query, variant: ['services'] }, time, serialize());
+  return getBody(services, { ...query, variant: ['services'] }, time, lease, serialize());
 }
 
 export function* jsonArray<Item>(

@@ -1,4 +1,5 @@
 /** Builds the response bodies that list nodes, their services and their checks. */
+
 import { receivesTraffic } from '../../common/catalog/routing.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
@@ -12,20 +13,22 @@ import {
   type Piece,
   type ResponseBody,
 } from '../http-common/response-body.js';
+import type { ResponseLease } from '../http-common/response-lease.js';
 import { type ConsulCheck, toConsulChecks, toSerfChecks } from './check-entries.js';
 import { type ListedInstance, toConsulNode, toConsulService } from './json-entries.js';
 import {
   type CheckQuery,
   getBody,
-  hasCachedChecks,
+  getChecksPartKey,
   hasNodeMeta,
   isSelectedCheck,
-  isUnfiltered,
   jsonArray,
   type LocalRegion,
   type NodeSelection,
+  type PartKey,
   selectLazily,
   serializeServiceChecks,
+  toPartKey,
 } from './list-responses.js';
 import {
   compareOnNode,
@@ -55,12 +58,12 @@ function addPool(own: InstanceList = [], pool: readonly PoolMember[] = []): Inst
 const NODES_PER_STEP = 100;
 const splitNodes = createBlockSplitter((node: InstanceList) => node.at(-1)!);
 
-/** Serializes all nodes, sorted by name. With a `cacheKey`, only changed blocks are encoded. */
+/** Serializes all nodes, sorted by name. Only changed blocks are encoded. */
 function* serializeNodes(
   index: NodeIndex,
   pool: readonly PoolMember[],
   serializeNode: (node: InstanceList) => string | Iterable<Piece>,
-  cacheKey: string | false,
+  { key: partKey, cache }: PartKey,
 ) {
   const poolByNode = groupBy(pool, ({ name }) => toHostKey(name));
   const keys = [...index.keys()].concat([...poolByNode.keys()].filter((key) => !index.has(key)));
@@ -70,8 +73,11 @@ function* serializeNodes(
     if (nodes.length % NODES_PER_STEP === 0) yield '';
   }
   const serialize = (block: readonly InstanceList[]) => joinLazily(block, serializeNode, ',');
-  if (!cacheKey) return yield* serialize(nodes);
-  yield* joinLazily(splitNodes(nodes), (it) => cachePart(it, cacheKey, () => serialize(it)), ',');
+  yield* joinLazily(
+    splitNodes(nodes),
+    (it) => cachePart(it, partKey, () => serialize(it), cache),
+    ',',
+  );
 }
 
 /** Returns the instances that a query of one node lists. */
@@ -137,6 +143,7 @@ export async function checksBody(
   catalog: CatalogWithPool,
   query: CheckQuery,
   time: SliceTime,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
   const { services, versionPolicies, pool } = catalog;
   const index = await getNodeIndex(catalog, time);
@@ -155,17 +162,18 @@ export async function checksBody(
     const parts = [
       selected
         ? joinLazily(byNode.values(), serializeNode, ',')
-        : serializeNodes(
-            index,
-            pool,
-            serializeNode,
-            hasCachedChecks(query) && `checks ${query.state}`,
-          ),
+        : serializeNodes(index, pool, serializeNode, getChecksPartKey(query)),
       joinLazily(lists, (list) => serializeServiceChecks(narrow(list), query), ','),
     ];
     yield* jsonArray(parts, (part) => part);
   }
-  return getBody(services, { ...query, variant: ['checks', query.state, pool] }, time, serialize());
+  return getBody(
+    services,
+    { ...query, variant: ['checks', query.state, pool] },
+    time,
+    lease,
+    serialize(),
+  );
 }
 
 /**
@@ -188,6 +196,7 @@ export async function nodesBody(
   catalog: CatalogWithPool,
   query: Selection & LocalRegion,
   time: SliceTime,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
   const { localRegion, nodeMeta, filter } = query;
   const serializeNode = (node: InstanceList) => {
@@ -201,13 +210,14 @@ export async function nodesBody(
     index,
     catalog.pool,
     serializeNode,
-    isUnfiltered(query) && `nodes ${localRegion}`,
+    toPartKey(`nodes ${localRegion}`, query),
   );
   const key = { ...query, variant: ['nodes', catalog.pool] };
   return getBody(
     catalog.services,
     key,
     time,
+    lease,
     jsonArray([nodes], (pieces) => pieces),
   );
 }
@@ -220,6 +230,7 @@ export async function nodeBody(
   catalog: CatalogWithPool,
   query: NodeSelection & LocalRegion & { readonly format: 'map' | 'list' },
   time: SliceTime,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
   const { filter, format } = query;
   const index = await getNodeIndex(catalog, time);
@@ -252,6 +263,7 @@ export async function nodeBody(
     catalog.services,
     { ...query, variant: ['node', format, catalog.pool] },
     time,
+    lease,
     serialize(),
   );
 }

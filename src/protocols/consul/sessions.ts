@@ -1,6 +1,6 @@
 /** Consul's `/v1/session` endpoints, on lock sessions (`model/key-locks.ts`). */
 
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { servicePath } from '../../common/codec/instance.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import {
@@ -30,6 +30,7 @@ import type {
   CompatRoute,
 } from '../http-common/compat-api.js';
 import { encodeInSlices } from '../http-common/response-body.js';
+import { getSharedBody } from '../http-common/response-body-cache.js';
 import { type Agent, type AgentSettings, getLocalAgent } from './agent.js';
 import { JSON_TYPE, jsonResponse } from './catalog-endpoints.js';
 import { getNodeAgent } from './catalog-registration.js';
@@ -246,11 +247,20 @@ async function query(
       ...toLeaderHeaders(getLeaderContact(service)),
       ...JSON_TYPE,
     },
-    body: await encodeInSlices(
-      jsonArray(sessions, (session) => JSON.stringify(toEntry(session))),
-      time,
-    ),
+    body: await encodeSessions(sessions, request, deps),
   };
+}
+
+/** A session never changes, so clients that have read the same sessions share a body. */
+function encodeSessions(
+  sessions: readonly LockSession[],
+  { lease }: CompatRequest,
+  { service, time }: CompatDeps,
+) {
+  const ids = sessions.map(({ id, uuid }) => `${id} ${uuid}`).join();
+  const key = `sessions ${createHash('sha256').update(ids).digest('base64')}`;
+  const pieces = jsonArray(sessions, (session) => JSON.stringify(toEntry(session)));
+  return getSharedBody(service, key, lease, (shared) => encodeInSlices(pieces, time, shared));
 }
 
 export const RENEW_PATH = '/v1/session/renew/:name?';

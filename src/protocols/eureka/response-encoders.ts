@@ -9,12 +9,13 @@ import type { CatalogState, ServiceState } from '../../common/catalog/catalog-re
 import { diffLists } from '../../common/catalog/list-diff.js';
 import { effectiveInstances, memoizeByService } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
-import { groupBy, memoizeWeak, memoizeWeakOnReuse } from '../../common/lib/collections/group-by.js';
+import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Time } from '../../common/lib/environment.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
 import { type CatalogChange, createCatalogIndex } from '../api/cache/catalog-index.js';
+import { cacheTextOnReuse } from '../api/cache/response-cache.js';
 import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
   cachePart,
@@ -23,7 +24,8 @@ import {
   type Piece,
   type ResponseBody,
 } from '../http-common/response-body.js';
-import { BodyCache } from '../http-common/response-body-cache.js';
+import { getSharedBody } from '../http-common/response-body-cache.js';
+import type { ResponseLease } from '../http-common/response-lease.js';
 import {
   type EurekaInstanceInfo,
   getVipAddress,
@@ -56,7 +58,7 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     applicationEnvelope: ['{"application":', '}'],
     application: (name) => [`{"name":${JSON.stringify(name)},"instance":[`, ']}'],
     instance: (instance) => instanceJson(toInstanceInfo(instance, 'ADDED')),
-    deletedInstance: memoizeWeakOnReuse((instance) =>
+    deletedInstance: cacheTextOnReuse('eureka deleted json', (instance) =>
       instanceJson(toInstanceInfo(instance, 'DELETED')),
     ),
   },
@@ -69,7 +71,7 @@ const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
     applicationEnvelope: ['', ''],
     application: (name) => [`<application>${xmlElement('name', name)}`, '</application>'],
     instance: (instance) => instanceXml(toInstanceInfo(instance, 'ADDED')),
-    deletedInstance: memoizeWeakOnReuse((instance) =>
+    deletedInstance: cacheTextOnReuse('eureka deleted xml', (instance) =>
       instanceXml(toInstanceInfo(instance, 'DELETED')),
     ),
   },
@@ -102,10 +104,6 @@ export interface Delta {
 const FULL_DELTA_INSTANCES_MAX = 1_000;
 const NO_INSTANCES: readonly Instance[] = [];
 
-const bodies = new BodyCache();
-/** Clients choose the VIP addresses, so these bodies must not evict those of the full list. */
-const vipBodies = new BodyCache();
-
 const routeService = memoizeByService((instances, versions) =>
   effectiveInstances(instances, versions, WEIGHTS),
 );
@@ -124,9 +122,14 @@ export function encodeApplications(
   catalog: Catalog,
   format: Format,
   time: Time,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
-  return bodies.get(catalog.services, format, async () =>
-    encodeInSlices(serializeCatalog(catalog, await getSummary(catalog, time), format), time),
+  return getSharedBody(catalog.services, `eureka apps ${format}`, lease, async (shared) =>
+    encodeInSlices(
+      serializeCatalog(catalog, await getSummary(catalog, time), format),
+      time,
+      shared,
+    ),
   );
 }
 
@@ -135,9 +138,18 @@ export function encodeDelta(
   delta: Delta,
   format: Format,
   time: Time,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
-  return bodies.get(catalog.services, `${format} ${delta.key}`, async () =>
-    encodeInSlices(serializeCatalog(catalog, await getSummary(catalog, time), format, delta), time),
+  return getSharedBody(
+    catalog.services,
+    `eureka delta ${format} ${delta.key}`,
+    lease,
+    async (shared) =>
+      encodeInSlices(
+        serializeCatalog(catalog, await getSummary(catalog, time), format, delta),
+        time,
+        shared,
+      ),
   );
 }
 
@@ -147,6 +159,7 @@ export function encodeVip(
   { field, address }: { readonly field: VipField; readonly address: string },
   format: Format,
   time: Time,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
   function* serialize() {
     const lists = new Map<string, readonly Instance[]>();
@@ -167,12 +180,13 @@ export function encodeVip(
         names.map((name) => lists.get(name)!),
         [],
         format,
+        false,
       ),
     );
     yield* serializeApplications(catalog, counts, applications, format);
   }
-  return vipBodies.get(catalog.services, `${format} ${field} ${address}`, () =>
-    encodeInSlices(serialize(), time),
+  return getSharedBody(catalog.services, `eureka ${field} ${format} ${address}`, lease, (shared) =>
+    encodeInSlices(serialize(), time, shared),
   );
 }
 
@@ -193,6 +207,7 @@ export function encodeApplication(
   { instances, settings }: Service,
   format: Format,
   time: Time,
+  lease: ResponseLease,
 ): Promise<ResponseBody> {
   function* serialize() {
     const [opening, closing] = FORMAT_WRITERS[format].applicationEnvelope;
@@ -204,7 +219,9 @@ export function encodeApplication(
     );
     yield closing;
   }
-  return bodies.get(instances, format, () => encodeInSlices(serialize(), time));
+  return getSharedBody(instances, `eureka app ${format}`, lease, (shared) =>
+    encodeInSlices(serialize(), time, shared),
+  );
 }
 
 /**

@@ -73,7 +73,10 @@ async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
 async function getApplications(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const catalog = await pollCatalog(request, deps);
   const format = negotiateFormat(request);
-  return createResponse(format, await encodeApplications(catalog, format, deps.time));
+  return createResponse(
+    format,
+    await encodeApplications(catalog, format, deps.time, request.lease),
+  );
 }
 
 async function getDelta(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -87,7 +90,10 @@ async function getDelta(request: CompatRequest, deps: CompatDeps): Promise<Compa
   });
   const delta = getRecentChanges(deps).list(request.identities);
   const format = negotiateFormat(request);
-  return createResponse(format, await encodeDelta(catalog, delta, format, deps.time));
+  return createResponse(
+    format,
+    await encodeDelta(catalog, delta, format, deps.time, request.lease),
+  );
 }
 
 function inBatches(handle: typeof getDelta): CompatRoute['handle'] {
@@ -104,7 +110,7 @@ function createVipHandler(field: VipField): CompatRoute['handle'] {
     const catalog = await pollCatalog(request, deps);
     const vip = { field, address: request.pathParams.address! };
     const format = negotiateFormat(request);
-    return createResponse(format, await encodeVip(catalog, vip, format, deps.time));
+    return createResponse(format, await encodeVip(catalog, vip, format, deps.time, request.lease));
   };
 }
 
@@ -123,7 +129,10 @@ async function getApplication(request: CompatRequest, deps: CompatDeps): Promise
   const serviceState = await readService(request, deps);
   if (serviceState.instances.length === 0) return { status: 404 };
   const format = negotiateFormat(request);
-  return createResponse(format, await encodeApplication(serviceState, format, deps.time));
+  return createResponse(
+    format,
+    await encodeApplication(serviceState, format, deps.time, request.lease),
+  );
 }
 
 async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -145,7 +154,7 @@ async function findInstance(request: CompatRequest, deps: CompatDeps): Promise<C
       yield found.push(...instances.filter(({ id }) => id === pathParams.id));
     return found.sort((a, b) => a.createRevision - b.createRevision)[0];
   }
-  const oldest = await runInSlices(search(), deps.time);
+  const oldest = await runInSlices(search(), deps.time, request.lease);
   if (oldest === undefined) return { status: 404 };
   return getInstance({ ...request, pathParams: { ...pathParams, app: oldest.service } }, deps);
 }

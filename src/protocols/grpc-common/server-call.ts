@@ -255,6 +255,26 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return this.#send(this.#route.method.responseSerialize(message as never), onWritten);
   }
 
+  /**
+   * Ends a unary call with the message that consists of `chunks`, without copying them. They do not
+   * count against the send budget, because calls share them; the caller must account for them.
+   */
+  respondWithChunks(chunks: readonly Uint8Array[]): void {
+    if (this.isOver) return;
+    const stream = this.#stream;
+    this.#messagesSent++;
+    stream.respond(this.#responseHeaders, { waitForTrailers: true });
+    stream.cork();
+    stream.write(createFrameHeader(chunks.reduce((sum, { length }) => sum + length, 0)));
+    for (const chunk of chunks) stream.write(chunk);
+    this.#finish(OK);
+  }
+
+  /** Resets the stream. Unlike a status, this does not wait for the client to read. */
+  reset(): void {
+    this.#stream.close(constants.NGHTTP2_CANCEL);
+  }
+
   /** Buffers the following messages until `uncork` is called or the call ends. */
   cork(): void {
     this.#stream.cork();

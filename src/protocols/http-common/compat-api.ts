@@ -16,6 +16,7 @@ import type { Principal } from '../api/member-fanout.js';
 import type { Operation } from '../api/operation.js';
 import type { TtlRegistrations } from '../api/ttl-registration.js';
 import type { ResponseBody } from './response-body.js';
+import type { ResponseLease } from './response-lease.js';
 
 /** One request to a compatibility API. */
 export interface CompatRequest {
@@ -32,6 +33,8 @@ export interface CompatRequest {
   readonly agentHost?: string;
   /** Aborts when the client disconnects. GET requests have none, because they write nothing. */
   readonly signal?: AbortSignal | undefined;
+  /** Accounts for the memory of the response, and shows whether the client still waits for it. */
+  readonly lease: ResponseLease;
   /** Reads the request body. Rejects with TOO_LARGE if it exceeds the limit. */
   text(): Promise<string>;
   /** Like `text`, for a binary body with its own limit. */
@@ -51,7 +54,7 @@ export interface CompatResponse {
    * The response body. Reuse the same `ResponseBody` for identical responses, so that it is compressed only
    * once for all clients.
    */
-  readonly body?: string | Buffer | ResponseBody;
+  readonly body?: string | Uint8Array | ResponseBody;
 }
 
 /** The dependencies available to the handlers of a compatibility API. */

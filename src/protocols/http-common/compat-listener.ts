@@ -18,14 +18,17 @@ import type { TokenValidator } from '../../common/security/auth/token-authentica
 import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolMetrics, ProtocolServer } from '../api/protocol-adapter.js';
 import { type Client, connectionLimitError, type ListenerDeps } from '../client-listener.js';
+import { writeBody } from './body-writer.js';
 import { rejectIfDisconnected } from './client-disconnect.js';
 import type { CompatApi, CompatRequest, CompatResponse, CompatRoute } from './compat-api.js';
 import type { HostCheck } from './host-check.js';
 import { startHttpListener } from './http-listener.js';
-import { HTTP_COMPRESSION_BYTES_MIN } from './limits.js';
+import { HTTP_COMPRESSION_BYTES_MIN, HTTP_SMALL_RESPONSE_BYTES_MAX } from './limits.js';
 import { LongPollLimiter, ResponseScheduler, readBody } from './request-limits.js';
 import { RequestTimer } from './request-timer.js';
-import { ResponseBody, writeChunks } from './response-body.js';
+import type { ResponseBody } from './response-body.js';
+import { encodeOnce, findBody, internBody } from './response-body-cache.js';
+import type { ResponseLease } from './response-lease.js';
 
 /** The process that serves a compatibility API: a member or an agent. */
 export interface CompatBackend<Deps> extends ListenerDeps {
@@ -139,10 +142,11 @@ class CompatDispatcher<Deps> {
         const tokenError = hasWaited ? request.validate?.() : undefined;
         if (tokenError !== undefined) throw tokenError;
         if (!hasWaited) recordRequest();
-        return await this.#send(c, response, hasWaited);
+        return await this.#send(c, response, request.lease, hasWaited);
       } catch (error) {
         code = isRollcallError(error) ? error.code : 'INTERNAL';
-        recordRequest();
+        // Clients routinely abandon long polls.
+        if (!hasWaited || code !== 'ABORTED') recordRequest();
         throw error;
       } finally {
         timer.finish(name, c.req.path, code);
@@ -185,6 +189,7 @@ class CompatDispatcher<Deps> {
       identities,
       address,
       validate,
+      lease: this.#responseScheduler.leaseFor(c.env.outgoing, identities),
       signal: incoming.method === 'GET' ? undefined : c.req.raw.signal,
       text: async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString('utf8'),
       bytes,
@@ -229,27 +234,38 @@ class CompatDispatcher<Deps> {
   async #send(
     c: Context<CompatEnv>,
     { status = 200, headers, body = '' }: CompatResponse,
+    lease = this.#responseScheduler.leaseFor(c.env.outgoing, []),
     hasWaited = false,
   ): Promise<Response> {
     const { incoming, outgoing } = c.env;
-    const plainBody = ResponseBody.from(body);
+    if (lease.isAbandoned) return RESPONSE_ALREADY_SENT;
+    const plainBody = internBody(body);
+    // The response to a write must not be replaced by an error that says that nothing was applied.
+    const mayReject = status === 200 && incoming.method === 'GET';
+    if (mayReject) lease.hold(plainBody);
+    else lease.holdAdmitted(plainBody);
     const isLargeBody = plainBody.length >= HTTP_COMPRESSION_BYTES_MIN;
     const shouldCompress =
       isLargeBody && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
-    const { chunks, length } = shouldCompress
-      ? await plainBody.gzip(this.#context.time)
-      : plainBody;
-    if (length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
-      await this.#responseScheduler.waitOrReject(length);
+    const sentBody = shouldCompress ? await this.#compress(plainBody, lease) : plainBody;
+    const { length } = sentBody;
     // Spread the responses to blocking queries over several event-loop iterations, because all
     // queries that share a body resume at once when it has been encoded.
-    else if (hasWaited) await this.#responseScheduler.wait(length);
+    if (hasWaited || length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
+      await this.#responseScheduler.wait(length);
+    if (mayReject && length > HTTP_SMALL_RESPONSE_BYTES_MAX) lease.admitWriter();
+    lease.holdAdmitted(sentBody);
     const allHeaders: OutgoingHttpHeaders = Object.assign({}, headers);
     if (shouldCompress) allHeaders['content-encoding'] = 'gzip';
     if (status !== 204) allHeaders['content-length'] = length;
     outgoing.writeHead(status, allHeaders);
-    await writeChunks(outgoing, chunks, this.#context.time);
+    writeBody(outgoing, sentBody, lease, this.#responseScheduler);
     return RESPONSE_ALREADY_SENT;
+  }
+
+  async #compress(body: ResponseBody, lease: ResponseLease): Promise<ResponseBody> {
+    const compress = (shared: ResponseLease) => body.gzip(this.#context.time, shared);
+    return findBody(body, 'gzip') ?? encodeOnce(body, 'gzip', lease, compress);
   }
 }
 

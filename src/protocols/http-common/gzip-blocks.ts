@@ -2,9 +2,11 @@
  * Builds one gzip member (RFC 1952) from chunks that are each compressed only once, as pigz does.
  * Some clients read only the first of several members.
  */
+
 import { constants, crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
+import { copyUnpooled } from '../api/cache/response-cache.js';
 
 const HEADER = Buffer.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
 const FINAL_BLOCK = Buffer.of(3, 0);
@@ -55,10 +57,24 @@ export type Chunk = Buffer | CompressedChunk;
 
 export function toPlainBytes(chunk: Chunk): Buffer {
   if (Buffer.isBuffer(chunk)) return chunk;
-  return inflateRawSync(chunk.blocks, {
-    ...OPTIONS,
-    chunkSize: chunk.length + constants.Z_MIN_CHUNK,
-  });
+  return inflate(chunk.blocks, chunk.length);
+}
+
+function inflate(blocks: Buffer, length: number): Buffer {
+  return inflateRawSync(blocks, { ...OPTIONS, chunkSize: length + constants.Z_MIN_CHUNK });
+}
+
+/** Concatenates the chunks. It calls zlib once if it can, since a call costs more than a chunk. */
+export function joinPlainBytes(chunks: readonly Chunk[]): Buffer {
+  if (chunks.length === 1) return toPlainBytes(chunks[0]!);
+  const isLargeText = (it: Chunk) => Buffer.isBuffer(it) && it.length >= DEFLATED_BYTES_MIN;
+  if (chunks.every(Buffer.isBuffer) || chunks.some(isLargeText))
+    return Buffer.concat(chunks.map(toPlainBytes));
+  const blocks = chunks.map((it) => (Buffer.isBuffer(it) ? compressSmall(it) : it).blocks);
+  return inflate(
+    Buffer.concat(blocks),
+    chunks.reduce((sum, { length }) => sum + length, 0),
+  );
 }
 
 export function compress(chunk: Buffer): CompressedChunk {
@@ -68,9 +84,7 @@ export function compress(chunk: Buffer): CompressedChunk {
       ? deflateRawSync(chunk, OPTIONS)
       : // The header of a stored block (RFC 1951, section 3.2.4).
         Buffer.concat([Buffer.of(0, length, 0, ~length, 0xff), chunk]);
-  // A view of zlib's output or of the buffer pool would retain many times its size.
-  const blocks = Buffer.allocUnsafeSlow(output.length);
-  blocks.set(output);
+  const blocks = copyUnpooled(output);
   return { blocks, length, checksum: crc32(chunk) | 0, shift: computeShift(length) };
 }
 
@@ -98,5 +112,6 @@ export function* gzipChunks(chunks: readonly Chunk[]): Steps<Buffer> {
   const trailer = Buffer.alloc(8);
   trailer.writeInt32LE(checksum);
   trailer.writeUInt32LE(length >>> 0, 4);
-  return Buffer.concat([...output, FINAL_BLOCK, trailer]);
+  const bytes = Buffer.concat([...output, FINAL_BLOCK, trailer]);
+  return bytes.length < bytes.buffer.byteLength ? copyUnpooled(bytes) : bytes;
 }

@@ -18,8 +18,9 @@ export const HTTP_COMPRESSION_BYTES_MIN = 1_400;
 /** Maximum number of blocking queries resumed or completed in one event loop iteration. */
 export const HTTP_RESPONSES_AT_ONCE_MAX = 16;
 /**
- * Maximum number of encoded responses cached for one revision of an instance list, one per filter.
+ * A response up to this size is served even if the send buffer is full, because the kernel takes it
+ * at once. It is also the minimum size of a write that needs a copy for its connection.
  */
-export const HTTP_CACHED_BODIES_MAX = 64;
-/** Maximum total size of the cached responses for one list, as a multiple of the largest one. */
-export const HTTP_CACHED_BODIES_SIZE_FACTOR = 8;
+export const HTTP_SMALL_RESPONSE_BYTES_MAX = 32 * 1024;
+/** A client that takes longer to read one write is disconnected if others need its memory. */
+export const HTTP_WRITE_STALL_MS = 5_000;

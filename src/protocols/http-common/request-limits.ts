@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import {
   CLIENT_BYTES,
@@ -25,6 +26,7 @@ import {
 } from '../../common/model/limits.js';
 import type { SlowClientMonitor } from '../slow-clients.js';
 import { HTTP_PIPELINED_REQUESTS_MAX, HTTP_RESPONSES_AT_ONCE_MAX } from './limits.js';
+import { ResponseLease } from './response-lease.js';
 
 /**
  * Minimum number of bytes that a response is charged against the per-iteration send budget. This
@@ -40,13 +42,10 @@ const RESPONSE_COST_MIN = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / HTTP_RESPONSES_AT_
 export class ResponseScheduler {
   readonly time: Pick<Time, 'defer' | 'nowMs' | 'after'>;
   /** The budget of unsent bytes, shared by all listeners of this member. */
-  readonly #sendBufferBudget: Pick<SharedBudget, 'share'>;
+  readonly #sendBufferBudget: SharedBudget;
   readonly #queue = new Fifo<{ readonly bytes: number; readonly resume: () => void }>();
 
-  constructor(
-    time: Pick<Time, 'defer' | 'nowMs' | 'after'>,
-    sendBufferBudget: Pick<SharedBudget, 'share'>,
-  ) {
+  constructor(time: Pick<Time, 'defer' | 'nowMs' | 'after'>, sendBufferBudget: SharedBudget) {
     this.time = time;
     this.#sendBufferBudget = sendBufferBudget;
   }
@@ -57,16 +56,18 @@ export class ResponseScheduler {
     return new Promise((resume) => this.#queue.push({ bytes, resume }));
   }
 
-  /**
-   * Like `wait`, but rejects with OVERLOADED if the member's send buffer has no capacity for the
-   * response.
-   */
-  async waitOrReject(bytes: number): Promise<void> {
-    await this.wait(bytes);
-    if (bytes <= this.#sendBufferBudget.share) return;
-    const text =
-      'the send buffer of this member is full because clients read too slowly: try another member';
-    throw overloadedError(text);
+  /** Returns a lease for a client's response. The caller must close it. */
+  createLease(identities: readonly string[]): ResponseLease {
+    return new ResponseLease(this.#sendBufferBudget, quotaKey(identities), this.time);
+  }
+
+  /** Returns a lease that is closed when the response has been sent, or its client has left. */
+  leaseFor(response: ServerResponse, identities: readonly string[]): ResponseLease {
+    const lease = this.createLease(identities);
+    const channel = response instanceof Http2ServerResponse ? response.stream : response;
+    if (channel.destroyed) lease.close();
+    else channel.once('close', () => lease.close());
+    return lease;
   }
 
   #runIteration(): void {

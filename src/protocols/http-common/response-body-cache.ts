@@ -1,55 +1,103 @@
 /**
- * Cache of response bodies that many clients share. Each is encoded once, without blocking the
- * event loop.
+ * Shares response bodies between requests. A body is identified by the immutable object that it is
+ * built from, and by a key for its format and filter. Each request must have been authorized to read
+ * that object. Concurrent requests share one encoding (single flight), which ends when all have left.
  */
+import { crc32 } from 'node:zlib';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
-import { HTTP_CACHED_BODIES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR } from './limits.js';
-import type { ResponseBody } from './response-body.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { BUFFER_OVERHEAD_BYTES, responseCache } from '../api/cache/response-cache.js';
+import { HTTP_SMALL_RESPONSE_BYTES_MAX } from './limits.js';
+import { ResponseBody } from './response-body.js';
+import type { ResponseLease } from './response-lease.js';
 
-interface Entry {
+type Encoder = (lease: ResponseLease) => Promise<ResponseBody>;
+
+interface Flight {
+  readonly quotaKey: string;
+  readonly waiters: Set<ResponseLease>;
   readonly body: Promise<ResponseBody>;
-  /** The size of the body, or 0 while it is being encoded. */
-  bytes: number;
 }
 
-/**
- * Caches encoded response bodies by the immutable instance list they were built from, and by a key
- * for the format and filter. The bodies are garbage-collected with the list. Because clients choose
- * the filters, the bodies cached for one list are limited in number and size; the oldest is evicted
- * first.
- */
-export class BodyCache {
-  readonly #getEntries = memoizeWeak((_: object) => new Map<string, Entry>());
+const getFlights = memoizeWeak((_source: object) => new Map<string, Flight>());
 
-  /**
-   * Returns the cached body, or encodes it. Requests that arrive during the encoding share its
-   * result.
-   */
-  get(list: object, key: string, encode: () => Promise<ResponseBody>): Promise<ResponseBody> {
-    const entries = this.#getEntries(list);
-    const cachedEntry = entries.get(key);
-    if (cachedEntry !== undefined) return cachedEntry.body;
-    const body = encode().then((encodedBody) => {
-      entry.bytes = encodedBody.length;
-      evict(entries);
-      return encodedBody;
-    });
-    const entry: Entry = { body, bytes: 0 };
-    entries.set(key, entry);
-    evict(entries);
+export function findBody(source: object, key: string): ResponseBody | undefined {
+  const cached = responseCache.get<ResponseBody | WeakRef<ResponseBody>>(source, key);
+  return cached instanceof WeakRef ? cached.deref() : cached;
+}
+
+/** A body that is too large for the cache is still shared while any response holds it. */
+function storeBody(source: object, key: string, body: ResponseBody): void {
+  if (!responseCache.set(source, key, body, body.storedBytes))
+    responseCache.set(source, key, new WeakRef(body), BUFFER_OVERHEAD_BYTES);
+}
+
+/** Returns the cached body, or encodes it. The lease then holds it. */
+export async function getSharedBody(
+  source: object,
+  key: string,
+  lease: ResponseLease,
+  encode: Encoder,
+): Promise<ResponseBody> {
+  const body = findBody(source, key) ?? (await encodeOnce(source, key, lease, encode));
+  lease.hold(body);
+  return body;
+}
+
+/** Joins the encoding that is in progress, or starts one and caches its result. */
+export async function encodeOnce(
+  source: object,
+  key: string,
+  lease: ResponseLease,
+  encode: Encoder,
+): Promise<ResponseBody> {
+  for (;;) {
+    lease.throwIfAbandoned();
+    const flight = getFlights(source).get(key);
+    if (flight === undefined) return startFlight(source, key, lease, encode);
+    flight.waiters.add(lease);
+    try {
+      return await flight.body;
+    } catch (error) {
+      // These errors concern the request that started the encoding.
+      const isForeign = isRollcallError(error, 'OVERLOADED')
+        ? flight.quotaKey !== lease.quotaKey
+        : isRollcallError(error, 'ABORTED') || isRollcallError(error, 'DENIED');
+      if (!isForeign) throw error;
+    }
+  }
+}
+
+async function startFlight(source: object, key: string, first: ResponseLease, encode: Encoder) {
+  const waiters = new Set([first]);
+  const lease = first.fork(() => {
+    for (const waiter of waiters) {
+      if (!waiter.isAbandoned) return false;
+      waiters.delete(waiter);
+    }
+    return true;
+  });
+  try {
+    const flight = { quotaKey: first.quotaKey, waiters, body: encode(lease) };
+    getFlights(source).set(key, flight);
+    const body = await flight.body;
+    storeBody(source, key, body);
     return body;
+  } finally {
+    getFlights(source).delete(key);
+    lease.close();
   }
 }
 
-function evict(entries: Map<string, Entry>): void {
-  const sizes = [...entries.values()].map(({ bytes }) => bytes);
-  let excessBytes = sizes.reduce((sum, size) => sum + size, 0);
-  excessBytes -=
-    HTTP_CACHED_BODIES_SIZE_FACTOR * Math.max(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, ...sizes);
-  for (const [key, { bytes }] of entries) {
-    if (excessBytes <= 0 && entries.size <= HTTP_CACHED_BODIES_MAX) return;
-    entries.delete(key);
-    excessBytes -= bytes;
-  }
+const BY_CONTENT = {};
+
+/** Converts content to a body. Large responses with equal bytes get the same one (interning). */
+export function internBody(content: string | Uint8Array | ResponseBody): ResponseBody {
+  const body = ResponseBody.from(content);
+  if (body === content || body.length <= HTTP_SMALL_RESPONSE_BYTES_MAX) return body;
+  const key = `content ${body.length} ${crc32(body.chunks[0] as Buffer)}`;
+  const known = findBody(BY_CONTENT, key);
+  if (known?.equals(body)) return known;
+  storeBody(BY_CONTENT, key, body);
+  return body;
 }

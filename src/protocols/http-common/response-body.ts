@@ -3,11 +3,11 @@
  * with earlier bodies, so that a change is encoded and compressed only for its own service. Shared
  * chunks are stored compressed, because their text would take more memory than the catalog itself.
  */
-import type { ServerResponse } from 'node:http';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { createHash } from 'node:crypto';
 import { runInSlices, type SliceTime, type Steps } from '../../common/lib/time/time-slicing.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
+import { BUFFER_OVERHEAD_BYTES, copyUnpooled, partCache } from '../api/cache/response-cache.js';
 import { type Chunk, compress, gzipChunks, toPlainBytes } from './gzip-blocks.js';
+import type { ResponseLease } from './response-lease.js';
 
 /** Text, or a chunk from `cachePart`. An empty string only lets the event loop run. */
 export type Piece = string | Chunk;
@@ -19,16 +19,23 @@ export class ResponseBody {
   readonly chunks: readonly Chunk[];
   /** The size in bytes. */
   readonly length: number;
-  #compressed: Promise<ResponseBody> | undefined;
+  /** The memory that it retains, including chunks that other bodies share. */
+  readonly storedBytes: number;
+  #digest: Promise<string> | undefined;
 
   constructor(chunks: readonly Chunk[]) {
     this.chunks = chunks;
     this.length = chunks.reduce((sum, { length }) => sum + length, 0);
+    this.storedBytes = measureChunks(chunks);
   }
 
-  static from(body: string | Buffer | ResponseBody): ResponseBody {
+  static from(body: string | Uint8Array | ResponseBody): ResponseBody {
     if (body instanceof ResponseBody) return body;
-    return new ResponseBody([typeof body === 'string' ? Buffer.from(body) : body]);
+    return new ResponseBody([
+      typeof body === 'string'
+        ? Buffer.from(body)
+        : Buffer.from(body.buffer, body.byteOffset, body.length),
+    ]);
   }
 
   /** Returns true if both have the same bytes in the same chunks. Shared chunks are not read. */
@@ -37,9 +44,14 @@ export class ResponseBody {
     return this.chunks.every((chunk, i) => chunk === chunks[i] || isSameChunk(chunk, chunks[i]!));
   }
 
-  gzip(time: SliceTime): Promise<ResponseBody> {
-    this.#compressed ??= runInSlices(gzipChunks(this.chunks), time).then(ResponseBody.from);
-    return this.#compressed;
+  /** Returns a hash that is equal only for bodies with the same bytes. */
+  getDigest(time: SliceTime): Promise<string> {
+    this.#digest ??= runInSlices(hashChunks(this.chunks), time);
+    return this.#digest;
+  }
+
+  async gzip(time: SliceTime, lease: ResponseLease): Promise<ResponseBody> {
+    return ResponseBody.from(await runInSlices(gzipChunks(this.chunks), time, lease));
   }
 
   toBuffer(): Buffer {
@@ -51,6 +63,27 @@ export class ResponseBody {
   }
 }
 
+function getStoredBytes(chunk: Chunk): Buffer {
+  return Buffer.isBuffer(chunk) ? chunk : chunk.blocks;
+}
+
+/** Returns the memory that the chunk at `index` adds. A recurring separator adds a reference. */
+function measureChunk(chunks: readonly Chunk[], index: number): number {
+  const chunk = chunks[index]!;
+  if (index >= 2 && chunk === chunks[index - 2]) return 8;
+  return BUFFER_OVERHEAD_BYTES + getStoredBytes(chunk).length;
+}
+
+function measureChunks(chunks: readonly Chunk[]): number {
+  return chunks.reduce((sum, _, index) => sum + measureChunk(chunks, index), 0);
+}
+
+function* hashChunks(chunks: readonly Chunk[]): Steps<string> {
+  const hash = createHash('sha256');
+  for (const chunk of chunks) yield hash.update(getStoredBytes(chunk));
+  return hash.digest('base64');
+}
+
 function isSameChunk(a: Chunk, b: Chunk): boolean {
   if (Buffer.isBuffer(a) || Buffer.isBuffer(b)) return toPlainBytes(a).equals(toPlainBytes(b));
   return a.blocks.equals(b.blocks);
@@ -58,9 +91,14 @@ function isSameChunk(a: Chunk, b: Chunk): boolean {
 
 function* toChunks(
   pieces: Iterable<Piece>,
-  toChunk: (text: string) => Chunk = Buffer.from,
+  toChunk: (text: string) => Chunk,
+  lease?: ResponseLease,
 ): Generator<string, Chunk[], undefined> {
   const chunks: Chunk[] = [];
+  const add = (chunk: Chunk) => {
+    chunks.push(chunk);
+    lease?.reserve(measureChunk(chunks, chunks.length - 1));
+  };
   let text = '';
   // Between cached parts, the same separator recurs.
   let last: { readonly text: string; readonly chunk: Chunk } | undefined;
@@ -69,38 +107,42 @@ function* toChunks(
     if (isText) text += piece;
     if (text.length >= (isText ? CHUNK_CHARACTERS : 1)) {
       if (last?.text !== text) last = { text, chunk: toChunk(text) };
-      chunks.push(last.chunk);
+      add(last.chunk);
       text = '';
     }
-    if (!isText) chunks.push(piece);
+    if (!isText) add(piece);
     yield '';
   }
   return text === '' ? chunks : [...chunks, toChunk(text)];
 }
 
-/** Encodes lazily produced pieces without blocking the event loop. */
+/**
+ * Encodes lazily produced pieces without blocking the event loop. Rejects with OVERLOADED if the
+ * lease cannot grow, and with ABORTED once it is abandoned. The result of a write has no lease.
+ */
 export async function encodeInSlices(
   pieces: Iterable<Piece>,
   time: SliceTime,
+  lease: ResponseLease | undefined,
 ): Promise<ResponseBody> {
-  return new ResponseBody(await runInSlices(toChunks(pieces), time));
+  return new ResponseBody(await runInSlices(toChunks(pieces, copyUnpooled, lease), time, lease));
 }
 
-const getParts = memoizeWeak((_list: object) => new Map<string, readonly Chunk[]>());
-
 /**
- * Yields the part of a body that depends only on an immutable list, and encodes it only once. `key`
- * names the format. It must not come from a client, because parts live as long as their list.
+ * Yields the part of a body that depends only on an immutable list and on `key`, and caches it. If a
+ * client chooses the key, `cache` must be the `responseCache`.
  */
 export function* cachePart(
   list: object,
   key: string,
   serialize: () => Iterable<Piece>,
+  cache = partCache,
 ): Generator<Piece, void, undefined> {
-  const parts = getParts(list);
-  const chunks =
-    parts.get(key) ?? (yield* toChunks(serialize(), (text) => compress(Buffer.from(text))));
-  parts.set(key, chunks);
+  let chunks = cache.get<readonly Chunk[]>(list, key);
+  if (chunks === undefined) {
+    chunks = yield* toChunks(serialize(), (text) => compress(Buffer.from(text)));
+    cache.set(list, key, chunks, measureChunks(chunks));
+  }
   yield* chunks.length > 0 ? chunks : [''];
 }
 
@@ -121,47 +163,5 @@ export function* joinLazily<Item>(
       }
       yield piece;
     }
-  }
-}
-
-/**
- * Writes the chunks and ends the response. Decompression is time-sliced and subject to backpressure,
- * so that a slow client holds no copy of the body.
- */
-export async function writeChunks(
-  response: ServerResponse,
-  chunks: readonly (string | Uint8Array | Chunk)[],
-  time: SliceTime,
-): Promise<void> {
-  let [next, isClosed, wake] = [0, false, () => {}];
-  function* writeUntilFull(): Steps {
-    while (next < chunks.length && !isClosed) {
-      const chunk = chunks[next++]!;
-      const isPlain = typeof chunk === 'string' || chunk instanceof Uint8Array;
-      const data = isPlain ? chunk : toPlainBytes(chunk);
-      if (next === chunks.length) return void response.end(data);
-      response.write(data);
-      if (isPlain) continue;
-      if (isFull()) return;
-      yield;
-    }
-  }
-  const isFull = () => response.writableLength > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX;
-  if (chunks.length === 0) response.end();
-  response
-    .on('drain', () => wake())
-    .once('close', () => {
-      isClosed = true;
-      wake();
-    });
-  while (next < chunks.length && !isClosed && !response.destroyed) {
-    await runInSlices(writeUntilFull(), time);
-    if (next === chunks.length || isClosed) return;
-    if (isFull())
-      await new Promise<void>((resolve) => {
-        wake = resolve;
-      });
-    // A write that the kernel takes at once reports its drain without leaving this iteration.
-    await new Promise<void>((resolve) => time.after(0, resolve));
   }
 }

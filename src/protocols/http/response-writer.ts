@@ -2,20 +2,31 @@
  * Writes responses directly to the connection. Hono's Node.js adapter would pipe a Response through
  * its own stream, which costs more than all other work for a request.
  */
+
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { Http2ServerRequest, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
-import type { Chunk } from '../http-common/gzip-blocks.js';
-import { writeChunks } from '../http-common/response-body.js';
+import { writeBody } from '../http-common/body-writer.js';
+import { HTTP_SMALL_RESPONSE_BYTES_MAX } from '../http-common/limits.js';
+import { ResponseBody } from '../http-common/response-body.js';
+import { internBody } from '../http-common/response-body-cache.js';
 import type { HttpEnv } from './auth.js';
 
 type HttpContext = Context<HttpEnv>;
 
-/** A response body. An array of chunks is sent concatenated. */
-type Body = string | Uint8Array | readonly (string | Uint8Array | Chunk)[];
+/** A response body. The array is a shared body with the text before and after it. */
+type Body = string | Uint8Array | readonly [string, ResponseBody, string];
+
+/** Returns the lease that accounts for the memory of the request's response. */
+export const getLease = memoizeWeak((c: HttpContext) =>
+  c
+    .get('responseScheduler')
+    .leaseFor(c.env.outgoing as ServerResponse, c.get('client')?.identities ?? []),
+);
 
 /**
  * Sends a response. Rejects with OVERLOADED if the body is large and the member's send buffer is
@@ -28,17 +39,26 @@ export async function send(
   status: 200 | 304 = 200,
 ): Promise<Response> {
   const response = c.env.outgoing as ServerResponse;
-  const chunks = Array.isArray(body) ? body : [body];
-  const bytes = chunks.reduce(
-    (sum, chunk) => sum + (typeof chunk === 'string' ? Buffer.byteLength(chunk) : chunk.length),
-    0,
-  );
-  if (bytes > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
-    await c.get('responseScheduler').waitOrReject(bytes);
-  response.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': bytes });
-  if (!Array.isArray(body)) response.end(body);
-  else await writeChunks(response, chunks, c.get('responseScheduler').time);
-  return RESPONSE_ALREADY_SENT;
+  const [lease, scheduler] = [getLease(c), c.get('responseScheduler')];
+  if (lease.isAbandoned) return RESPONSE_ALREADY_SENT;
+  const isPlain = typeof body === 'string' || body instanceof Uint8Array;
+  const shared = isPlain ? internBody(body) : body[1];
+  const whole = isPlain
+    ? shared
+    : new ResponseBody([Buffer.from(body[0]), ...shared.chunks, Buffer.from(body[2])]);
+  // The response to a write must not be replaced by an error that says that nothing was applied.
+  const mayReject = c.req.method === 'GET';
+  if (mayReject) lease.hold(shared);
+  else lease.holdAdmitted(shared);
+  const { length } = whole;
+  const write = () => {
+    if (mayReject && length > HTTP_SMALL_RESPONSE_BYTES_MAX) lease.admitWriter();
+    response.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': length });
+    writeBody(response, whole, lease, scheduler);
+    return RESPONSE_ALREADY_SENT;
+  };
+  // An `await` would retain this request's own copy of an interned body.
+  return length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX ? scheduler.wait(length).then(write) : write();
 }
 
 /**
@@ -65,7 +85,7 @@ export function sendJson(
  * Serializes JSON with each element of a top-level array on its own line, so that it is readable
  * and works with `grep`.
  */
-function formatJson(json: object): string {
+export function formatJson(json: object): string {
   const definedEntries = Object.entries(json).filter(([, value]) => value !== undefined);
   const fields = definedEntries.map(([name, value]) => {
     const isNonEmptyArray = Array.isArray(value) && value.length > 0;

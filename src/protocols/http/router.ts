@@ -88,7 +88,9 @@ function createRouteHandler<Deps extends DiscoveryDeps>(
       if (query.wait === undefined && !wantsEventStream(c, query)) recordRequest('OK');
       return response;
     } catch (error) {
-      recordRequest(isRollcallError(error) ? error.code : 'INTERNAL');
+      const code = isRollcallError(error) ? error.code : 'INTERNAL';
+      // Clients routinely abandon long polls.
+      if (code !== 'ABORTED' || c.req.query('wait') === undefined) recordRequest(code);
       throw error;
     }
   };

@@ -3,6 +3,7 @@
  * service. Such an instance can exist because writing its node directly bypasses validation, and
  * a mirror copies protocol data unchecked.
  */
+
 import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
 import { expect, test } from 'vitest';
@@ -20,6 +21,7 @@ import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instan
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
 import type { ResponseBody } from '../../../src/protocols/http-common/response-body.js';
 import { instance } from '../../support/builders/instance.js';
+import { createLease } from '../../support/protocols/response-lease.js';
 
 const SPLIT = { tag: 'version', value: '2', oldValues: [''], weight: 50, seed: 's' };
 const VALID_INSTANCE = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
@@ -118,17 +120,21 @@ test('Consul responses keep their field types when a service has a malformed ins
     };
     const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
     const query = { ...selection, localRegion: 'dc1', endpoint: 'health', state: 'any' } as const;
-    const entries = await parse(serviceBody(set, query, systemTime));
+    const entries = await parse(serviceBody(set, query, systemTime, createLease()));
     expect(entries[0].Checks[1].Status).toBe('passing');
     for (const { Service } of entries) {
       const { ID, Tags, Meta, Weights } = Service;
       expect([ID, ...Tags, ...Object.values(Meta)]).toSatisfy(areStrings);
       expect(Weights.Passing).toSatisfy(isInt32);
     }
-    await serviceBody(set, { ...query, tags: ['x'] }, systemTime);
+    await serviceBody(set, { ...query, tags: ['x'] }, systemTime, createLease());
     const catalog = makeCatalog(instances);
-    expect((await parse(servicesBody(catalog, query, systemTime))).web).toSatisfy(areStrings);
-    const checks: { CheckID: string }[] = await parse(checksBody(catalog, query, systemTime));
+    expect((await parse(servicesBody(catalog, query, systemTime, createLease()))).web).toSatisfy(
+      areStrings,
+    );
+    const checks: { CheckID: string }[] = await parse(
+      checksBody(catalog, query, systemTime, createLease()),
+    );
     expect(checks.filter(({ CheckID }) => CheckID !== 'serfHealth')).toHaveLength(3);
   }));
 
@@ -136,7 +142,12 @@ test('the checks of an instance with an empty Consul service ID are not listed a
   const protocolData = { protocol: 'consul', json: '{"id":"","tags":[],"meta":[]}' } as const;
   const malformed = { ...VALID_INSTANCE, extension: { ...EMPTY_EXTENSION, protocolData } };
   const selection = parseInstanceSelection(new URLSearchParams(), HEALTH_ENTRY_SELECTORS);
-  const body = checksBody(makeCatalog([malformed]), { ...selection, state: 'any' }, systemTime);
+  const body = checksBody(
+    makeCatalog([malformed]),
+    { ...selection, state: 'any' },
+    systemTime,
+    createLease(),
+  );
   expect(await parse(body)).toMatchObject([
     { CheckID: 'serfHealth' },
     { ServiceID: VALID_INSTANCE.id },
@@ -146,7 +157,9 @@ test('the checks of an instance with an empty Consul service ID are not listed a
 test('Eureka responses keep their field types when a service has a malformed instance', () =>
   checkWithMalformedInstance(async (instances) => {
     const catalog = { ...makeCatalog(instances), versionPolicies: new Map() };
-    const { applications } = await parse(encodeApplications(catalog, 'json', systemTime));
+    const { applications } = await parse(
+      encodeApplications(catalog, 'json', systemTime, createLease()),
+    );
     for (const entry of applications.application[0].instance) {
       const { hostName, ipAddr, homePageUrl = '', vipAddress, overriddenStatus } = entry;
       expect([hostName, ipAddr, homePageUrl, vipAddress, overriddenStatus]).toSatisfy(areStrings);
@@ -157,7 +170,9 @@ test('Eureka responses keep their field types when a service has a malformed ins
       expect(entry.lastDirtyTimestamp).toMatch(/^\d{1,16}$/);
       expect(Object.keys(entry.metadata)).not.toContain('@class');
     }
-    new SaxesParser().write(String(await encodeApplications(catalog, 'xml', systemTime))).close();
+    new SaxesParser()
+      .write(String(await encodeApplications(catalog, 'xml', systemTime, createLease())))
+      .close();
   }));
 
 test('SRV weights stay in range when a service has a malformed instance', () =>

@@ -160,9 +160,9 @@ test('an HTTP/2 request whose :authority and Host differ is reset with PROTOCOL_
 
 test('unread HTTP/2 responses count against the send budget until disconnect, and other requests still work', async () => {
   const { sendBufferBudget } = harness.member.service.connections;
-  await put(open(), '/nodes/h2-large', 'x'.repeat(1024 * 1024));
+  for (let i = 0; i < 5; i++) await put(open(), `/nodes/h2-large-${i}`, `${i}`.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
-  for (let i = 0; i < 5; i++) sendRequest(session, '/api/v1/nodes/h2-large').pause();
+  for (let i = 0; i < 5; i++) sendRequest(session, `/api/v1/nodes/h2-large-${i}`).pause();
   await until(() => sendBufferBudget.used > 4 * 1024 * 1024, 'the unread responses are buffered');
   expect((await readResponse(sendRequest(session, '/livez'))).text).toBe('ok\n');
   session.destroy();

@@ -1,6 +1,7 @@
 /** Checks that responses from incrementally updated indexes equal those of a first read. */
+
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { asRevision } from '../../../src/common/model/id-types.js';
 import type { Instance } from '../../../src/common/model/instance.js';
@@ -16,6 +17,7 @@ import { parseSelection } from '../../../src/protocols/consul/query-options.js';
 import { encodeApplications } from '../../../src/protocols/eureka/response-encoders.js';
 import { createBlockSplitter } from '../../../src/protocols/http-common/list-blocks.js';
 import { instance } from '../../support/builders/instance.js';
+import { createLease } from '../../support/protocols/response-lease.js';
 
 const QUERY = { ...parseSelection(new URLSearchParams(), CHECK_SELECTORS), localRegion: 'dc1' };
 
@@ -58,11 +60,15 @@ async function encodeAll(catalog: Catalog, { isReachable }: Step) {
   const pool = [{ name: 'n1', address: '10.0.0.1', port: 0, isServer: false, isReachable }];
   const state = { ...catalog, pool, lastChangeRevision: 1 };
   const bodies = await Promise.all([
-    checksBody(state, { ...QUERY, state: 'any' }, systemTime),
-    checksBody(state, { ...QUERY, state: 'any', node: 'n1' }, systemTime),
-    nodeBody(state, { ...QUERY, format: 'map', node: 'n1' }, systemTime),
-    nodesBody(state, QUERY, systemTime),
-    encodeApplications(state, 'json', systemTime),
+    checksBody(state, { ...QUERY, state: 'any' }, systemTime, createLease()),
+    checksBody(state, { ...QUERY, state: 'any', node: 'n1' }, systemTime, createLease()),
+    nodeBody(state, { ...QUERY, format: 'map', node: 'n1' }, systemTime, createLease()),
+    ...['Status == passing', 'ServiceName != web'].map((filter) => {
+      const selection = parseSelection(new URLSearchParams({ filter }), CHECK_SELECTORS);
+      return checksBody(state, { ...selection, state: 'any' }, systemTime, createLease());
+    }),
+    nodesBody(state, QUERY, systemTime, createLease()),
+    encodeApplications(state, 'json', systemTime, createLease()),
   ]);
   return bodies.map(String);
 }
@@ -81,6 +87,18 @@ test('after any changes, read in either order, each response equals that of a fi
       );
   });
   await fc.assert(property, { numRuns: 10 });
+});
+
+test('after a change, a filter is applied only to the changed service and its nodes', async () => {
+  const matches = vi.fn((_: object) => true);
+  const query = { ...QUERY, state: 'any', filter: { ...QUERY.filter, key: 'test', matches } };
+  const unchanged = [instance({ service: 'a' })];
+  for (const id of ['first', 'second']) {
+    matches.mockClear();
+    const services = new Map(Object.entries({ a: unchanged, b: [instance({ service: 'b', id })] }));
+    await checksBody({ ...EMPTY_CATALOG, services, pool: [] }, query, systemTime, createLease());
+  }
+  expect(matches.mock.calls.flat()).toMatchObject([{ ServiceName: '' }, { ServiceName: 'b' }]);
 });
 
 test('an update gets only the changed services, and all of them after a failure', async () => {

@@ -32,20 +32,3 @@ export function memoizeWeak<Key extends object, Value>(
     return value;
   };
 }
-
-/**
- * Like `memoizeWeak`, but retains a result only from the second call with its key. It suits large
- * results, most of which are needed once.
- */
-export function memoizeWeakOnReuse<Key extends object>(
-  compute: (key: Key) => string,
-): (key: Key) => string {
-  const cache = new WeakMap<Key, string | null>();
-  return (key) => {
-    const cachedValue = cache.get(key);
-    if (typeof cachedValue === 'string') return cachedValue;
-    const value = compute(key);
-    cache.set(key, cachedValue === undefined ? null : value);
-    return value;
-  };
-}

@@ -75,6 +75,7 @@ export async function runTransaction(
 ): Promise<TransactionResult> {
   const bytesMax = CONSUL_KV_READ_BYTES_MAX;
   const attempt = async () => {
+    context.lease.clear();
     const snapshot = await readSnapshot(context, operations.map(toScope), { staleFrom, bytesMax });
     if (snapshot.isTruncated) throw createTooManyKeysError(bytesMax);
     return commit(context, operations, snapshot);
@@ -91,6 +92,7 @@ export async function deletePrefix(context: KvContext, key: Key): Promise<void> 
   const operations = [{ verb: 'delete-tree', key, ...OPERATION_DEFAULTS }] as const;
   const bytesMax = CONSUL_KV_DELETE_BYTES_MAX;
   const deleteBatch = async () => {
+    context.lease.clear();
     const snapshot = await readSnapshot(context, operations.map(toScope), { bytesMax });
     const { hasWritten } = await commit(context, operations, snapshot);
     if (snapshot.isTruncated && !hasWritten) throw createTooManyKeysError(bytesMax);
@@ -133,6 +135,8 @@ async function commit(
   );
   if (resultBytes > CONSUL_KV_READ_BYTES_MAX)
     throw createTooManyKeysError(CONSUL_KV_READ_BYTES_MAX);
+  // The response cannot be rejected after the write. Base64 adds a third.
+  context.lease.reserve(Math.ceil((4 * resultBytes) / 3));
   if (errors.length > 0 || writes.length === 0) return { errors, results, hasWritten: false };
   const changes = listChanges(evaluation);
   const plan = await planWithParents(context, { writes, changes }, snapshot.nodes);

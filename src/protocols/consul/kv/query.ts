@@ -7,8 +7,11 @@
 import { RollcallError } from '../../../common/model/errors.js';
 import type { TreeEvent } from '../../../common/model/event.js';
 import { asRevision } from '../../../common/model/id-types.js';
+import { resolveNamespaceRoot } from '../../../common/model/namespace.js';
 import { getRejection } from '../../api/operation.js';
 import type { CompatRequest } from '../../http-common/compat-api.js';
+import { encodeInSlices, type Piece } from '../../http-common/response-body.js';
+import { getSharedBody } from '../../http-common/response-body-cache.js';
 import { CONSUL_KV_READ_BYTES_MAX } from '../limits.js';
 import type { WaitOptions } from '../query-options.js';
 import { findKeyInScope, holdsValue, keyToPath, listAncestors, type Scope } from './keys.js';
@@ -22,39 +25,41 @@ import {
   toReadScope,
   toWatch,
 } from './reader.js';
+import { type EncodedListing, getSharedListing, type ListingSummary } from './shared-listings.js';
 import { type Entry, listEntries, toEntries } from './transaction.js';
+
+export interface KvFormat {
+  /** Identifies the format among those of the same scope. */
+  readonly key: string;
+  /** Receives the entries in byte order of their keys. */
+  serialize(entries: readonly Entry[]): Iterable<Piece>;
+}
 
 export interface KvQuery extends Scope {
   readonly withValues: boolean;
   readonly allowsStale: boolean;
   readonly wait: WaitOptions | undefined;
+  readonly format: KvFormat;
 }
 
-export interface KvListing {
-  /** The entries in byte order of their keys. */
-  readonly entries: readonly Entry[];
-  /** No key in the scope has changed after this revision. */
-  readonly index: number;
-  /** The last revision at which a key in the scope certainly changed. */
-  readonly lastChange: number;
-}
+const INDEX_ONLY: KvFormat = { key: 'index', serialize: () => [] };
 
 export async function queryKeys(
   context: KvContext,
   query: KvQuery,
   longPoll: CompatRequest['longPoll'],
-): Promise<KvListing> {
+): Promise<EncodedListing> {
   const scope = toPermittedScope(context, query);
-  const { wait, allowsStale } = query;
+  const { wait, allowsStale, format } = query;
   const staleFrom = allowsStale ? (wait?.after ?? 0) : undefined;
-  if (wait === undefined) return readListing(context, scope, staleFrom);
+  if (wait === undefined) return readEncoded(context, scope, format, staleFrom);
   const start = await findWatchStart(context, scope, { after: wait.after, staleFrom });
   const hasChanged =
     start === undefined ||
     (await longPoll((signal) =>
       waitForChange(context, scope, { start, waitMs: wait.waitMs, allowsStale, signal }),
     ));
-  const listing = await readListing(context, scope, staleFrom);
+  const listing = await readEncoded(context, scope, format, staleFrom);
   if (hasChanged || listing.lastChange > wait.after) return listing;
   // Clients take any new index for a change.
   return { ...listing, index: Math.min(listing.index, wait.after) };
@@ -77,24 +82,59 @@ async function findWatchStart(
   scope: ReadScope,
   { after, staleFrom }: { readonly after: number; readonly staleFrom: number | undefined },
 ): Promise<number | undefined> {
-  const listing = await readListing(context, { ...scope, withValues: false }, staleFrom);
+  const listing = await readEncoded(
+    context,
+    { ...scope, withValues: false },
+    INDEX_ONLY,
+    staleFrom,
+  );
   if (listing.lastChange > after) return undefined;
   return listing.index === after ? listing.revision : after;
+}
+
+async function readEncoded(
+  context: KvContext,
+  scope: ReadScope,
+  format: KvFormat,
+  staleFrom: number | undefined,
+): Promise<EncodedListing> {
+  const { service, time } = context.deps;
+  context.lease.throwIfAbandoned();
+  const read = async (reader: KvContext, minRevision: number) => {
+    const { entries, ...summary } = await readListing(reader, scope, minRevision);
+    return {
+      ...summary,
+      body: await encodeInSlices(format.serialize(entries), time, reader.lease),
+    };
+  };
+  if (scope.isPrefix)
+    return getSharedListing(context, { scope, formatKey: format.key, staleFrom, read });
+  // Reading one key costs no more than authorizing a shared read, so only its encoding is shared.
+  const { entries, ...summary } = await readListing(context, scope, staleFrom);
+  const [entry] = entries;
+  const version = entry && [entry.modifyIndex, entry.holder, entry.lockIndex];
+  const root = resolveNamespaceRoot(context.principal);
+  const key = `key ${JSON.stringify([root, scope.key, format.key, version])}`;
+  const body = await getSharedBody(service.access.rulesVersion, key, context.lease, (lease) =>
+    encodeInSlices(format.serialize(entries), time, lease),
+  );
+  return { ...summary, body };
 }
 
 async function readListing(
   context: KvContext,
   scope: ReadScope,
   staleFrom: number | undefined,
-): Promise<KvListing & { readonly revision: number }> {
+): Promise<ListingSummary & { readonly entries: readonly Entry[] }> {
   const bytesMax = CONSUL_KV_READ_BYTES_MAX;
   const snapshot = await readSnapshot(context, [scope], { staleFrom, bytesMax });
   if (snapshot.isTruncated) throw createTooManyKeysError(bytesMax);
   const entries = listEntries(toEntries(snapshot.nodes), '');
   const { revision } = snapshot;
+  const isEmpty = entries.length === 0;
   if (!scope.isPrefix && entries[0] !== undefined) {
     const { modifyIndex } = entries[0];
-    return { entries, index: modifyIndex, lastChange: modifyIndex, revision };
+    return { entries, isEmpty, index: modifyIndex, lastChange: modifyIndex, revision };
   }
   let lastChange = snapshot.lastEventRevision;
   if (scope.isPrefix)
@@ -102,7 +142,7 @@ async function readListing(
       lastChange = Math.max(lastChange, stat.modifyRevision, stat.childrenRevision);
   const lastDelete = Math.min(await boundLastDelete(context, scope, snapshot), revision);
   // Clients do not block on index 0.
-  return { entries, index: Math.max(lastChange, lastDelete, 1), lastChange, revision };
+  return { entries, isEmpty, index: Math.max(lastChange, lastDelete, 1), lastChange, revision };
 }
 
 export function createTooManyKeysError(bytesMax: number): RollcallError {

@@ -19,7 +19,8 @@ import type { LocalClient } from '../../api/local-client.js';
 import type { Principal } from '../../api/member-fanout.js';
 import { expectQueryResult, type SuccessDelivery } from '../../api/operation.js';
 import type { CompatDeps } from '../../http-common/compat-api.js';
-import { CONSUL_KV_NODE_OVERHEAD_BYTES } from '../limits.js';
+import type { ResponseLease } from '../../http-common/response-lease.js';
+import { CONSUL_KV_NODE_HEAP_BYTES, CONSUL_KV_NODE_OVERHEAD_BYTES } from '../limits.js';
 import { findKeyInScope, holdsValue, keyToPath, type Scope, toPathRange } from './keys.js';
 
 /** Most prefixes have few keys, and the last page also contains nodes beyond the prefix. */
@@ -29,6 +30,7 @@ const OMITTED_VALUE = new Uint8Array(0);
 export interface KvContext {
   readonly deps: Pick<CompatDeps, 'service' | 'time' | 'withClient'>;
   readonly principal: Principal;
+  readonly lease: ResponseLease;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -90,6 +92,18 @@ export function readSnapshot(
 ): Promise<KvSnapshot> {
   return context.deps.withClient(context.principal, (client) =>
     new SnapshotReader(context, client, options).read(scopes),
+  );
+}
+
+/** Makes the client's own read of a prefix's base, and returns its revision. */
+export function readRevision(
+  { deps, principal }: KvContext,
+  path: string,
+  staleFrom: number | undefined,
+): Promise<number> {
+  return deps.withClient(
+    principal,
+    async (client) => (await sendRead(client, { type: 'stat', path }, staleFrom)).revision,
   );
 }
 
@@ -243,6 +257,7 @@ class SnapshotReader {
   #add(node: TreeNode, scope: ReadScope): void {
     if (findKeyInScope(node.path, scope) === undefined) return;
     const added = scope.withValues ? node : omitValue(node);
+    this.#context.lease.reserve(CONSUL_KV_NODE_HEAP_BYTES);
     this.#nodes.set(node.path, added);
     this.#bytes += CONSUL_KV_NODE_OVERHEAD_BYTES + pathByteLength(node.path) + added.data.length;
   }

@@ -1,5 +1,7 @@
 /** Consul's `/v1/kv` and `/v1/txn` endpoints. As in Consul, an option counts by its presence. */
+
 import { invalidArgument, isRollcallError, RollcallError } from '../../../common/model/errors.js';
+import { copyUnpooled } from '../../api/cache/response-cache.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -21,7 +23,7 @@ import {
   percentDecode,
   textToKey,
 } from './keys.js';
-import { queryKeys } from './query.js';
+import { type KvFormat, queryKeys } from './query.js';
 import type { KvContext } from './reader.js';
 import {
   type Entry,
@@ -47,7 +49,7 @@ const PUT_VERBS = new Map<string, KvOperation['verb']>([
 const NANOSECONDS_PER_MS = 1_000_000;
 
 function toContext(request: CompatRequest, deps: CompatDeps): KvContext {
-  return { deps, principal: toPrincipal(request), signal: request.signal };
+  return { deps, principal: toPrincipal(request), lease: request.lease, signal: request.signal };
 }
 
 /** Returns the key as the client sent it. Its slashes may be percent-encoded. */
@@ -102,14 +104,35 @@ function serializePair(entry: Entry): string {
 }
 
 /** Cuts each key after the first separator behind the prefix, and removes duplicates. */
-function listKeyNames(entries: readonly Entry[], prefix: Key, query: URLSearchParams): Key[] {
-  // Consul also accepts the misspelling of its first releases.
-  const separator = textToKey(query.get('separator') ?? query.get('seperator') ?? '');
+function listKeyNames(entries: readonly Entry[], prefix: Key, separator: Key): Key[] {
   const names = entries.map(({ key }) => {
     const position = separator === '' ? -1 : key.indexOf(separator, prefix.length);
     return position < 0 ? key : key.slice(0, position + separator.length);
   });
   return [...new Set(names)];
+}
+
+const PAIRS_FORMAT: KvFormat = {
+  key: 'pairs',
+  serialize: (entries) => jsonArray(entries, serializePair),
+};
+const RAW_FORMAT: KvFormat = {
+  key: 'raw',
+  serialize: (entries) => entries.map(({ value }) => copyUnpooled(value)),
+};
+
+function selectFormat(query: URLSearchParams, prefix: Key): KvFormat {
+  if (!query.has('keys'))
+    return query.has('raw') && !query.has('recurse') ? RAW_FORMAT : PAIRS_FORMAT;
+  // Consul also accepts the misspelling of its first releases.
+  const separator = textToKey(query.get('separator') ?? query.get('seperator') ?? '');
+  return {
+    key: `keys ${separator}`,
+    serialize: (entries) =>
+      jsonArray(listKeyNames(entries, prefix, separator), (name) =>
+        JSON.stringify(keyToText(name)),
+      ),
+  };
 }
 
 async function getKeys(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -119,22 +142,18 @@ async function getKeys(request: CompatRequest, deps: CompatDeps): Promise<Compat
   const key = isPrefix ? normalizeKey(readKey(request)) : requireKeyName(request);
   const wait = parseWaitOptions(query, Math.random());
   const allowsStale = allowsStaleRead(query, deps.service);
-  const { entries, index } = await queryKeys(
+  const format = selectFormat(query, key);
+  const { isEmpty, index, body } = await queryKeys(
     toContext(request, deps),
-    { key, isPrefix, withValues: !isKeysOnly, allowsStale, wait },
+    { key, isPrefix, withValues: !isKeysOnly, allowsStale, wait, format },
     request.longPoll,
   );
   const headers = {
     'x-consul-index': String(index),
     ...toLeaderHeaders(getLeaderContact(deps.service)),
   };
-  if (entries.length === 0 && !(isKeysOnly && key === '')) return { status: 404, headers };
-  if (!isPrefix && query.has('raw'))
-    return { headers: { ...headers, ...RAW_HEADERS }, body: Buffer.from(entries[0]!.value) };
-  const texts = isKeysOnly
-    ? jsonArray(listKeyNames(entries, key, query), (name) => JSON.stringify(keyToText(name)))
-    : jsonArray(entries, serializePair);
-  return { headers: { ...headers, ...JSON_TYPE }, body: await encodeInSlices(texts, deps.time) };
+  if (isEmpty && !(isKeysOnly && key === '')) return { status: 404, headers };
+  return { headers: { ...headers, ...(format === RAW_FORMAT ? RAW_HEADERS : JSON_TYPE) }, body };
 }
 
 async function putKey(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -192,7 +211,11 @@ async function putTransaction(request: CompatRequest, deps: CompatDeps): Promise
   return {
     status: result.errors.length > 0 ? 409 : 200,
     headers: { ...JSON_TYPE, ...(isReadOnly && toLeaderHeaders(contact)) },
-    body: await encodeInSlices(serializeResult(result, isReadOnly ? queryMeta : {}), deps.time),
+    body: await encodeInSlices(
+      serializeResult(result, isReadOnly ? queryMeta : {}),
+      deps.time,
+      undefined,
+    ),
   };
 }
 

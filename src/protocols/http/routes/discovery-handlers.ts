@@ -19,15 +19,14 @@ import {
 } from '../../../common/model/limits.js';
 import { type QueryResult, waitForNewResponse } from '../../http-common/blocking-query.js';
 import { encodeInSlices, joinLazily } from '../../http-common/response-body.js';
-import { BodyCache } from '../../http-common/response-body-cache.js';
-import { getAgeHeader, getHttpChannel, send, sendJson } from '../response-writer.js';
+import { getSharedBody } from '../../http-common/response-body-cache.js';
+import type { ResponseLease } from '../../http-common/response-lease.js';
+import { getAgeHeader, getHttpChannel, getLease, send, sendJson } from '../response-writer.js';
 import { serializeInstance } from './instance-json.js';
 import { streamService } from './instance-stream.js';
 import { getReader, type Request, type RequestParams, readDuration } from './request-params.js';
 import type { DiscoveryDeps } from './route-builders.js';
 import { wantsEventStream } from './sse-format.js';
-
-const bodies = new BodyCache();
 
 export async function readService(
   c: Request,
@@ -39,22 +38,27 @@ export async function readService(
     if (wait === undefined) return streamService(c, deps, filter);
     throw invalidArgument('watch cannot be combined with after or wait: remove them');
   }
-  const time = deps.context.deps;
-  const encode = (state: ServiceState) => encodeInstances(state, filter, time);
+  const [time, lease] = [deps.context.deps, getLease(c)];
+  const encode = (state: ServiceState) => encodeInstances(state, filter, time, lease);
   if (wait !== undefined) {
     const read = (options: WaitOptions) => waitForChange(c, deps, options);
-    const result = await waitForNewResponse({ time, read, encode }, wait);
+    const result = await waitForNewResponse({ time, lease, read, encode }, wait);
     return sendInstanceList(c, deps, { ...result, hasWaited: true });
   }
   const state = await deps.catalogCache.read(c.req.param('service')!, getReader(c));
   return sendInstanceList(c, deps, { state, getBody: () => encode(state), hasWaited: false });
 }
 
-function encodeInstances(state: ServiceState, filter: InstanceFilter | undefined, time: SliceTime) {
-  return bodies.get(state.instances, toFilterKey(filter), () => {
+function encodeInstances(
+  state: ServiceState,
+  filter: InstanceFilter | undefined,
+  time: SliceTime,
+  lease: ResponseLease,
+) {
+  return getSharedBody(state.instances, `rest ${toFilterKey(filter)}`, lease, (shared) => {
     const routedInstances = getEffectiveInstances(state, withoutStates(filter));
     const listedInstances = routedInstances.filter((instance) => matchesFilter(instance, filter));
-    return encodeInSlices(joinLazily(listedInstances, serializeInstance, ',\n'), time);
+    return encodeInSlices(joinLazily(listedInstances, serializeInstance, ',\n'), time, shared);
   });
 }
 
@@ -123,7 +127,7 @@ async function sendInstanceList(
   const jsonHeaders = { ...headers, 'content-type': 'application/json' };
   return send(
     c,
-    [`{"instances":[${newline}`, ...encodedInstances.chunks, `${newline}${jsonSuffix}`],
+    [`{"instances":[${newline}`, encodedInstances, `${newline}${jsonSuffix}`],
     jsonHeaders,
   );
 }

@@ -1,14 +1,14 @@
 /**
- * Serializes instances as JSON. Each instance is serialized at most twice while it is unchanged,
+ * Serializes instances as JSON. The text of an instance is cached while it is unchanged,
  * since a thousand clients may receive it. Long lists are produced in chunks, so that other work can
  * run in between.
  */
 
-import { memoizeWeakOnReuse } from '../../../common/lib/collections/group-by.js';
 import type { HealthCheck } from '../../../common/model/health-check.js';
 import type { Instance } from '../../../common/model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../common/model/limits.js';
 import { fieldNames } from '../../../common/rpc/proto-json.js';
+import { cacheTextOnReuse } from '../../api/cache/response-cache.js';
 
 /** The JSON values of fields that an instance may lack. */
 const OPTIONAL_FIELD_DEFAULTS: Readonly<Record<string, unknown>> = {
@@ -25,7 +25,7 @@ let instanceFieldNames: readonly (keyof Instance)[] | undefined;
  * Serializes an instance exactly like the API's Instance message in JSON, without building that
  * message first.
  */
-export const serializeInstance = memoizeWeakOnReuse((instance: Instance): string => {
+export const serializeInstance = cacheTextOnReuse('instance json', (instance: Instance): string => {
   instanceFieldNames ??= fieldNames('Instance') as readonly (keyof Instance)[];
   const fields: Record<string, unknown> = {};
   for (const name of instanceFieldNames)

@@ -2,6 +2,7 @@
  * REST handlers that expose tree nodes as raw values. A value's ETag is the revision that wrote it,
  * so that a client can make a write conditional on the value it has read.
  */
+
 import { isUtf8 } from 'node:buffer';
 import type * as wire from '../../../common/gen/index.js';
 import type { ChangeAuthor } from '../../../common/model/audit-records.js';
@@ -16,11 +17,14 @@ import { parentPath, ROOT, validatePath } from '../../../common/model/path.js';
 import type { Outgoing } from '../../../common/rpc/message-types.js';
 import { fromJson, toJson } from '../../../common/rpc/proto-json.js';
 import { codec } from '../../../common/rpc/service-definitions.js';
+import { copyUnpooled } from '../../api/cache/response-cache.js';
 import type { LocalClient } from '../../api/local-client.js';
 import { TREE_OPERATIONS } from '../../api/tree-operations.js';
-import { send, sendJson } from '../response-writer.js';
+import { getSharedBody, internBody } from '../../http-common/response-body-cache.js';
+import { formatJson, getLease, send, sendJson } from '../response-writer.js';
 import { streamValue } from './node-stream.js';
 import {
+  getPrincipal,
   parseWriteCondition,
   type Request,
   type RequestParams,
@@ -47,13 +51,8 @@ export async function readValue(
   if ([list, history, at !== undefined].filter((isSet) => isSet === true).length > 1)
     throw invalidArgument('use only one of list, history and at');
   return withRequestClient(c, deps, async (localClient) => {
-    if (list === true) {
-      const listRequest = fromJson('ListRequest', { path, ...page });
-      return sendJson(
-        c,
-        toJson('ListResponse', await localClient.run(TREE_OPERATIONS.List, listRequest)),
-      );
-    }
+    if (list === true)
+      return sendList(c, deps, fromJson('ListRequest', { path, ...page }), localClient);
     if (Object.keys(page).length > 0)
       throw invalidArgument(`${Object.keys(page).join(', ')} can only be used with list=true`);
     if (history === true)
@@ -62,6 +61,21 @@ export async function readValue(
       ? sendCurrentValue(c, path, localClient)
       : sendValueAtRevision(c, { path, at }, localClient);
   });
+}
+
+/** Each request makes its own read. Those of one client at one revision share the encoding. */
+async function sendList(
+  c: Request,
+  { context: { service } }: RouteDeps,
+  request: wire.ListRequest,
+  localClient: LocalClient,
+): Promise<Response> {
+  const page = await localClient.run(TREE_OPERATIONS.List, request);
+  const key = `nodes ${JSON.stringify([getPrincipal(c), request, page.revision])}`;
+  const body = await getSharedBody(service.access.rulesVersion, key, getLease(c), async () =>
+    internBody(copyUnpooled(formatJson(toJson('ListResponse', page)))),
+  );
+  return send(c, ['', body, ''], { 'content-type': 'application/json' });
 }
 
 async function sendCurrentValue(

@@ -17,7 +17,8 @@ import type { VersionPolicy } from '../../../common/model/split.js';
 import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
 import { createBlockSplitter } from '../../http-common/list-blocks.js';
 import { cachePart, encodeInSlices, joinLazily } from '../../http-common/response-body.js';
-import { getAgeHeader, send } from '../response-writer.js';
+import { getSharedBody } from '../../http-common/response-body-cache.js';
+import { getAgeHeader, getLease, send } from '../response-writer.js';
 import { getPrincipal, type Request, type RequestParams } from './request-params.js';
 import type { DiscoveryDeps } from './route-builders.js';
 
@@ -48,17 +49,20 @@ export async function listTargets(
   { catalogCache, context }: DiscoveryDeps,
   { service }: RequestParams,
 ): Promise<Response> {
-  const { services, staleMs } = await readServices(c, catalogCache, service as string | undefined);
-  const { chunks } = await encodeInSlices(
-    joinLazily(services, serializeTargets, ',\n'),
-    context.deps,
+  const { source, services, staleMs } = await readServices(
+    c,
+    catalogCache,
+    service as string | undefined,
+  );
+  const body = await getSharedBody(source, 'prometheus', getLease(c), (lease) =>
+    encodeInSlices(joinLazily(services, serializeTargets, ',\n'), context.deps, lease),
   );
   const headers = {
     'content-type': 'application/json',
     'cache-control': 'no-cache',
     ...getAgeHeader(staleMs),
   };
-  return send(c, chunks.length === 0 ? '[]\n' : ['[\n', ...chunks, '\n]\n'], headers);
+  return send(c, body.length === 0 ? '[]\n' : ['[\n', body, '\n]\n'], headers);
 }
 
 /** Each region scrapes its own instances, also during a failover. */
@@ -75,24 +79,32 @@ async function readServices(
   c: Request,
   catalogCache: DiscoveryDeps['catalogCache'],
   name?: string,
-): Promise<{ readonly services: readonly Service[]; readonly staleMs: number | undefined }> {
+): Promise<{
+  readonly source: object;
+  readonly services: Iterable<Service>;
+  readonly staleMs: number | undefined;
+}> {
   if (name !== undefined) {
     const { instances, settings, staleMs } = await catalogCache.waitForChange(
       name,
       getPrincipal(c),
       NO_WAIT,
     );
-    return { services: [{ instances, versions: parseVersionPolicy(settings) }], staleMs };
+    return {
+      source: instances,
+      services: [{ instances, versions: parseVersionPolicy(settings) }],
+      staleMs,
+    };
   }
   const { services, versionPolicies, staleMs } = await catalogCache.waitForAnyChange(
     getPrincipal(c),
     NO_WAIT,
   );
-  const toService = ([service, instances]: [string, readonly Instance[]]) => ({
-    instances,
-    versions: versionPolicies.get(service),
-  });
-  return { services: [...services].map(toService), staleMs };
+  function* listServices() {
+    for (const [service, instances] of services)
+      yield { instances, versions: versionPolicies.get(service) };
+  }
+  return { source: services, services: listServices(), staleMs };
 }
 
 const routeTargets = memoizeByService((instances, versions) => {

@@ -1,10 +1,12 @@
 /** Tests when a blocking query on the whole catalog returns. */
+
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CatalogCache } from '../../../../src/protocols/api/cache/catalog-cache.js';
 import { createCatalogThrottle } from '../../../../src/protocols/consul/catalog-queries.js';
 import { waitForNewResponse } from '../../../../src/protocols/http-common/blocking-query.js';
 import { ResponseBody } from '../../../../src/protocols/http-common/response-body.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { createLease } from '../../../support/protocols/response-lease.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
 
 test('the list of services ignores a further instance, and returns for a new service', async () => {
@@ -40,6 +42,7 @@ test.each([
     const wait = { after: 1, waitMs: 60_000, signal: new AbortController().signal };
     const query = {
       time,
+      lease: createLease(),
       throttle: createCatalogThrottle(time, onDelay, wait.signal),
       read: async () => ({ lastChangeRevision: ++revision, clusterEpoch: '' }),
       encode: async () => ResponseBody.from(Buffer.alloc(bytes)),

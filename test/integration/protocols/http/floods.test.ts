@@ -8,6 +8,7 @@ import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ClientMemory } from '../../../../src/common/admission/client-memory.js';
+import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../../src/protocols/http/limits.js';
@@ -96,11 +97,11 @@ test('unread HTTP responses count against the shared send budget, and large resp
 });
 
 test('the member yields to the event loop between two large HTTP responses', async () => {
-  const scheduler = new ResponseScheduler(systemTime, { share: HTTP_IMMEDIATE_RESPONSE_BYTES_MAX });
+  const scheduler = new ResponseScheduler(systemTime, new SharedBudget(0));
   const order: string[] = [];
   setImmediate(() => setImmediate(() => order.push('other')));
   const largeResponses = ['first', 'second'].map((name) =>
-    scheduler.waitOrReject(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX).then(() => order.push(name)),
+    scheduler.wait(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX).then(() => order.push(name)),
   );
   await Promise.all(largeResponses);
   expect(order).toEqual(['first', 'other', 'second']);

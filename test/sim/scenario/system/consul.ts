@@ -1,4 +1,5 @@
 /** Calls the production routes of Consul's API without HTTP. */
+
 import { isRollcallError } from '../../../../src/common/model/errors.js';
 import { CONSUL_PROTOCOL } from '../../../../src/protocols/consul/protocol.js';
 import type {
@@ -6,6 +7,7 @@ import type {
   CompatResponse,
   CompatRoute,
 } from '../../../../src/protocols/http-common/compat-api.js';
+import { createLease } from '../../../support/protocols/response-lease.js';
 
 export interface ConsulRequest {
   /** The method and the path, up to the parameter at its end if it has one. */
@@ -37,6 +39,7 @@ export async function serveConsul<Deps>(
       headers: {},
       identities: await identify(token, address),
       address,
+      lease: createLease(),
       text: async () => JSON.stringify(body),
       bytes: async () => Buffer.from(JSON.stringify(body)),
       longPoll: (task) => task(new AbortController().signal),

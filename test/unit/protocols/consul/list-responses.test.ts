@@ -1,4 +1,5 @@
 /** Tests how Consul's lists present checks, nodes and weights, and how they are selected. */
+
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
 import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
@@ -16,9 +17,9 @@ import {
   parseInstanceSelection,
   parseSelection,
 } from '../../../../src/protocols/consul/query-options.js';
-import { HTTP_CACHED_BODIES_MAX } from '../../../../src/protocols/http-common/limits.js';
 import { instance } from '../../../support/builders/instance.js';
 import { consulInstance } from '../../../support/protocols/consul/instance.js';
+import { createLease } from '../../../support/protocols/response-lease.js';
 
 interface HealthEntry {
   readonly Node: { Node: string; Address: string };
@@ -48,7 +49,12 @@ type Service = ReturnType<typeof toService>;
 
 function encodeHealth(service: Service, query = '') {
   const selection = parseInstanceSelection(new URLSearchParams(query), HEALTH_ENTRY_SELECTORS);
-  return serviceBody(service, { ...selection, endpoint: 'health', localRegion: 'dc1' }, systemTime);
+  return serviceBody(
+    service,
+    { ...selection, endpoint: 'health', localRegion: 'dc1' },
+    systemTime,
+    createLease(),
+  );
 }
 
 const listHealth = async (service: Service, query = ''): Promise<HealthEntry[]> =>
@@ -56,7 +62,7 @@ const listHealth = async (service: Service, query = ''): Promise<HealthEntry[]> 
 const listIds = async (service: Service, query = '') =>
   (await listHealth(service, query)).map(({ Service }) => Service.ID);
 const listChecks = async (service: Service): Promise<ConsulCheck[]> =>
-  JSON.parse(String(await serviceChecksBody(service, ALL_CHECKS, systemTime)));
+  JSON.parse(String(await serviceChecksBody(service, ALL_CHECKS, systemTime, createLease())));
 const summarize = (checks: readonly ConsulCheck[]) =>
   checks.map(({ CheckID, Status }) => `${CheckID} ${Status}`);
 
@@ -120,7 +126,12 @@ test('maintenance adds critical checks, and that of a node is listed once and no
   const serviceChecks = ['_service_maintenance:a critical', 'c0 passing', 'c0 passing'];
   expect(summarize(await listChecks(toService(instances)))).toEqual(serviceChecks);
   const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map(), pool: [] };
-  const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'any' }, systemTime);
+  const body = await checksBody(
+    catalog,
+    { ...ALL_CHECKS, state: 'any' },
+    systemTime,
+    createLease(),
+  );
   expect(summarize(JSON.parse(String(body)))).toEqual([
     'serfHealth passing',
     '_node_maintenance critical',
@@ -135,7 +146,12 @@ test('node maintenance is listed by service while another instance on the node i
     consulInstance({ id: 'b' }, {}),
   ];
   const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map(), pool: [] };
-  const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'critical' }, systemTime);
+  const body = await checksBody(
+    catalog,
+    { ...ALL_CHECKS, state: 'critical' },
+    systemTime,
+    createLease(),
+  );
   expect(summarize(JSON.parse(String(body)))).toEqual(['_service_maintenance:a critical']);
 });
 
@@ -148,7 +164,12 @@ test.each([
     consulInstance({ node: { name: 'n1', address: '10.1.1.1' } }, { host: 'n1' }),
   ];
   const catalog = { services: new Map([['web', instances]]), versionPolicies: new Map(), pool: [] };
-  const body = await checksBody(catalog, { ...ALL_CHECKS, state: 'critical' }, systemTime);
+  const body = await checksBody(
+    catalog,
+    { ...ALL_CHECKS, state: 'critical' },
+    systemTime,
+    createLease(),
+  );
   expect(summarize(JSON.parse(String(body)))).not.toContain('serfHealth critical');
 });
 
@@ -208,7 +229,7 @@ test('equal filters share a body, and distinct ones do not evict the unfiltered 
   const filtered = await encodeHealth(service, 'filter=Service.ID==old');
   expect(filtered).not.toEqual(unfiltered);
   expect(await encodeHealth(service, 'filter=(Service.ID == "old")')).toBe(filtered);
-  for (let port = 0; port <= HTTP_CACHED_BODIES_MAX; port++)
+  for (let port = 0; port <= 100; port++)
     await encodeHealth(service, `filter=Service.Port != ${port}`);
   expect(await encodeHealth(service)).toBe(unfiltered);
 });

@@ -1,4 +1,5 @@
 /** Eureka clients compute `apps__hashcode` themselves and refetch everything on a mismatch. */
+
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import {
@@ -6,6 +7,7 @@ import {
   type Format,
 } from '../../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../../support/builders/instance.js';
+import { createLease } from '../../../support/protocols/response-lease.js';
 
 /**
  * Instance states by service. They are listed so that only an alphabetical sort gives the expected
@@ -34,6 +36,7 @@ test.each<[Format, string]>([
       { services, versionPolicies: new Map(), lastChangeRevision: 1 },
       format,
       systemTime,
+      createLease(),
     );
     expect(body.toString()).toContain(field);
   },

@@ -2,10 +2,12 @@
  * Checks that encoding a Eureka list of thousands of instances does not block the event loop, and
  * is correct wherever the chunks are split.
  */
+
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { encodeApplications } from '../../../../src/protocols/eureka/response-encoders.js';
 import { instance } from '../../../support/builders/instance.js';
+import { createLease } from '../../../support/protocols/response-lease.js';
 
 const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
 
@@ -30,6 +32,7 @@ test('a large Eureka application list is encoded in chunks that yield to the eve
       { services, versionPolicies: new Map(), lastChangeRevision: 7 },
       'json',
       systemTime,
+      createLease(),
     )
   ).toString();
   isDone = true;

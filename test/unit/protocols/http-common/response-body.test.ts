@@ -1,4 +1,5 @@
 /** Tests how large responses are assembled, compressed and time-sliced. */
+
 import type { ServerResponse } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
@@ -7,12 +8,14 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { runInSlices, TIME_SLICE_MS } from '../../../../src/common/lib/time/time-slicing.js';
+import { writeBody } from '../../../../src/protocols/http-common/body-writer.js';
+import { joinPlainBytes } from '../../../../src/protocols/http-common/gzip-blocks.js';
 import {
   cachePart,
   encodeInSlices,
   joinLazily,
-  writeChunks,
 } from '../../../../src/protocols/http-common/response-body.js';
+import { createLease } from '../../../support/protocols/response-lease.js';
 
 test('any mix of text and cached parts, empty or large, is joined and compressed correctly', async () => {
   const text = fc
@@ -24,10 +27,19 @@ test('any mix of text and cached parts, empty or large, is joined and compressed
       item.isCached ? cachePart(item, 'test', () => ['', item.text]) : item.text;
     const expected = list.flatMap((item) => item.text || []).join();
     for (const _ of ['first', 'cached']) {
-      const body = await encodeInSlices(joinLazily(list, serialize, ','), systemTime);
+      const body = await encodeInSlices(
+        joinLazily(list, serialize, ','),
+        systemTime,
+        createLease(),
+      );
       expect(String(body)).toBe(expected);
+      expect(String(joinPlainBytes(body.chunks))).toBe(expected);
       expect(
-        String(gunzipSync(Buffer.concat((await body.gzip(systemTime)).chunks as Buffer[]))),
+        String(
+          gunzipSync(
+            Buffer.concat((await body.gzip(systemTime, createLease())).chunks as Buffer[]),
+          ),
+        ),
       ).toBe(expected);
     }
   });
@@ -37,7 +49,7 @@ test('any mix of text and cached parts, empty or large, is joined and compressed
 test('a part is serialized once for each list and format', async () => {
   const [list, serialize] = [{}, vi.fn(() => ['x'])];
   for (const key of ['json', 'xml', 'json'])
-    await encodeInSlices(cachePart(list, key, serialize), systemTime);
+    await encodeInSlices(cachePart(list, key, serialize), systemTime, createLease());
   expect(serialize).toHaveBeenCalledTimes(2);
 });
 
@@ -71,17 +83,23 @@ test('long computations take turns, pause after each slice, and survive the fail
 
 test('cached parts are decompressed only as fast as the client reads, until it leaves', async () => {
   const pieces = Array.from({ length: 30 }, (_, i) => `${i % 10}`.repeat(40_000));
-  const { chunks, length } = await encodeInSlices(
+  const body = await encodeInSlices(
     cachePart({}, 'test', () => pieces),
     systemTime,
+    createLease(),
   );
-  const time = { nowMs: () => 0, after: systemTime.after };
   const [reader, leaver] = [new PassThrough(), new PassThrough()];
-  const writes = [reader, leaver].map((it) =>
-    writeChunks(it as unknown as ServerResponse, chunks, time),
-  );
+  for (const stream of [reader, leaver]) {
+    const lease = createLease();
+    const response = Object.assign(stream, { req: { socket: {} } }).on('close', () =>
+      lease.close(),
+    );
+    writeBody(response as unknown as ServerResponse, body, lease, { wait: async () => {} });
+  }
   expect(await readText(reader)).toBe(pieces.join(''));
-  expect(leaver.writableLength).toBeLessThan(length / 3);
+  expect(leaver.writableLength).toBeLessThan(body.length / 3);
+  const write = vi.spyOn(leaver, 'write');
   leaver.destroy();
-  await Promise.all(writes);
+  await new Promise(setImmediate);
+  expect(write).not.toHaveBeenCalled();
 });

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest';
-import { memoizeWeakOnReuse } from '../../../src/common/lib/collections/group-by.js';
+import { cacheTextOnReuse } from '../../../src/protocols/api/cache/response-cache.js';
 
-test('memoizeWeakOnReuse computes a result twice for each key, and then retains it', () => {
+test('cacheTextOnReuse computes a result twice for each key, and then retains it', () => {
   const compute = vi.fn(({ text }: { text: string }) => text);
-  const getText = memoizeWeakOnReuse(compute);
+  const getText = cacheTextOnReuse('test', compute);
   const [empty, other] = [{ text: '' }, { text: 'a' }];
   expect([empty, empty, other, empty, empty].map(getText)).toEqual(['', '', 'a', '', '']);
   expect(compute.mock.calls.flat()).toEqual([empty, empty, other]);

@@ -1,0 +1,189 @@
+/**
+ * Accounts for the memory of unfinished responses in the process's send buffer budget: while they
+ * are read, encoded, queued and written. A body that several requests share counts once, for the
+ * client that requested it first.
+ */
+import type { SharedBudget } from '../../common/admission/fair-share.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import type { Clock } from '../../common/lib/environment.js';
+import { overloadedError, RollcallError } from '../../common/model/errors.js';
+import { FAIR_SHARE_FACTOR, HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
+import { HTTP_SMALL_RESPONSE_BYTES_MAX, HTTP_WRITE_STALL_MS } from './limits.js';
+
+interface Body {
+  readonly storedBytes: number;
+}
+
+interface Charge {
+  readonly quotaKey: string;
+  readonly bytes: number;
+  holderCount: number;
+}
+
+const getLedger = memoizeWeak((_: SharedBudget) => ({
+  charges: new Map<Body, Charge>(),
+  /** The responses that wait for their clients to read, with the longest wait first. */
+  writers: new Map<ResponseLease, { readonly sinceMs: number; disconnect(): void }>(),
+}));
+
+/** One request's use of the budget. Its owner must close it when the response ends. */
+export class ResponseLease {
+  readonly quotaKey: string;
+  readonly #budget: SharedBudget;
+  readonly #clock: Pick<Clock, 'nowMs'>;
+  readonly #isUnwanted: (() => boolean) | undefined;
+  #body: Body | undefined;
+  #reservedBytes = 0;
+  #copiedBytes = 0;
+  #isClosed = false;
+
+  constructor(
+    budget: SharedBudget,
+    quotaKey: string,
+    clock: Pick<Clock, 'nowMs'>,
+    isUnwanted?: () => boolean,
+  ) {
+    this.#budget = budget;
+    this.quotaKey = quotaKey;
+    this.#clock = clock;
+    this.#isUnwanted = isUnwanted;
+  }
+
+  /** True once no client waits for the result. */
+  get isAbandoned(): boolean {
+    return this.#isClosed || this.#isUnwanted?.() === true;
+  }
+
+  throwIfAbandoned(): void {
+    if (this.isAbandoned) throw new RollcallError('ABORTED', 'the client has disconnected');
+  }
+
+  /** Returns a lease of the same client, for work that other requests may need after it has left. */
+  fork(isUnwanted: () => boolean): ResponseLease {
+    return new ResponseLease(this.#budget, this.quotaKey, this.#clock, isUnwanted);
+  }
+
+  /** Adds to the memory for building the body. Throws OVERLOADED beyond the client's fair share. */
+  reserve(bytes: number): void {
+    this.throwIfAbandoned();
+    const added = toCharge(this.#reservedBytes + bytes, this.#budget) - this.#reservedCharge;
+    this.#requireCapacity(added);
+    this.#reservedBytes += bytes;
+    this.#add(this.quotaKey, added);
+  }
+
+  /** Replaces the reserved memory and any earlier body with this one. Throws like `reserve`. */
+  hold(body: Body): void {
+    this.throwIfAbandoned();
+    if (body === this.#body) return;
+    this.clear();
+    if (!getLedger(this.#budget).charges.has(body))
+      this.#requireCapacity(toCharge(body.storedBytes, this.#budget));
+    this.holdAdmitted(body);
+  }
+
+  /** Like `hold`, but never fails. It is for a body that replaces memory that was admitted. */
+  holdAdmitted(body: Body): void {
+    if (body === this.#body) return;
+    this.clear();
+    const bytes = toCharge(body.storedBytes, this.#budget);
+    if (this.#isClosed || bytes === 0) return;
+    const { charges } = getLedger(this.#budget);
+    const charge = charges.get(body) ?? { quotaKey: this.quotaKey, bytes, holderCount: 0 };
+    if (charge.holderCount++ === 0) this.#add(charge.quotaKey, bytes);
+    charges.set(body, charge);
+    this.#body = body;
+  }
+
+  /** Throws OVERLOADED unless the client may begin to receive a body that needs several writes. */
+  admitWriter(): void {
+    this.throwIfAbandoned();
+    if (!this.#evictUntil(() => this.#budget.share > 0)) throw this.#createError();
+  }
+
+  /** The size of the next write that needs a copy. Large writes are cheaper, unless many wait. */
+  get copyBytesMax(): number {
+    const bytes = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / (getLedger(this.#budget).writers.size + 1);
+    return Math.max(Math.floor(bytes), HTTP_SMALL_RESPONSE_BYTES_MAX);
+  }
+
+  /**
+   * Records that the response waits for its client, with `copiedBytes` that only it holds.
+   * `disconnect` is called if the write stalls and another response needs the memory.
+   */
+  beginWrite(copiedBytes: number, disconnect: () => void): void {
+    if (this.#isClosed) return;
+    this.#copiedBytes += copiedBytes;
+    this.#add(this.quotaKey, copiedBytes);
+    getLedger(this.#budget).writers.set(this, { sinceMs: this.#clock.nowMs(), disconnect });
+  }
+
+  endWrite(): void {
+    this.#add(this.quotaKey, -this.#copiedBytes);
+    this.#copiedBytes = 0;
+    getLedger(this.#budget).writers.delete(this);
+  }
+
+  /** Releases the reserved memory and the body. */
+  clear(): void {
+    this.#add(this.quotaKey, -this.#reservedCharge);
+    this.#reservedBytes = 0;
+    if (this.#body === undefined) return;
+    const { charges } = getLedger(this.#budget);
+    const charge = charges.get(this.#body)!;
+    if (--charge.holderCount === 0) {
+      this.#add(charge.quotaKey, -charge.bytes);
+      charges.delete(this.#body);
+    }
+    this.#body = undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.clear();
+    this.endWrite();
+  }
+
+  get #reservedCharge(): number {
+    return toCharge(this.#reservedBytes, this.#budget);
+  }
+
+  #add(quotaKey: string, bytes: number): void {
+    if (bytes === 0) return;
+    this.#budget.used += bytes;
+    this.#budget.usageByKey.add(quotaKey, bytes);
+  }
+
+  /** The client must be within its share afterwards, so that capacity remains for lighter ones. */
+  #requireCapacity(bytes: number): void {
+    const budget = this.#budget;
+    const fits = () =>
+      budget.usageByKey.get(this.quotaKey) + bytes <= budget.share - bytes * FAIR_SHARE_FACTOR;
+    if (bytes > 0 && !this.#evictUntil(fits)) throw this.#createError();
+  }
+
+  /** Disconnects stalled clients until there is capacity, and returns whether there is. */
+  #evictUntil(hasCapacity: () => boolean): boolean {
+    for (const [lease, { sinceMs, disconnect }] of getLedger(this.#budget).writers) {
+      if (hasCapacity() || this.#clock.nowMs() - sinceMs < HTTP_WRITE_STALL_MS) break;
+      lease.close();
+      disconnect();
+    }
+    return hasCapacity();
+  }
+
+  #createError(): RollcallError {
+    const { used, limit, usageByKey } = this.#budget;
+    return overloadedError(
+      `the send buffer is full: unfinished responses hold ${used} of ${limit} bytes, ${usageByKey.get(this.quotaKey)} of them for this client: retry, or try another member`,
+    );
+  }
+}
+
+/**
+ * Returns the bytes that a response counts as. Two halves of the budget are never admitted, so a
+ * response of any size can be served, one at a time, and the other half remains for other clients.
+ */
+function toCharge(bytes: number, { limit }: SharedBudget): number {
+  return bytes <= HTTP_SMALL_RESPONSE_BYTES_MAX ? 0 : Math.min(bytes, Math.ceil(limit / 2));
+}
