@@ -41,7 +41,7 @@ export function findStorageIssues(storage: StorageStatus | undefined) {
       message: `the storage quota is ${describeSize(limitBytes)}, but the smallest voter has memory for only ${describeSize(capacityBytes)}`,
       hint: storage.isConfigured
         ? 'give the members more memory, or restore the default with `rollcall quota remove`'
-        : `${DELETE_HINT}, or ${MEMORY_HINT}`,
+        : `${MEMORY_HINT}, or ${DELETE_HINT} and then lower the default with \`rollcall quota remove\``,
     });
   return issues;
 }

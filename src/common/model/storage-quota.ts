@@ -105,9 +105,9 @@ export function getLimitWithReserve(usedBytes: number): number {
 }
 
 /**
- * Returns the limit that should be in force. The default is the capacity, but it is not lowered
- * below the usage plus the reserve, or one small member would stop all registrations. Growing usage
- * never raises it.
+ * Returns the limit after the capacity has fallen or an operator has changed the quota. The default
+ * is the capacity, but it is not lowered below the usage plus the reserve, or one small member would
+ * stop all registrations. It does not follow the usage, so a service that stops can start again.
  */
 export function resolveStorageLimit(status: StorageStatus): number {
   const { limitBytes, capacityBytes, usedBytes, isConfigured } = status;

@@ -281,7 +281,7 @@ describe('the default', () => {
     expect(planStorageCapacity(storage, capacities)).toEqual(expected && setCapacity(expected));
   });
 
-  test('stays above the usage and the reserve, and follows the usage only downward', () => {
+  test('stays above the usage and the reserve, and does not follow the usage', () => {
     const { driver } = createState(0.01);
     const applyAndPlan = (body: CommandBody) => {
       expect(driver.execute(body)).not.toHaveProperty('code');
@@ -294,6 +294,19 @@ describe('the default', () => {
     expect(
       applyAndPlan(register('web', 'c', { isStatic: true, data: new Uint8Array(90_000) })),
     ).toBe(3);
-    expect(applyAndPlan({ kind: 'deleteTree', path: '/jobs' })).toBe(1);
+    expect(applyAndPlan({ kind: 'deleteTree', path: '/jobs' })).toBe(3);
+    expect(applyAndPlan(setLimit(0))).toBe(1);
+  });
+
+  test('is lowered only by a lower capacity, also after a checkpoint', () => {
+    const { driver } = createState(0.01);
+    for (const body of [setCapacity(96 * MIB), setLimit(0), setCapacity(MIB)]) driver.apply(body);
+    driver.apply({ kind: 'deleteTree', path: '/jobs' });
+    const loaded = new Driver(reload(driver.tree));
+    const limits = [1, 2, 4, 2].map((capacity) => {
+      loaded.apply(setCapacity(capacity * MIB));
+      return getStorage(loaded).limitBytes / MIB;
+    });
+    expect(limits).toEqual([3, 3, 4, 2]);
   });
 });

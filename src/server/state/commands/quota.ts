@@ -64,20 +64,27 @@ export function applySetStorageQuota(body: SetStorageQuota, context: ApplyContex
   const { limitBytes } = body;
   const isConfigured = limitBytes > 0;
   context.audit('storageQuota', isConfigured ? `${limitBytes} bytes` : 'default', body);
-  return updateStorageQuota({ isConfigured, ...(isConfigured && { limitBytes }) }, context);
+  const storage = { ...context.state.storage, isConfigured, ...(isConfigured && { limitBytes }) };
+  return storeQuota({ ...storage, limitBytes: resolveStorageLimit(storage) }, context);
 }
 
+/** Only a lower capacity lowers the default quota. */
 export function applySetStorageCapacity(
   { capacityBytes }: SetStorageCapacity,
   context: ApplyContext,
 ): DoneOutcome {
-  return updateStorageQuota({ capacityBytes }, context);
+  const { storage } = context.state;
+  const limitBytes = Math.max(
+    resolveStorageLimit({ ...storage, capacityBytes }),
+    capacityBytes < storage.capacityBytes ? 0 : storage.limitBytes,
+  );
+  return storeQuota({ ...storage, capacityBytes, limitBytes }, context);
 }
 
-function updateStorageQuota(change: Partial<StorageQuota>, { state }: ApplyContext): DoneOutcome {
-  const storage = { ...state.storage, ...change };
-  const { capacityBytes, isConfigured } = storage;
-  const limitBytes = resolveStorageLimit(storage);
+function storeQuota(
+  { limitBytes, capacityBytes, isConfigured }: StorageQuota,
+  { state }: ApplyContext,
+): DoneOutcome {
   state.storageQuota.set({ table: 'storageQuota', limitBytes, capacityBytes, isConfigured });
   return DONE;
 }
