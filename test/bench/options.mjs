@@ -30,6 +30,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --deploy-seconds N  time in which deploy replaces them (60)
   --subscribers N     subscribers in deploy (1000)
   --instances N,N     numbers of instances for million (1000,10000,100000,1000000)
+  --churn-changes N   joins and leaves in churn (1000000); below 500000, caches are still filling
   --registered N      registered clients in member-crash (15000)
   --namespaces        run clients with sessions in network namespaces, like remote hosts (Linux, root)
   --kills N           kills per round in failover, member-crash and removal (default: 5)
@@ -60,6 +61,7 @@ const SETTING_FLAGS = {
   'deploy-seconds': parsePositiveNumber,
   subscribers: parsePositiveNumber,
   instances: parseNumberList,
+  'churn-changes': parsePositiveNumber,
   registered: parsePositiveNumber,
   kills: parsePositiveNumber,
   changes: parsePositiveNumber,

@@ -57,7 +57,7 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
   let system;
   try {
     const { dir, apart, baseline } = options;
-    const { listeners, memberCount, preload } = workload;
+    const { listeners, memberCount, memoryBytes, preload } = workload;
     const [{ isSecured }] = cases;
     system = await startSystem(name, {
       dir,
@@ -66,6 +66,7 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
       baseline,
       listeners,
       memberCount,
+      memoryBytes,
       preload,
       isSecured,
     });

@@ -52,6 +52,7 @@ export function startSystem(name, options) {
     marks,
     listeners,
     memberCount,
+    memoryBytes: options.memoryBytes,
     preload,
     isSecured,
     checkout: name === BASELINE ? baseline : undefined,

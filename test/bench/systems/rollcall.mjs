@@ -10,13 +10,14 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { codec, services } from '../../../dist/common/rpc/service-definitions.js';
 import { root } from '../../../scripts/staleness.mjs';
+import { createMemoryLimit } from '../../support/fault-injection/cgroup.mjs';
 import { age } from '../aging.mjs';
 import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
 
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
-const PORTS_PER_MEMBER = 7;
+const PORTS_PER_MEMBER = 8;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
@@ -28,7 +29,7 @@ const START_MS_MAX = 120_000;
  * exit. With `marks` (a directory), they write the end time of each processing stage there.
  * `listeners` names the optional listeners to open, and `checkout` is the build to run. With
  * `isSecured`, the members require TLS and enforce access control. `preload` is the URL of a module
- * that each member imports first.
+ * that each member imports first, and `memoryBytes` is each member's memory limit.
  */
 export async function startRollcall({
   dir,
@@ -37,13 +38,16 @@ export async function startRollcall({
   reached: mapPeerPorts,
   listeners = ['zookeeper'],
   memberCount = 3,
+  memoryBytes = undefined,
   preload = undefined,
   checkout = root,
   isSecured = false,
 }) {
   const build = await loadBuild(checkout);
   const plans = await planMembers({ dir, listeners, memberCount }, mapPeerPorts);
-  return startOrCleanUp(new Rollcall({ dir, build, plans, profile, marks, preload, isSecured }));
+  return startOrCleanUp(
+    new Rollcall({ dir, build, plans, profile, marks, preload, isSecured, memoryBytes }),
+  );
 }
 
 /** Returns the programs, the SDK and the recommended member environment of a built checkout. */
@@ -85,12 +89,13 @@ async function planMembers({ dir, listeners, memberCount }, mapPeerPorts) {
  * the cluster.
  */
 function planMember({ dir, name, listeners, ports, clusterFlags }) {
-  const [client, peer, http, zooKeeperPort, consulPort, eurekaPort, dnsPort] = ports;
+  const [client, peer, http, zooKeeperPort, consulPort, eurekaPort, dnsPort, xdsPort] = ports;
   const listenerPorts = {
     zookeeper: zooKeeperPort,
     consul: consulPort,
     eureka: eurekaPort,
     dns: dnsPort,
+    xds: xdsPort,
   };
   const flags = {
     '--name': name,
@@ -121,6 +126,7 @@ function planMember({ dir, name, listeners, ports, clusterFlags }) {
     consulAddress,
     eurekaAddress: `127.0.0.1:${eurekaPort}`,
     dnsAddress: `127.0.0.1:${dnsPort}`,
+    xdsAddress: `127.0.0.1:${xdsPort}`,
     /** @type {ReturnType<typeof start> | undefined} */
     child: undefined,
   };
@@ -138,6 +144,7 @@ class Rollcall {
   #profile;
   #marks;
   #preload;
+  #memoryBytes;
   #members;
   /** @type {import('../../../dist/client/index.js').Client} */
   #client;
@@ -145,7 +152,8 @@ class Rollcall {
   /** The administrator's client options, if the cluster is secured. */
   #credentials = {};
 
-  constructor({ dir, build, plans, profile, marks, preload, isSecured }) {
+  constructor({ dir, build, plans, profile, marks, preload, isSecured, memoryBytes }) {
+    this.#memoryBytes = memoryBytes;
     this.#isSecured = isSecured;
     this.#build = build;
     this.#dir = dir;
@@ -165,6 +173,11 @@ class Rollcall {
 
   get endpoints() {
     return this.#members.map(({ address }) => address);
+  }
+
+  /** The path of this build's `rollcall` command. */
+  get main() {
+    return this.#build.main;
   }
 
   /** The URL of this build's SDK, for load generators to import. */
@@ -395,9 +408,11 @@ class Rollcall {
     const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#preloadFlags];
     const args = [...flags, main, 'serve', ...member.args, ...member.clusterFlags];
     const env = { ...this.#build.environment, ...process.env, STAGE_MARKS: this.#marks };
+    const limit = this.#memoryBytes && createMemoryLimit(this.#memoryBytes);
+    const [command, ...rest] = [...(limit?.prefix ?? []), process.execPath, ...args];
     // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then stops the
     // members.
-    member.child = start(process.execPath, args, { env, detached: true });
+    member.child = start(command, rest, { env, detached: true });
   }
 
   get #preloadFlags() {

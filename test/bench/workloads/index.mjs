@@ -3,9 +3,10 @@
  * cases reports one metric, its spread, and the resource usage of each process. `listeners`
  * names the optional listeners that Rollcall's members open for it (default: ZooKeeper's).
  * A workload is skipped if its `describeMissing` returns a reason. `roundsMax` limits its rounds;
- * for `memberCount` and `preload`, see `startRollcall`.
+ * for `memberCount`, `memoryBytes` and `preload`, see `startRollcall`.
  */
 import { caller } from './caller.mjs';
+import { churn } from './churn.mjs';
 import { deploy } from './deploy.mjs';
 import { estate } from './estate.mjs';
 import { failover } from './failover.mjs';
@@ -40,6 +41,7 @@ export const WORKLOADS = [
   deploy,
   estate,
   growth,
+  churn,
   million,
   memberCrash,
   storm,
