@@ -462,6 +462,7 @@ function toMemberDiagnostics(response: wire.DiagnoseResponse): api.MemberDiagnos
     peerProbes: response.peerProbes as readonly api.PeerProbe[],
     certificateError: response.certificateError,
     storageConsumers: response.storageConsumers,
+    largestClient: response.largestClient ?? undefined,
   };
 }
 

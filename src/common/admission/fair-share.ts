@@ -91,6 +91,10 @@ export class UsageCounter {
     if (count === 0) this.#counts.delete(key);
     else this.#counts.set(key, count);
   }
+
+  [Symbol.iterator](): IterableIterator<[string, number]> {
+    return this.#counts.entries();
+  }
 }
 
 /**

@@ -19,11 +19,13 @@ export function describeStorageUsage({ usedBytes, limitBytes }: StorageStatus): 
 function describeEffect(share: number): string {
   if (share >= STORAGE_THRESHOLDS.registration)
     return 'new values, instances and locks are being rejected';
+  if (share >= STORAGE_THRESHOLDS.lock)
+    return `new values and locks are being rejected, and ${describeThreshold('registration')}`;
   const values =
     share >= STORAGE_THRESHOLDS.value
       ? 'new values are being rejected'
       : describeThreshold('value');
-  return `${values}, and ${describeThreshold('registration')}`;
+  return `${values}, ${describeThreshold('lock')}, and ${describeThreshold('registration')}`;
 }
 
 /** Returns a warning if the quota is nearly used, and one if it exceeds the members' memory. */

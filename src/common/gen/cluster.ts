@@ -591,6 +591,8 @@ export interface DiagnoseResponse {
   readonly overloadedMs: number;
   /** The five largest parts of the storage quota's usage, largest first. */
   readonly storageConsumers: readonly StorageConsumer[];
+  /** The identity whose locks and sessions without instances use the most of the storage quota. */
+  readonly largestClient: StorageConsumer | undefined;
   /** Name of the oneof field that is set. */
   readonly openFilesKnown?: 'openFiles';
   /** Name of the oneof field that is set. */
@@ -604,7 +606,7 @@ export interface DiagnoseResponse {
 }
 
 export interface StorageConsumer {
-  /** A subtree, "namespace NAME", "sessions" or "other". */
+  /** A subtree, "namespace NAME", "sessions", "other", or an identity. */
   readonly name: string;
   readonly bytes: number;
 }

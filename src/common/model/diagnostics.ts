@@ -61,6 +61,8 @@ export interface MemberDiagnostics {
   readonly certificateError: string;
   /** The five largest parts of the storage quota's usage, largest first. */
   readonly storageConsumers: readonly StorageConsumer[];
+  /** The identity whose locks and sessions without instances use the most of the storage quota. */
+  readonly largestClient?: StorageConsumer | undefined;
 }
 
 /** The result of a connectivity probe from this member to a port of another member. */

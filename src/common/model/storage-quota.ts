@@ -10,7 +10,9 @@ const MIB = 1024 * 1024;
 /** The share of the quota up to which each class of write may add to the usage. */
 export const STORAGE_THRESHOLDS = {
   value: 0.85,
-  /** Instances, hosts, ephemeral nodes and locks. */
+  /** Lock sessions, locks, and ephemeral nodes that are not instances. */
+  lock: 0.9,
+  /** Instances and hosts. */
   registration: 0.95,
   /** A ZooKeeper client needs a session even to read or delete. */
   session: 0.97,
@@ -25,7 +27,8 @@ export type WriteClass = keyof typeof STORAGE_THRESHOLDS;
 
 const CLASS_NAMES: Readonly<Record<WriteClass, string>> = {
   value: 'values',
-  registration: 'new instances and locks',
+  lock: 'new locks',
+  registration: 'new instances',
   session: 'new sessions',
   update: 'larger instances and settings',
 };
@@ -58,7 +61,7 @@ export interface StorageStatus extends StorageQuota {
   readonly usedBytes: number;
 }
 
-/** A part of the usage: a subtree, "namespace NAME", "sessions" or "other". */
+/** A part of the usage: a subtree, "namespace NAME", "sessions", "other", or an identity. */
 export interface StorageConsumer {
   readonly name: string;
   readonly bytes: number;

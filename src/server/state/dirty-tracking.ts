@@ -12,7 +12,13 @@ import {
 import { assert } from '../../common/lib/assert.js';
 import type { Revision } from '../../common/model/id-types.js';
 import { CHECKPOINT_SLICE_BYTES_MAX } from './limits.js';
-import { type ChargedRow, OVERHEAD_BYTES, StorageUsage, toConsumer } from './storage-usage.js';
+import {
+  type ChargedRow,
+  type ClientAccount,
+  OVERHEAD_BYTES,
+  StorageUsage,
+  toConsumer,
+} from './storage-usage.js';
 
 /**
  * Computes a 64-bit hash of a row's encoded key and value, as two independent 32-bit halves (`high`
@@ -101,6 +107,7 @@ export abstract class TrackedRow implements ChargedRow {
   hashHigh = 0;
   hashLow = 0;
   chargedBytes = 0;
+  chargedAccount: ClientAccount | undefined = undefined;
 
   get consumer(): string {
     return 'other';
@@ -364,7 +371,7 @@ const DIRTY_COMPACTION_ROWS_MIN = 1024;
  */
 export class DirtyTracker {
   readonly digest = new Digest();
-  readonly usage = new StorageUsage();
+  readonly usage: StorageUsage;
   #generation = 1;
   /**
    * The rows changed since the last checkpoint. Entries whose `dirtyGeneration` is not the current
@@ -376,6 +383,10 @@ export class DirtyTracker {
   #removed = new Map<string, TrackedRow>();
   #frozen: DirtyRows | undefined;
   #unhashedBytes = 0;
+
+  constructor(usage = new StorageUsage()) {
+    this.usage = usage;
+  }
 
   get dirtyCount(): number {
     return this.#dirtyCount;

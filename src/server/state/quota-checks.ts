@@ -1,12 +1,16 @@
 /** Decides whether a write fits the quotas of its subtrees and the cluster's storage quota. */
+
+import { quotaKey } from '../../common/admission/fair-share.js';
 import {
   decodeSpec,
   encodeInstance,
   isInServicesTree,
   isServicePath,
 } from '../../common/codec/instance.js';
+import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
 import type { TransactOperation } from '../../common/model/command.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
+import { FAIR_SHARE_FACTOR } from '../../common/model/limits.js';
 import type { NodeKind } from '../../common/model/node.js';
 import {
   describeThreshold,
@@ -16,12 +20,25 @@ import {
 } from '../../common/model/storage-quota.js';
 import { type ApplyContext, rejected } from './apply-context.js';
 import { isInstance, type NodeRecord } from './node-table.js';
-import { OVERHEAD_BYTES } from './storage-usage.js';
+import { type ClientAccount, OVERHEAD_BYTES } from './storage-usage.js';
 
 /** Maximum data of an ephemeral node or a lock that may use the reserve. A larger one is a value. */
 const RESERVED_DATA_BYTES_MAX = 4 * 1024;
 /** The flags with which Consul's clients mark the keys of a semaphore, one of which is not locked. */
 const SEMAPHORE_FLAGS = String(0xe0f6_9a2b_aa41_4de0n);
+
+/**
+ * Above a share of the quota, a client's account may be `factor` times the space that is left to
+ * its class. Sessions share their space with registrations, so one client gets at most half of it.
+ */
+const FAIR_SHARES = {
+  lock: {
+    above: STORAGE_THRESHOLDS.value,
+    factor: FAIR_SHARE_FACTOR,
+    name: 'locks and lock sessions',
+  },
+  session: { above: STORAGE_THRESHOLDS.lock, factor: 1, name: 'sessions without instances' },
+} as const;
 
 /**
  * Returns a rejection if `addedBytes` do not fit the storage quota. The operations of a transaction
@@ -37,11 +54,35 @@ export function checkStorage(
   const { storage } = context.state;
   const limitBytes = writeClass === 'update' ? getMemoryBudget(storage) : storage.limitBytes;
   const bytesMax = limitBytes * STORAGE_THRESHOLDS[writeClass];
-  if (bytesMax === 0 || (usedBytes ?? storage.usedBytes) + addedBytes <= bytesMax) return undefined;
+  if (bytesMax === 0) return undefined;
+  const totalBytes = (usedBytes ?? storage.usedBytes) + addedBytes;
+  if (totalBytes <= bytesMax)
+    return writeClass === 'lock' || writeClass === 'session'
+      ? checkFairShare(context, writeClass, totalBytes)
+      : undefined;
   const quota = `the cluster's storage quota of ${Number((limitBytes / 2 ** 20).toPrecision(4))} MiB, counting this write`;
   const hint =
     'delete data that `rollcall doctor` names, add memory to the members, or raise the quota with `rollcall quota set`';
   return rejected('QUOTA_EXCEEDED', `${describeThreshold(writeClass)} of ${quota}: ${hint}`);
+}
+
+/** Returns a rejection if the sender has used up its fair share of the reserve. */
+function checkFairShare(
+  { state, session, envelope }: ApplyContext,
+  writeClass: ClientAccount['writeClass'],
+  totalBytes: number,
+): RejectedOutcome | undefined {
+  const { limitBytes, usedBytes } = state.storage;
+  const { above, factor, name } = FAIR_SHARES[writeClass];
+  if (totalBytes <= limitBytes * above) return undefined;
+  const key = session?.quotaKey ?? quotaKey(envelope.identities);
+  const bytes = state.tracker.usage.getClientBytes({ writeClass, quotaKey: key });
+  const freeBytes = limitBytes * STORAGE_THRESHOLDS[writeClass] - usedBytes;
+  if (bytes <= freeBytes * factor) return undefined;
+  return rejected(
+    'QUOTA_EXCEEDED',
+    `the cluster's storage quota is nearly used, and ${key || ANONYMOUS_IDENTITY} has ${Math.ceil(bytes / 1024)} KiB of ${name}, which exceeds its fair share: close some, or raise the quota with \`rollcall quota set\``,
+  );
 }
 
 /**
@@ -97,11 +138,12 @@ export function checkSubtreeQuota(
   return rejected('QUOTA_EXCEEDED', `${paths.at(-1)}: ${usage}, ${quota}: ${hint}`);
 }
 
-/** ZooKeeper's clients register and lock with ephemeral nodes, whose parents are empty containers. */
+/** ZooKeeper's clients lock with ephemeral nodes, whose parents are empty containers. */
 function classifyNode(path: string, kind: NodeKind, bytes: number): WriteClass {
-  const isReserved =
+  if (isInServicesTree(path)) return 'registration';
+  const isLock =
     kind === 'ephemeral' ? bytes <= RESERVED_DATA_BYTES_MAX : kind === 'container' && bytes === 0;
-  return isReserved || isInServicesTree(path) ? 'registration' : 'value';
+  return isLock ? 'lock' : 'value';
 }
 
 export function classifyUpdate(node: NodeRecord, bytes = node.dataLength): WriteClass {
@@ -131,9 +173,9 @@ export function classifyTransaction(
     const isRelease =
       isLock && operation.lock?.holder === '' && (nodes.get(path)?.version ?? 0) > 0;
     if (isRelease && operations.length === 1) return 'update';
-    if (isLock || classifyNode(path, kind ?? 'persistent', data.length) !== 'value')
-      writeClass = 'registration';
-    else if (data.length > 0) return 'value';
+    const nodeClass = isLock ? 'lock' : classifyNode(path, kind ?? 'persistent', data.length);
+    if (nodeClass === 'value' && data.length > 0) return 'value';
+    if (nodeClass !== 'value' && writeClass !== 'lock') writeClass = nodeClass;
   }
   return writeClass;
 }

@@ -56,6 +56,10 @@ export function lockSessionSecretHash(id: SessionId): Uint8Array {
   return placeholderSecretHash(id, 'restore').fill(0xfe, 0, 1);
 }
 
+function detectLockSession({ id, secretHash }: SessionFields): boolean {
+  return secretHash[1] === 0 && constantTimeEqual(secretHash, lockSessionSecretHash(id));
+}
+
 function detectPlaceholderKind({ id, secretHash }: SessionFields): PlaceholderKind | undefined {
   // Fast path: bytes 1 and 2 of a placeholder session's synthetic hash are zero, which is almost
   // never true of a real secret's hash.
@@ -85,6 +89,9 @@ export class SessionRecord extends PlainRow implements SessionFields {
   readonly quotaKey: string;
   identities: readonly string[];
   readonly ephemerals = new Set<NodeRecord>();
+  /** The number of its ephemeral nodes that are in the services tree. */
+  registrationCount = 0;
+  readonly isLockSession: boolean;
   /**
    * Undefined for a normal session. For a placeholder session, which has no client and only keeps
    * instances in the catalog, it says whether a restore or a timeout created it.
@@ -120,6 +127,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
     this.quotaKey = fields.quotaKey;
     this.identities = fields.identities;
     this.placeholderKind = detectPlaceholderKind(fields);
+    this.isLockSession = detectLockSession(fields);
   }
 
   /**
@@ -155,6 +163,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
   /** A placeholder is not charged, so that the client whose session it replaced can open another. */
   measure(): number {
     if (this.placeholderKind !== undefined) return 0;
+    if (this.isLockSession) return OVERHEAD_BYTES.lockSession;
     return this.identities.reduce((bytes, { length }) => bytes + length, OVERHEAD_BYTES.session);
   }
 
@@ -249,6 +258,8 @@ export class SessionTable {
   readonly #byId = new Map<SessionId, SessionRecord>();
   readonly #bySecret = new Map<string, SessionRecord>();
   readonly countByQuotaKey = new UsageCounter();
+  /** Lock sessions do not use up a client's share of ordinary ones. */
+  readonly lockCountByQuotaKey = new UsageCounter();
   readonly placeholders = new Set<SessionRecord>();
   /** The size of the stored results of all sessions. */
   windowBytes = 0;
@@ -285,7 +296,7 @@ export class SessionTable {
     this.windowBytes += session.windowBytes;
     session.totals = this;
     this.#bySecret.set(secretKey(session.secretHash), session);
-    this.countByQuotaKey.add(session.quotaKey, 1);
+    this.#count(session, 1);
     if (session.placeholderKind !== undefined) this.placeholders.add(session);
   }
 
@@ -294,8 +305,12 @@ export class SessionTable {
     this.windowBytes -= session.windowBytes;
     session.totals = undefined;
     this.#bySecret.delete(secretKey(session.secretHash));
-    this.countByQuotaKey.add(session.quotaKey, -1);
+    this.#count(session, -1);
     this.placeholders.delete(session);
+  }
+
+  #count({ isLockSession, quotaKey }: SessionRecord, delta: number): void {
+    (isLockSession ? this.lockCountByQuotaKey : this.countByQuotaKey).add(quotaKey, delta);
   }
 }
 

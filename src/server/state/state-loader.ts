@@ -42,6 +42,7 @@ export class StateLoader {
       if (!this.#addRow(row)) this.#isDamaged = true;
     }
     this.#state.tracker.digest.flush();
+    this.#state.tracker.usage.flush();
   }
 
   /** Returns the loaded state, or undefined if the rows were damaged. */
@@ -60,6 +61,8 @@ export class StateLoader {
     const record = table.load(decodedRow as never);
     this.#state.tracker.digest.include(record, row.key, row.value);
     this.#state.tracker.usage.charge(record);
+    if (decodedRow.table === 'key')
+      this.#state.markAccountChanged(this.#state.nodes.get(decodedRow.path));
     return true;
   }
 

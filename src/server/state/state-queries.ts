@@ -43,7 +43,6 @@ import {
 import type { RegionReader } from '../../common/model/regions.js';
 import { isTtlSessionName, type SessionInfo, type TtlSession } from '../../common/model/session.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../common/model/settings.js';
-import type { StorageConsumer } from '../../common/model/storage-quota.js';
 import { getVisibleAcl, isAllowedByAcl, isAllowedByEntries } from './acl.js';
 import type { AuditRequest } from './audit.js';
 import { isReapable } from './commands/node-writes.js';
@@ -86,6 +85,7 @@ import { findFailover } from './regions/failover.js';
 import { ServiceMembers } from './service-instance-reader.js';
 import type { PlaceholderKind, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './state-tables.js';
+import type { StorageUsage } from './storage-usage.js';
 import { findExpiringTokens } from './token-expiry.js';
 import { type ChangesRequest, decodeNodeVersion } from './value-history.js';
 
@@ -591,8 +591,8 @@ export class TreeView {
     });
   }
 
-  listStorageConsumers(): StorageConsumer[] {
-    return this.state.tracker.usage.listLargest();
+  get storageUsage(): Pick<StorageUsage, 'listLargest' | 'findLargestClient'> {
+    return this.state.tracker.usage;
   }
 
   quotas(): QuotaUsage[] {

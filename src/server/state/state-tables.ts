@@ -7,7 +7,7 @@ import { encodeAuthor } from '../../common/codec/author.js';
 import type { EpochStartRow, StorageQuotaRow } from '../../common/codec/auxiliary-table-rows.js';
 import { ByteWriter } from '../../common/codec/byte-buffer.js';
 import type { OriginRow, VersionRow } from '../../common/codec/checkpoint-row.js';
-import { isInstancePath } from '../../common/codec/instance.js';
+import { isInServicesTree, isInstancePath } from '../../common/codec/instance.js';
 import { writeNodeHeader } from '../../common/codec/node-row.js';
 import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
 import type { AgentProblem } from '../../common/model/agent-problems.js';
@@ -32,6 +32,7 @@ import { ROOT } from '../../common/model/path.js';
 import { NO_STORAGE_QUOTA, type StorageStatus } from '../../common/model/storage-quota.js';
 import { type AccessList, AccessTable } from './acl.js';
 import { AuditLog } from './audit.js';
+import { findClientAccount } from './client-accounts.js';
 import { DepartureTable } from './departed-instances.js';
 import { DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { EventHistory, type EventHistoryOptions } from './event-history.js';
@@ -57,6 +58,7 @@ import { RegionTables } from './regions/tables.js';
 import { ServiceIndex } from './service-index.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
 import { SingleRowTable } from './single-row-table.js';
+import { StorageUsage } from './storage-usage.js';
 import { SuspectTable } from './suspect-instances.js';
 import { ValueHistory } from './value-history.js';
 
@@ -94,7 +96,9 @@ export interface Registrant {
 }
 
 export class TreeState {
-  readonly tracker = new DirtyTracker();
+  readonly tracker: DirtyTracker = new DirtyTracker(
+    new StorageUsage((row) => findClientAccount(row, this)),
+  );
   readonly rows = new RowStore();
   readonly nodes = new NodeTable();
   readonly sessions = new SessionTable();
@@ -114,7 +118,9 @@ export class TreeState {
   readonly suspects = new SuspectTable(this.tracker);
   readonly extensions = new ExtensionTable(this.tracker, this.nodes);
   readonly hostMaintenance = new HostMaintenanceTable(this.tracker);
-  readonly hosts = new HostTable(this.tracker);
+  readonly hosts = new HostTable(this.tracker, (id) =>
+    this.markAccountChanged(this.sessions.get(id)),
+  );
   readonly hostIndex = new HostIndex(this.nodes);
   readonly services: ServiceIndex = new ServiceIndex(this);
   readonly primaries = new PrimaryTable(this.tracker);
@@ -267,12 +273,26 @@ export class TreeState {
     if (node.owner === NO_SESSION) return;
     this.ephemeralCount++;
     this.ownerOf(node)?.ephemerals.add(node);
+    this.#countRegistration(node, 1);
   }
 
   removeFromOwner(node: NodeRecord): void {
     if (node.owner === NO_SESSION) return;
     this.ephemeralCount--;
-    this.ownerOf(node)?.ephemerals.delete(node);
+    // A placeholder that has replaced the owner under the same ID does not have the node yet.
+    if (this.ownerOf(node)?.ephemerals.delete(node)) this.#countRegistration(node, -1);
+  }
+
+  #countRegistration(node: NodeRecord, delta: number): void {
+    const session = this.ownerOf(node);
+    if (session === undefined || !isInServicesTree(node.path)) return;
+    session.registrationCount += delta;
+    this.markAccountChanged(session);
+  }
+
+  /** Call it when another row has changed the result of `findClientAccount` for this one. */
+  markAccountChanged(row: TrackedRow | undefined): void {
+    if (row !== undefined) this.tracker.usage.markChanged(row);
   }
 
   ownerOf(node: NodeRecord): SessionRecord | undefined {

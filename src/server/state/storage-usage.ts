@@ -3,8 +3,10 @@
  * `DirtyTracker`, so no table can grow without being counted. Invariant: between log entries, the
  * usage is a function of the stored rows, and is therefore the same after loading a checkpoint.
  */
+import { UsageCounter } from '../../common/admission/fair-share.js';
 import { ByteWriter } from '../../common/codec/byte-buffer.js';
 import { SERVICES_ROOT } from '../../common/codec/instance.js';
+import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
 import { KV_ROOT } from '../../common/model/key-locks.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
@@ -21,15 +23,28 @@ export const OVERHEAD_BYTES = {
   aclEntry: 256,
   /** It includes a share of the client's connection. */
   session: 12 * 1_024,
+  /** It has no connection. Its row in the table of lock sessions is charged in addition. */
+  lockSession: 1_024,
   row: 768,
 } as const;
 
 const CONSUMERS_LISTED_MAX = 5;
 
+/**
+ * A client's use of one resource that is shared fairly. Locks are apart from sessions, so that a
+ * program that leaks locks does not keep servers with the same token from opening their sessions.
+ */
+export interface ClientAccount {
+  readonly writeClass: 'lock' | 'session';
+  readonly quotaKey: string;
+}
+
 export interface ChargedRow {
   readonly isRemoved: boolean;
   /** The row's part of the current total. */
   chargedBytes: number;
+  /** The account whose usage includes `chargedBytes`, if any. */
+  chargedAccount: ClientAccount | undefined;
   /** The name under which the row's usage is reported. It must not change. */
   readonly consumer: string;
   /** Estimates the row's memory. `writer` is scratch space. */
@@ -38,10 +53,21 @@ export interface ChargedRow {
 
 export class StorageUsage {
   bytes = 0;
-  readonly #byConsumer = new Map<string, number>();
+  readonly #byConsumer = new UsageCounter();
+  readonly #byClient = { lock: new UsageCounter(), session: new UsageCounter() };
+  readonly #findAccount: (row: ChargedRow) => ClientAccount | undefined;
   readonly #writer = new ByteWriter();
   /** The rows that the current log entry may change. */
   #pending: ChargedRow[] = [];
+
+  /** Call `markChanged` for a row whenever the result of `findAccount` may change. */
+  constructor(findAccount: (row: ChargedRow) => ClientAccount | undefined = () => undefined) {
+    this.#findAccount = findAccount;
+  }
+
+  getClientBytes({ writeClass, quotaKey }: ClientAccount): number {
+    return this.#byClient[writeClass].get(quotaKey);
+  }
 
   markChanged(row: ChargedRow): void {
     this.#pending.push(row);
@@ -60,13 +86,29 @@ export class StorageUsage {
 
   charge(row: ChargedRow): void {
     const delta = (row.isRemoved ? 0 : row.measure(this.#writer)) - row.chargedBytes;
+    this.#chargeAccount(row.chargedAccount, -row.chargedBytes);
+    row.chargedAccount = row.isRemoved ? undefined : this.#findAccount(row);
+    this.#chargeAccount(row.chargedAccount, row.chargedBytes + delta);
     if (delta === 0) return;
     row.chargedBytes += delta;
     this.bytes += delta;
-    const { consumer } = row;
-    const bytes = (this.#byConsumer.get(consumer) ?? 0) + delta;
-    if (bytes === 0) this.#byConsumer.delete(consumer);
-    else this.#byConsumer.set(consumer, bytes);
+    this.#byConsumer.add(row.consumer, delta);
+  }
+
+  #chargeAccount(account: ClientAccount | undefined, bytes: number): void {
+    if (account !== undefined) this.#byClient[account.writeClass].add(account.quotaKey, bytes);
+  }
+
+  /** Returns the client whose accounts use the most. */
+  findLargestClient(): StorageConsumer | undefined {
+    const { lock, session } = this.#byClient;
+    let largest: StorageConsumer | undefined;
+    for (const counter of [lock, session])
+      for (const [key] of counter) {
+        const bytes = lock.get(key) + session.get(key);
+        if (bytes > (largest?.bytes ?? 0)) largest = { name: key || ANONYMOUS_IDENTITY, bytes };
+      }
+    return largest;
   }
 
   /** Returns the largest consumers, largest first. */

@@ -89,14 +89,17 @@ const WRITES: Record<keyof typeof STORAGE_THRESHOLDS, Record<string, CommandBody
     'a key': transact(setKey('/kv/new')),
     'a key beside a lock': acquire('/kv/lock', UUID, setKey('/kv/new')),
   },
-  registration: {
-    'an instance': register('web', 'c'),
-    'a service': managed('c', { checks: [ttlCheck('ttl')] }, { service: 'api' }),
+  lock: {
     'an ephemeral node': create('/new', { nodeKind: 'ephemeral' }),
     'the parent of a lock': create('/locks', { nodeKind: 'container' }),
     'a lock session': openLockSession(UUID.replace('1', '2')),
     'a lock key and its parent': transact(create('/kv/a'), ...acquire('/kv/a/b', UUID).operations),
     'the key of a semaphore': transact(setKey('/kv/.lock', '16210313421097356768')),
+    'a lock beside an instance': acquire('/kv/lock', UUID, create('/services/web/c')),
+  },
+  registration: {
+    'an instance': register('web', 'c'),
+    'a service': managed('c', { checks: [ttlCheck('ttl')] }, { service: 'api' }),
     'a host': announce('node9', '10.0.0.9'),
   },
   session: { 'a session': openBody() },
@@ -171,8 +174,8 @@ test('a state above its quota loads unchanged, and accepts values again after a 
   const loaded = new Driver(reload(driver.tree));
   expect(loaded.tree.stats).toEqual(driver.tree.stats);
   expect(
-    loaded.tree
-      .listStorageConsumers()
+    loaded.tree.storageUsage
+      .listLargest()
       .map(({ name }) => name)
       .slice(0, 3),
   ).toEqual(['/jobs', 'sessions', '/services/web']);

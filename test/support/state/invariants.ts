@@ -1,7 +1,13 @@
 /** Checks the invariants of the entire state. Tests and the simulator call this. */
 
+import { UsageCounter } from '../../../src/common/admission/fair-share.js';
 import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
-import { decodeLocation, decodeSpec, isServicePath } from '../../../src/common/codec/instance.js';
+import {
+  decodeLocation,
+  decodeSpec,
+  isInServicesTree,
+  isServicePath,
+} from '../../../src/common/codec/instance.js';
 import { assert } from '../../../src/common/lib/assert.js';
 import { groupBy } from '../../../src/common/lib/collections/group-by.js';
 import { NO_SESSION } from '../../../src/common/model/id-types.js';
@@ -14,6 +20,7 @@ import { NULL_DATA } from '../../../src/common/model/node.js';
 import { isWithin, lastPathSegment } from '../../../src/common/model/path.js';
 import { type AccessList, measureAcl, OPEN_ACCESS } from '../../../src/server/state/acl.js';
 import { decideClaims } from '../../../src/server/state/annotations/primary.js';
+import { findClientAccount } from '../../../src/server/state/client-accounts.js';
 import { Digest } from '../../../src/server/state/dirty-tracking.js';
 import { resolveHost } from '../../../src/server/state/hosts/host-resolution.js';
 import { isAgentUp } from '../../../src/server/state/hosts/host-table.js';
@@ -67,12 +74,27 @@ export function checkTree(tree: Pick<Tree, 'revision'>): void {
   checkStorageUsage(state);
 }
 
-function checkStorageUsage({ nodes, sessions, tables, storage }: TreeState): void {
+function checkStorageUsage(state: TreeState): void {
+  const { nodes, sessions, tables, storage } = state;
+  const byClient = { lock: new UsageCounter(), session: new UsageCounter() };
   const writer = new ByteWriter();
   const records = Object.values(tables).map((table) => table.records());
   let bytes = 0;
   for (const rows of [nodes.values(), sessions.values(), ...records])
-    for (const row of rows) bytes += row.measure(writer);
+    for (const row of rows) {
+      const [rowBytes, account] = [row.measure(writer), findClientAccount(row, state)];
+      bytes += rowBytes;
+      assert(account?.quotaKey === row.chargedAccount?.quotaKey, 'row charged to another client');
+      if (account) byClient[account.writeClass].add(account.quotaKey, rowBytes);
+    }
+  for (const { quotaKey, ephemerals, registrationCount } of sessions.values()) {
+    const registrations = [...ephemerals].filter(({ path }) => isInServicesTree(path));
+    assert(registrations.length === registrationCount, 'registration count of a session is wrong');
+    for (const writeClass of ['lock', 'session'] as const) {
+      const charged = state.tracker.usage.getClientBytes({ writeClass, quotaKey });
+      assert(charged === byClient[writeClass].get(quotaKey), 'usage of a client is wrong');
+    }
+  }
   for (const { entries } of new Set([...nodes.values()].map(({ access }) => access)))
     bytes += measureAcl(entries);
   const windowBytes = [...sessions.values()].reduce((sum, it) => sum + it.windowBytes, 0);

@@ -30,6 +30,7 @@ import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../common/model/limits.js';
 import { quorumSize } from '../../../common/model/membership.js';
+import type { StorageConsumer } from '../../../common/model/storage-quota.js';
 import type { ServicesStatus } from '../../cluster-status.js';
 import { listNames } from '../../explain-host.js';
 import { DESCRIPTORS_RESERVED } from '../../limits.js';
@@ -330,13 +331,16 @@ function checkAccess({ members, status }: ClusterDiagnostics): Finding[] {
 }
 
 function checkStorage({ status, members }: ClusterDiagnostics): Finding[] {
-  const consumers = members.find(({ diagnostics }) => diagnostics)?.diagnostics?.storageConsumers;
-  const largest = consumers?.map(({ name, bytes }) => `${name} ${describeSize(bytes)}`).join(', ');
+  const { storageConsumers, largestClient } =
+    members.find(({ diagnostics }) => diagnostics)?.diagnostics ?? {};
+  const describe = ({ name, bytes }: StorageConsumer) => `${name} ${describeSize(bytes)}`;
+  const largest = storageConsumers?.map(describe).join(', ');
+  const client = largestClient ? `; most sessions and locks: ${describe(largestClient)}` : '';
   return findStorageIssues(status.storage).map(({ message, hint }) => ({
     check: 'memory',
     level: 'warning',
     subject: '',
-    message: largest ? `${message}; largest: ${largest}` : message,
+    message: largest ? `${message}; largest: ${largest}${client}` : message,
     hint,
   }));
 }

@@ -109,7 +109,8 @@ async function runDiagnostics(deps: Omit<SelfCheckDeps, 'metrics'>): Promise<Mem
     },
     disk: { freeBytes, totalBytes, ...writes },
     peerProbes,
-    storageConsumers: member.core.tree.listStorageConsumers(),
+    storageConsumers: member.core.tree.storageUsage.listLargest(),
+    largestClient: member.core.tree.storageUsage.findLargestClient(),
     certificateError: config.tls?.source.reloadError ?? '',
   };
 }

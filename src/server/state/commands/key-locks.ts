@@ -59,15 +59,17 @@ export function applyOpenLockSession(
       ? `Check '${AGENT_CHECK_ID}' is in critical state`
       : spec.checks.map((check) => findCheckError(state, root, check)).find(Boolean);
   if (checkError !== undefined) return rejected('INVALID_ARGUMENT', checkError);
-  // A key of its own keeps these sessions from using up the client's share of ordinary ones.
-  const key = `lock:${quotaKey(envelope.identities)}`;
-  const [used, usedByClient] = [state.lockSessions.size, state.sessions.countByQuotaKey.get(key)];
+  const key = quotaKey(envelope.identities);
+  const [used, usedByClient] = [
+    state.lockSessions.size,
+    state.sessions.lockCountByQuotaKey.get(key),
+  ];
   if (!withinFairShare({ limit: LOCK_SESSIONS_MAX, used, usedByClient }, () => false))
     return rejected(
       'TOO_LARGE',
       `${used} of ${LOCK_SESSIONS_MAX} sessions are in use, ${usedByClient} by this client: destroy some, or use a shorter TTL`,
     );
-  const rejection = checkStorage(context, 'registration', OVERHEAD_BYTES.session);
+  const rejection = checkStorage(context, 'lock', OVERHEAD_BYTES.lockSession + OVERHEAD_BYTES.row);
   if (rejection !== undefined) return rejection;
   const id = asSessionId(revision);
   state.addSession(

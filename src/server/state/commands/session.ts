@@ -117,8 +117,7 @@ export function applyExpire(body: ExpireSession, context: ApplyContext): DoneOut
   if (session === undefined || body.term !== context.term) return DONE;
   if (session.epoch !== body.epoch || session.lastRevision > body.lastRevision) return DONE;
   if (body.cause === 'grace' && !session.detached) return DONE;
-  const isLockSession = context.state.lockSessions.get(session.id) !== undefined;
-  if (body.suspects === 'none' || session.placeholderKind !== undefined || isLockSession)
+  if (body.suspects === 'none' || session.placeholderKind !== undefined || session.isLockSession)
     endSession(session, body.cause, context);
   else timeOutSession(session, body, context);
   return DONE;

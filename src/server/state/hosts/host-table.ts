@@ -35,8 +35,11 @@ export class HostTable {
   #changed: HostRef[] = [];
   #size = 0;
   #drainCount = 0;
+  readonly #onSessionChange: (session: SessionId) => void;
 
-  constructor(tracker: DirtyTracker) {
+  /** `onSessionChange` is called when the result of `findBySession` may change. */
+  constructor(tracker: DirtyTracker, onSessionChange: (session: SessionId) => void) {
+    this.#onSessionChange = onSessionChange;
     this.#tracker = tracker;
   }
 
@@ -154,7 +157,10 @@ export class HostTable {
     this.#byRoot.set(row.root, records.set(toHostKey(row.name), record));
     for (const address of listAddresses(row))
       this.#byAddress.add(toAddressKey(row.root, address), row);
-    for (const { session } of row.agents.filter(isAgentUp)) this.#bySession.set(session, row);
+    for (const { session } of row.agents.filter(isAgentUp)) {
+      this.#bySession.set(session, row);
+      this.#onSessionChange(session);
+    }
     if (Number.isFinite(getExpiry(row))) this.#expiring.add(row);
     this.#perOwner.add(toOwnerKey(row), 1);
     this.#sortedKeys.get(row.root)?.add(toHostKey(row.name));
@@ -174,7 +180,10 @@ export class HostTable {
     }
     for (const address of listAddresses(row))
       this.#byAddress.delete(toAddressKey(row.root, address), row);
-    for (const { session } of row.agents) this.#bySession.delete(session);
+    for (const { session } of row.agents) {
+      this.#bySession.delete(session);
+      this.#onSessionChange(session);
+    }
     this.#expiring.delete(row);
     this.#perOwner.add(toOwnerKey(row), -1);
     this.#size--;
