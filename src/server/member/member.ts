@@ -306,7 +306,8 @@ export class Member implements MemberApi, TransportHandler {
   };
 
   backup(): AsyncIterable<Uint8Array> {
-    const serve = this.serveCheckpoint;
+    const serve = (bytesMax: number) =>
+      this.#requireCheckpointer().readLatest((reason) => this.#fence(reason), bytesMax);
     return streamBackupBlocks({ ...this.#deps, service: this, serve });
   }
 
@@ -368,14 +369,17 @@ export class Member implements MemberApi, TransportHandler {
   handleForwarded: TransportHandler['handleForwarded'] = (request) =>
     this.memberForwarder.respond(request);
 
-  serveCheckpoint = (request: CheckpointRequest, bytesMax?: number) => {
+  serveCheckpoint = (request: CheckpointRequest) =>
+    this.#requireCheckpointer().serve(request, (reason) => this.#fence(reason));
+
+  #requireCheckpointer() {
     if (this.#isStopped || !this.core.parts.integrity.canServeCheckpoint)
       throw new RollcallError(
         'UNAVAILABLE',
         'this member cannot serve a checkpoint now: it is stopped or its state is unverified',
       );
-    return this.#deps.checkpointer.serve(request, (reason) => this.#fence(reason), bytesMax);
-  };
+    return this.#deps.checkpointer;
+  }
 
   // ---- Leadership transfer and shutdown ----
 

@@ -9,7 +9,7 @@ import { sleep, withTimeout } from '../../../common/lib/time/timeout.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
 import type { Revision } from '../../../common/model/id-types.js';
-import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
+import type { CheckpointChunk } from '../../transport/transport.js';
 import { BARRIER_READ } from '../clients/authz-precheck.js';
 import { BACKUP_CHUNK_BYTES, BACKUP_PAUSE_MS, BACKUP_START_TIMEOUT_MS } from '../limits.js';
 import type { Attachment, Delivery, MemberApi } from '../member-api.js';
@@ -17,8 +17,8 @@ import type { Checkpointer } from './checkpointer.js';
 
 export interface BackupDeps {
   readonly service: Pick<MemberApi, 'attach' | 'status'>;
-  readonly checkpointer: Pick<Checkpointer, 'waitForCheckpoint' | 'latest'>;
-  readonly serve: (request: CheckpointRequest, bytesMax: number) => AsyncIterable<CheckpointChunk>;
+  readonly checkpointer: Pick<Checkpointer, 'waitForCheckpoint'>;
+  readonly serve: (bytesMax: number) => AsyncIterable<CheckpointChunk>;
   readonly clock: Time;
 }
 
@@ -39,10 +39,8 @@ export async function* streamBackupBlocks(deps: BackupDeps): AsyncGenerator<Uint
   });
   if ((await withTimeout(clock, BACKUP_START_TIMEOUT_MS, checkpointReady)) === undefined)
     throw new RollcallError('TIMEOUT', 'timed out waiting for this member to write a checkpoint');
-  const { index, term } = checkpointer.latest;
   try {
-    const request = { index, term, afterKey: undefined };
-    for await (const { meta, rows } of await openCheckpointWithRetry(deps, request)) {
+    for await (const { meta, rows } of await openCheckpointWithRetry(deps)) {
       if (meta !== undefined) yield buildBackupHeader(deps, meta);
       yield rows;
       // Throttle the backup, so that most of the time is left for client requests.
@@ -61,13 +59,13 @@ export async function* streamBackupBlocks(deps: BackupDeps): AsyncGenerator<Uint
  * Opens the checkpoint, retrying while it is unavailable. After a start or an election, members
  * compare their states before serving checkpoints.
  */
-async function openCheckpointWithRetry(
-  { serve, clock }: BackupDeps,
-  request: CheckpointRequest,
-): Promise<AsyncIterable<CheckpointChunk>> {
+async function openCheckpointWithRetry({
+  serve,
+  clock,
+}: BackupDeps): Promise<AsyncIterable<CheckpointChunk>> {
   for (let attemptsLeft = SERVE_ATTEMPTS; ; attemptsLeft--) {
     try {
-      return serve(request, BACKUP_CHUNK_BYTES);
+      return serve(BACKUP_CHUNK_BYTES);
     } catch (error) {
       if (attemptsLeft === 0 || !isRollcallError(error, 'UNAVAILABLE')) throw error;
       await sleep(clock, SERVE_RETRY_MS);

@@ -122,36 +122,31 @@ export class Checkpointer {
     await this.#inProgress;
   }
 
-  /**
-   * Streams a checkpoint to a peer, verifying its digest on the way. On a mismatch it calls
-   * `onCorruption`, because no peer could use the checkpoint and this member could not restart from
-   * it.
-   */
+  /** Streams a checkpoint to a peer, and retains the log that the peer needs after it. */
   async *serve(
     request: CheckpointRequest,
     onCorruption: (reason: string) => void,
     bytesMax = CHUNK_BYTES,
   ): AsyncIterable<CheckpointChunk> {
-    const pinnedSnapshot = await this.#pinSnapshot(request);
-    const { snapshot } = pinnedSnapshot;
-    const digest = request.afterKey === undefined ? new StoredDigest() : undefined;
-    let lastKey = request.afterKey;
-    let meta: Uint8Array | undefined =
-      lastKey === undefined ? encodeCheckpointMeta(snapshot.meta) : undefined;
-    for (;;) {
-      if (pinnedSnapshot.isDropped) throw checkpointGoneError();
-      pinnedSnapshot.usedAtMs = this.#options.clock.nowMs();
-      const page = await snapshot.read(lastKey, bytesMax);
-      for (const [key, value] of page.rows) digest?.add(key, value);
-      if (page.done && digest !== undefined && digest.toHex() !== snapshot.meta.digest) {
-        onCorruption('the checkpoint on disk does not match its digest');
-        throw new RollcallError('UNAVAILABLE', "this member's checkpoint is corrupt");
-      }
-      const chunk = { rows: encodeRows(page.rows), done: page.done };
-      yield meta === undefined ? chunk : { ...chunk, meta };
-      meta = undefined;
-      if (page.done) return;
-      lastKey = page.rows.at(-1)![0];
+    const pin = await this.#pinSnapshot(request);
+    const read: CheckpointSnapshot['read'] = (...range) => {
+      if (pin.isDropped) throw checkpointGoneError();
+      pin.usedAtMs = this.#options.clock.nowMs();
+      return pin.snapshot.read(...range);
+    };
+    yield* readChunks({ meta: pin.snapshot.meta, read }, request.afterKey, bytesMax, onCorruption);
+  }
+
+  /** Streams the latest checkpoint for a backup, which needs no log and is never resumed. */
+  async *readLatest(
+    onCorruption: (reason: string) => void,
+    bytesMax: number,
+  ): AsyncIterable<CheckpointChunk> {
+    const snapshot = await this.#openSnapshot();
+    try {
+      yield* readChunks(snapshot, undefined, bytesMax, onCorruption);
+    } finally {
+      await snapshot.close();
     }
   }
 
@@ -220,12 +215,17 @@ export class Checkpointer {
     }
   }
 
+  async #openSnapshot(): Promise<CheckpointSnapshot> {
+    const snapshot = await this.#options.store.openSnapshot();
+    if (snapshot === undefined) throw new RollcallError('UNAVAILABLE', 'no checkpoint yet');
+    return snapshot;
+  }
+
   async #pinSnapshot(request: CheckpointRequest): Promise<PinnedSnapshot> {
     const pinnedSnapshot = this.#pinned.get(request.index);
     if (pinnedSnapshot !== undefined) return pinnedSnapshot;
     if (request.afterKey !== undefined) throw checkpointGoneError();
-    const snapshot = await this.#options.store.openSnapshot();
-    if (snapshot === undefined) throw new RollcallError('UNAVAILABLE', 'no checkpoint yet');
+    const snapshot = await this.#openSnapshot();
     const { index } = snapshot.meta.snapshot;
     const existingPin = this.#pinned.get(index);
     if (existingPin === undefined) {
@@ -257,6 +257,35 @@ export class Checkpointer {
       pinnedSnapshot.isDropped = true;
       await pinnedSnapshot.snapshot.close();
     }
+  }
+}
+
+/**
+ * Reads a checkpoint, verifying its digest on the way. On a mismatch it calls `onCorruption`,
+ * because no peer could use the checkpoint and this member could not restart from it.
+ */
+async function* readChunks(
+  snapshot: Pick<CheckpointSnapshot, 'meta' | 'read'>,
+  afterKey: Uint8Array | undefined,
+  bytesMax: number,
+  onCorruption: (reason: string) => void,
+): AsyncIterable<CheckpointChunk> {
+  const digest = afterKey === undefined ? new StoredDigest() : undefined;
+  let lastKey = afterKey;
+  let meta: Uint8Array | undefined =
+    lastKey === undefined ? encodeCheckpointMeta(snapshot.meta) : undefined;
+  for (;;) {
+    const page = await snapshot.read(lastKey, bytesMax);
+    for (const [key, value] of page.rows) digest?.add(key, value);
+    if (page.done && digest !== undefined && digest.toHex() !== snapshot.meta.digest) {
+      onCorruption('the checkpoint on disk does not match its digest');
+      throw new RollcallError('UNAVAILABLE', "this member's checkpoint is corrupt");
+    }
+    const chunk = { rows: encodeRows(page.rows), done: page.done };
+    yield meta === undefined ? chunk : { ...chunk, meta };
+    meta = undefined;
+    if (page.done) return;
+    lastKey = page.rows.at(-1)![0];
   }
 }
 

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { fetchBackup } from '../../../../src/cli/commands/backup/save.js';
+import { services } from '../../../../src/common/rpc/service-definitions.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { backup } from '../../../../src/protocols/grpc/backup-handler.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/protocols/grpc/limits.js';
@@ -17,7 +18,10 @@ import {
   verifyBackup,
   writeBackup,
 } from '../../../../src/server/backup/backup-file.js';
+import { LOG_RETAINED_BYTES } from '../../../../src/server/member/limits.js';
+import type { Member } from '../../../../src/server/member/member.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 const NEVER_ABORTED = new AbortController().signal;
 
@@ -45,6 +49,24 @@ test('a backup from any member contains all acknowledged writes', async () => {
     for await (const slice of rows) for (const [key] of slice) paths.push(`${Buffer.from(key)}`);
     expect(paths.some((path) => path.endsWith(`/n${i}`))).toBe(true);
   }
+});
+
+test('a backup does not retain the log, and completes although the log is compacted', async () => {
+  const harness = await Harness.start();
+  onTestFinished(() => harness.stop());
+  const member = harness.member.service as Member;
+  const node = { path: '/large', data: Buffer.alloc(1_000_000) };
+  await harness.call(services.Tree.Create, node);
+  const blocks = member.backup()[Symbol.asyncIterator]();
+  await blocks.next();
+  const backupIndex = member.core.tree.revision;
+  for (let bytes = 0; bytes < 2 * LOG_RETAINED_BYTES; bytes += node.data.length) {
+    await harness.call(services.Tree.Set, node);
+    // Each backup forces a checkpoint, at which the log is compacted.
+    for await (const _ of member.backup()) break;
+  }
+  expect(member.core.raft.trimmedIndex).toBeGreaterThan(backupIndex);
+  while (!(await blocks.next()).done);
 });
 
 /** Creates a fake call whose client never reads. */
