@@ -32,6 +32,8 @@ import type { SessionRecord } from './sessions.js';
  * millisecond.
  */
 const ADDRESS_PARSE_BYTES_MAX = 64 * 1024;
+/** Maximum number of dropped records that are still in memory, as a share of the retained ones. */
+const DROPPED_SHARE_MAX = 1 / 32;
 
 /**
  * The record of a deregistered instance, without its address and port, which are parsed lazily from
@@ -90,7 +92,7 @@ export class DepartureTable {
   readonly #byService = new Map<string, DepartureRecord[]>();
   /**
    * All departure records, oldest first. Dropped records are only flagged, and are removed from the
-   * array once they make up most of it.
+   * array once they exceed DROPPED_SHARE_MAX.
    */
   #order: DepartureRecord[] = [];
   #head = 0;
@@ -154,7 +156,7 @@ export class DepartureTable {
     this.#tracker.markCreated(record);
     if (list.length > DEPARTURES_PER_SERVICE_MAX) this.#drop(list.shift()!);
     else if (this.#size > DEPARTURES_MAX) this.#dropOldest();
-    if (this.#order.length > 2 * this.#size + 64) this.#compact();
+    if (this.#order.length > this.#size * (1 + DROPPED_SHARE_MAX) + 64) this.#compact();
   }
 
   /** Adds a stored row. Rows must be loaded in departure order. */
