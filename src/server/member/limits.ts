@@ -207,8 +207,10 @@ export const BULK_CHANGE_EVENTS_MAX = 1_000;
  * one minute.
  */
 export const SERVICE_HISTORY_ROWS_MAX = 10_000;
-/** Approximate size of a row. A larger rollout step counts as several rows. */
+/** Approximate size of a row. What its lists hold counts against the limit in addition. */
 export const SERVICE_HISTORY_ROW_BYTES = 600;
+/** Approximate size of a sampled version, besides its texts. */
+export const SERVICE_HISTORY_SAMPLE_BYTES = 100;
 /** Maximum number of version tags, of rollout steps and of configuration changes per row. */
 export const SERVICE_HISTORY_SAMPLES_MAX = 8;
 /**

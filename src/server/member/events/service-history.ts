@@ -37,9 +37,11 @@ import {
   COMMON_ATTRIBUTE_DATA_BYTES_MAX,
   SERVICE_HISTORY_ROW_BYTES,
   SERVICE_HISTORY_ROWS_MAX,
+  SERVICE_HISTORY_SAMPLE_BYTES,
   SERVICE_HISTORY_SAMPLES_MAX,
 } from '../limits.js';
 
+const BYTES_MAX = SERVICE_HISTORY_ROWS_MAX * SERVICE_HISTORY_ROW_BYTES;
 const MINUTE_MS = 60_000;
 /** Captures the service in the path of its configuration, as its built-in role defines it. */
 const CONFIG_PATH = /^(?:\/kv)?\/config\/([^/]+)/;
@@ -72,7 +74,7 @@ interface MinuteBucket {
   readonly time: number;
   /** The rows by service path. */
   readonly rows: Map<string, Row>;
-  /** The number of rows that it counts as against the limit. */
+  /** Its estimated memory in bytes. */
   size: number;
 }
 
@@ -80,7 +82,7 @@ export class ServiceHistories {
   readonly #state: State;
   /** Oldest first. */
   #minutes: MinuteBucket[] = [];
-  #rowCount = 0;
+  #bytes = 0;
   #since = 0;
 
   constructor(state: State) {
@@ -90,7 +92,7 @@ export class ServiceHistories {
   /** Starts the record again from a checkpoint whose last entry has the timestamp `time`. */
   reset(time: number): void {
     this.#minutes = [];
-    this.#rowCount = 0;
+    this.#bytes = 0;
     this.#since = time;
   }
 
@@ -105,9 +107,9 @@ export class ServiceHistories {
       const kind = CHANGE_KIND_BY_REASON[DEPARTURE_REASONS[departureCause.cause]];
       const row = this.#getRow(parentPath(node.path)!, time);
       addChange(row, kind, time);
-      sampleVersion(row, 'earlierVersions', node.path, data);
+      this.#sampleVersion(row, 'earlierVersions', node.path, data);
       if (kind === 'replaced')
-        sampleVersion(row, 'versions', node.path, this.#state.tree.get(node.path)?.data);
+        this.#sampleVersion(row, 'versions', node.path, this.#state.tree.get(node.path)?.data);
     }
   }
 
@@ -164,7 +166,7 @@ export class ServiceHistories {
     addChange(row, 'joined', time);
     // Reading the data allocates, and most registrations of a burst are not sampled.
     if (row.sampleCounts.versions < SERVICE_HISTORY_SAMPLES_MAX)
-      sampleVersion(row, 'versions', path, event.data);
+      this.#sampleVersion(row, 'versions', path, event.data);
   }
 
   #recordConfig({ type, path, revision }: TreeEvent, time: number): void {
@@ -183,7 +185,7 @@ export class ServiceHistories {
       configChanges.pop();
     configChanges.push({ type, path, revision, time });
     if (configChanges.length > SERVICE_HISTORY_SAMPLES_MAX) configChanges.shift();
-    this.#grow(Math.floor((2 * path.length) / SERVICE_HISTORY_ROW_BYTES));
+    this.#grow(2 * path.length);
   }
 
   #recordRollout({ type, path, data, revision }: TreeEvent, time: number): void {
@@ -207,7 +209,18 @@ export class ServiceHistories {
     if (rolloutSteps.length > SERVICE_HISTORY_SAMPLES_MAX) rolloutSteps.shift();
     // The texts and the list of steps are bounded only by the size of the settings.
     const bytes = 2 * (reason.length + split.tag.length + split.value.length) + 8 * steps.length;
-    this.#grow(Math.floor(bytes / SERVICE_HISTORY_ROW_BYTES));
+    this.#grow(bytes);
+  }
+
+  #sampleVersion(row: Row, list: VersionList, path: string, data: Uint8Array | undefined): void {
+    if (data === undefined || data.length > COMMON_ATTRIBUTE_DATA_BYTES_MAX) return;
+    if (row.sampleCounts[list]++ >= SERVICE_HISTORY_SAMPLES_MAX) return;
+    const version = decodeSpec('', '', data)?.tags.version;
+    if (!version || version.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
+    const isSame = (sample: VersionSample) => sample.version === version;
+    if (row.versions.some(isSame) || row[list].some(isSame)) return;
+    row[list].push({ version, path });
+    this.#grow(SERVICE_HISTORY_SAMPLE_BYTES + path.length + version.length);
   }
 
   #getRow(path: string, time: number): Row {
@@ -234,25 +247,25 @@ export class ServiceHistories {
       rolloutSteps: [],
     };
     bucket.rows.set(path, row);
-    this.#grow(1);
+    this.#grow(SERVICE_HISTORY_ROW_BYTES);
     return row;
   }
 
-  /** Counts rows against the latest minute, unless it has just been evicted. */
-  #grow(rowCount: number): void {
+  /** Counts bytes against the latest minute, unless it has just been evicted. */
+  #grow(bytes: number): void {
     const bucket = this.#minutes.at(-1);
     if (bucket === undefined) return;
-    bucket.size += rowCount;
-    this.#rowCount += rowCount;
+    bucket.size += bytes;
+    this.#bytes += bytes;
     this.#evict(bucket.time - CALLS_MINUTES * MINUTE_MS);
   }
 
   /** Drops the minutes up to `expiredTime`, and then the oldest until the rows fit their limit. */
   #evict(expiredTime: number): void {
     for (let oldest = this.#minutes[0]; oldest !== undefined; oldest = this.#minutes[0]) {
-      if (oldest.time > expiredTime && this.#rowCount <= SERVICE_HISTORY_ROWS_MAX) return;
+      if (oldest.time > expiredTime && this.#bytes <= BYTES_MAX) return;
       this.#minutes.shift();
-      this.#rowCount -= oldest.size;
+      this.#bytes -= oldest.size;
       this.#since = Math.max(this.#since, oldest.time + MINUTE_MS);
     }
   }
@@ -260,18 +273,4 @@ export class ServiceHistories {
 
 function addChange({ changes }: Row, kind: BulkChangeKind, time: number): void {
   changes[kind] = { time: changes[kind]?.time ?? time, count: (changes[kind]?.count ?? 0) + 1 };
-}
-
-function sampleVersion(
-  row: Row,
-  list: VersionList,
-  path: string,
-  data: Uint8Array | undefined,
-): void {
-  if (data === undefined || data.length > COMMON_ATTRIBUTE_DATA_BYTES_MAX) return;
-  if (row.sampleCounts[list]++ >= SERVICE_HISTORY_SAMPLES_MAX) return;
-  const version = decodeSpec('', '', data)?.tags.version;
-  if (!version || version.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
-  const isSame = (sample: VersionSample) => sample.version === version;
-  if (!row.versions.some(isSame) && !row[list].some(isSame)) row[list].push({ version, path });
 }

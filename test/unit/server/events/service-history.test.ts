@@ -141,6 +141,20 @@ test('minutes are dropped after an hour, and earlier if there are too many rows'
   });
 });
 
+test('sampled versions count against the limit', () => {
+  const fixture = new Fixture();
+  fixture.join('a');
+  const tags = { version: 'v'.repeat(40) };
+  const spec = { service: 'web', id: 'b', address: '10.0.0.1', port: 81, tags };
+  const data = encodeInstance(applySpecDefaults({ ...spec, state: 'UP' }));
+  const result = fixture.driver.apply(register('web', 'b', { isStatic: true, data }));
+  const events = Array.from({ length: 0.9 * SERVICE_HISTORY_ROWS_MAX }, (_, i) => {
+    return { ...result.events[0]!, data, path: `/services/s${i}/a` };
+  });
+  fixture.histories.onApplied({ ...result, events }, START + MINUTE);
+  expect(fixture.read().since).toBeGreaterThan(START);
+});
+
 test('a rollout step with a long reason counts as several rows', () => {
   const fixture = new Fixture();
   fixture.setRollout(5);
