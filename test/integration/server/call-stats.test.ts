@@ -12,6 +12,7 @@ import { MAX_MEMORY_BUDGETS } from '../../../src/common/model/memory-budgets.js'
 import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import { CallStatsStore, ReportLimiter } from '../../../src/server/member/clients/call-stats.js';
 import { SessionBinding } from '../../../src/server/member/clients/connection.js';
+import { collectGarbage } from '../../support/runner/garbage-collection.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;
@@ -275,4 +276,18 @@ test('trends have one count for each complete minute, and only for services that
     incompleteUntil: 1_700_000_005_000,
   });
   expect(read(2)).toMatchObject({ trends: [{ requests: [0, 1] }], incompleteUntil: 0 });
+});
+
+test('an hour of statistics takes no more memory than it is counted as', () => {
+  const names = Array.from({ length: 500 }, (_, i) => `s${i}/a`);
+  const fixture = new Fixture(...names);
+  const reports = names.map((name) => report(name, 1));
+  const measureAfter = (minutes: number) => {
+    for (let i = 0; i < minutes; i++, fixture.nowMs += MINUTE_MS)
+      for (const row of reports) fixture.caller()(row);
+    collectGarbage();
+    return { heap: process.memoryUsage().heapUsed, counted: fixture.calls.bytes };
+  };
+  const [before, after] = [measureAfter(1), measureAfter(59)];
+  expect((after.heap - before.heap) / (after.counted - before.counted)).toBeLessThan(1.2);
 });

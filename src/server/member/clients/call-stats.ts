@@ -64,10 +64,12 @@ const MINUTE_MS = 60_000;
 const OTHER_INSTANCES_ID = '';
 
 /**
- * Measured memory overhead of the statistics entry for one service or instance, excluding its name
+ * Measured memory overhead of the statistics entry for one instance, excluding its name
  * and histogram buckets.
  */
 const CELL_BYTES = 250;
+/** The entry of a service also has a map of instances, which takes memory even when it is empty. */
+const SERVICE_BYTES = CELL_BYTES + 320;
 /** Measured memory overhead of each latency histogram bucket. */
 const BUCKET_BYTES = 12;
 
@@ -439,7 +441,7 @@ class MinuteBucket {
     if (existing !== undefined || !this.#withinFairShare(quotaKey)) return existing;
     const service = { times: new CallTimes(), instances: new Map(), callers: 0 };
     this.services.set(qualifiedName, service);
-    this.#accountBytes(CELL_BYTES + qualifiedName.length, quotaKey);
+    this.#accountBytes(SERVICE_BYTES + qualifiedName.length, quotaKey);
     return service;
   }
 
@@ -473,7 +475,7 @@ class MinuteBucket {
     this.bytes = 0;
     for (const [qualifiedName, { times, instances }] of this.services) {
       instances.clear();
-      this.bytes += CELL_BYTES + qualifiedName.length + times.steps.length * BUCKET_BYTES;
+      this.bytes += SERVICE_BYTES + qualifiedName.length + times.steps.length * BUCKET_BYTES;
     }
     return previousBytes - this.bytes;
   }
