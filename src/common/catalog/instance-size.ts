@@ -8,10 +8,11 @@ const OVERHEAD_BYTES = { instance: 560, field: 48, check: 160 } as const;
 const LIST_ENTRY_BYTES = 32;
 
 export function estimateInstanceBytes(instance: Instance): number {
-  const { id, url, zone, host, tags, ports, checks } = instance;
+  const { id, url, zone, host, tags, ports, checks, extension } = instance;
   let bytes = OVERHEAD_BYTES.instance + id.length + url.length + zone.length + host.length;
   for (const key in tags) bytes += OVERHEAD_BYTES.field + key.length + tags[key]!.length;
   for (const key in ports) bytes += OVERHEAD_BYTES.field + key.length;
+  bytes += extension?.protocolData?.json.length ?? 0;
   if (checks !== undefined)
     for (const check of checks) bytes += OVERHEAD_BYTES.check + check.output.length;
   return bytes;

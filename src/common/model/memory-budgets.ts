@@ -31,6 +31,10 @@ const MEMBER_BUDGETS = {
   views: { share: 48 },
   /** The recent changes of those views. */
   viewChanges: { share: 4, max: 16 * MIB },
+  /** The changes of the last minutes, for Eureka's deltas. The maximum holds about 25,000. */
+  eurekaChanges: { share: 4, max: 16 * MIB },
+  /** Indexes of the catalog for clients that may read only a part of it. */
+  partialIndexes: { share: 4, max: 256 * MIB },
   /** Outdated instance lists that slow subscribers hold. */
   retainedLists: { share: 4, max: 32 * MIB },
   /** The decoded instances of services with a traffic split, for unary reads. */

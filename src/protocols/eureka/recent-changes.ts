@@ -5,9 +5,11 @@
  * member.
  */
 import type { CatalogState } from '../../common/catalog/catalog-reader.js';
+import { estimateInstanceBytes } from '../../common/catalog/instance-size.js';
 import { diffLists, isEqualInstance } from '../../common/catalog/list-diff.js';
 import { instancePath, servicePath } from '../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -18,8 +20,6 @@ import { type Delta, listInstances } from './response-encoders.js';
 
 /** How long a change is retained. Eureka retains changes for the same time. */
 const RETENTION_MS = 180_000;
-/** Maximum number of removed instances, and of added or modified ones. The oldest is dropped first. */
-const CHANGES_MAX = 10_000;
 const REFRESH_INTERVAL_MS = 5_000;
 
 interface Change {
@@ -41,6 +41,8 @@ class RecentChanges {
   /** By service and ID, oldest first. Registrations must not evict removals, so they are apart. */
   readonly #updated = new Map<string, Change>();
   readonly #removed = new Map<string, Change>();
+  /** Estimated memory of both. */
+  #bytes = 0;
   /** From this time on, no change of the last RETENTION_MS is missing. */
   #completeFromMs = Number.POSITIVE_INFINITY;
   #version = 0;
@@ -96,9 +98,10 @@ class RecentChanges {
       yield* this.#compareService(name, listInstances(catalog, name), hasAnyAcl);
     if (this.#catalog === undefined) this.#completeFromMs = nowMs + RETENTION_MS;
     this.#catalog = catalog;
+    const bytesMax = getMemoryBudgets().eurekaChanges;
     for (const changes of [this.#updated, this.#removed])
       for (const [key, { expiresAtMs }] of changes) {
-        if (changes.size <= CHANGES_MAX && expiresAtMs > nowMs) break;
+        if (this.#bytes <= bytesMax && expiresAtMs > nowMs) break;
         this.#completeFromMs = Math.max(this.#completeFromMs, expiresAtMs);
         this.#remove(changes, key);
       }
@@ -136,10 +139,13 @@ class RecentChanges {
   #record(changes: Map<string, Change>, instance: Instance): void {
     const key = `${instance.service}/${instance.id}`;
     this.#remove(changes, key);
+    this.#bytes += estimateInstanceBytes(instance);
     changes.set(key, { instance, expiresAtMs: this.#deps.time.nowMs() + RETENTION_MS });
   }
 
   #remove(changes: Map<string, Change>, key: string): void {
+    const change = changes.get(key);
+    if (change !== undefined) this.#bytes -= estimateInstanceBytes(change.instance);
     changes.delete(key);
     this.#grouped = undefined;
     this.#version++;

@@ -267,7 +267,7 @@ describe('the default', () => {
     [256, 259, 16],
     [512, 259, 96],
     [2048, 1024, 461],
-    [2048, 4096, 486],
+    [2048, 4096, 474],
   ])('of a member with %i MiB and a heap of %i MiB is %i MiB', (memory, heap, expected) => {
     expect(computeStorageCapacity({ limitBytes: memory * MIB, heapMaxBytes: heap * MIB })).toBe(
       expected * MIB,

@@ -1,6 +1,7 @@
 /** Tests which removals Eureka's delta reveals to a client. */
 import { expect, test } from 'vitest';
 import { instancePath } from '../../../src/common/codec/instance.js';
+import { getMemoryBudgets } from '../../../src/common/lib/memory/process-memory.js';
 import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { getRecentChanges } from '../../../src/protocols/eureka/recent-changes.js';
 import type { CompatDeps } from '../../../src/protocols/http-common/compat-api.js';
@@ -60,4 +61,27 @@ test("a token of another namespace does not get the changes of the listener's", 
   };
   expect(summarize('app')).toEqual({ isComplete: true, removed: ['web'] });
   expect(summarize('team/app')).toEqual({ isComplete: false, removed: [] });
+});
+
+test('large removed instances are dropped at the memory budget, and the delta says so', async () => {
+  const tags = { route: 'x'.repeat(1024 * 1024) };
+  let nowMs = 0;
+  let instances = Array.from({ length: 100 }, (_, i) =>
+    instance({ service: 'web', id: `i${i}`, tags }),
+  );
+  const readAll = async () => ({
+    services: new Map([['web', instances]]),
+    versionPolicies: new Map(),
+  });
+  const time = { ...systemTime, nowMs: () => nowMs };
+  const deps = { service: { access: { allows: () => true } }, catalogCache: { readAll }, time };
+  const changes = getRecentChanges(deps as unknown as CompatDeps);
+  await changes.refresh();
+  [nowMs, instances] = [600_000, []];
+  await changes.refresh();
+  const { isComplete, removed } = changes.list([]);
+  expect(removed.get('web')!.length * tags.route.length).toBeLessThan(
+    getMemoryBudgets().eurekaChanges,
+  );
+  expect(isComplete).toBe(false);
 });

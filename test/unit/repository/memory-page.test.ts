@@ -25,6 +25,8 @@ const TITLES: Record<keyof MemoryBudgets, string> = {
   responseCache: 'Cached responses',
   views: 'Views',
   viewChanges: 'Recent changes',
+  eurekaChanges: 'Changes for Eureka',
+  partialIndexes: 'Indexes for',
   retainedLists: 'Outdated lists',
   routingLists: 'Lists of services',
   pendingWrites: 'Pending writes',

@@ -38,6 +38,7 @@ import {
   ServiceCacheEntry,
   ServiceNamesEntry,
 } from './cache-entries.js';
+import { estimateIndexBytes } from './catalog-index.js';
 import { readChangeHistory, waitForRevision } from './change-history.js';
 import { type FeedOptions, InstanceFeed, RetainedLists } from './instance-feed.js';
 import {
@@ -47,6 +48,7 @@ import {
   type ViewSubscription,
 } from './materializer.js';
 import { MaterializerCache, type MaterializerHandle } from './materializer-cache.js';
+import { responseCache } from './response-cache.js';
 import { ServiceAuthorizer } from './service-authorizer.js';
 
 interface CatalogCacheContext extends CallContext {
@@ -92,9 +94,9 @@ export class CatalogCache implements CatalogReader<Principal> {
   readonly #context: CatalogCacheContext;
   /** Materialized views, keyed by namespace and service. */
   readonly #materializers: MaterializerCache;
-  /** For each version of the rules, the ACLs and the catalog, the services that each reader may read. */
-  readonly #getReadableCache = memoizeWeak((_rulesVersion: object) =>
-    memoizeWeak((_aclVersion: object) => memoizeWeak((_: Services) => new Map<string, Services>())),
+  /** Identifies a version of the rules, the ACLs and the catalog, in the response cache. */
+  readonly #getVersion = memoizeWeak((_rulesVersion: object) =>
+    memoizeWeak((_aclVersion: object) => memoizeWeak((_: Services) => ({}))),
   );
   /** Instance lists that need no ACL filtering, cached per version of the rules and the ACLs. */
   readonly #getOpenLists = memoizeWeak((_rulesVersion: object) =>
@@ -426,11 +428,9 @@ export class CatalogCache implements CatalogReader<Principal> {
       access.mode !== 'report' &&
       access.allows(identities, 'read', qualifyPath(root, SERVICES_ROOT));
     if (mayReadAll && !access.hasAnyAcl) return allServices;
-    const servicesByReader = this.#getReadableCache(access.rulesVersion)(access.aclVersion)(
-      allServices,
-    );
+    const version = this.#getVersion(access.rulesVersion)(access.aclVersion)(allServices);
     const key = identities.join(' ');
-    const cachedServices = servicesByReader.get(key);
+    const cachedServices = responseCache.get<Services>(version, key);
     if (cachedServices !== undefined) return cachedServices;
     const isVisibleTo =
       (client: readonly string[]) =>
@@ -456,8 +456,9 @@ export class CatalogCache implements CatalogReader<Principal> {
     const seesEverything = [...allServices].every(
       ([name, instances]) => services.get(name) === instances,
     );
-    servicesByReader.set(key, seesEverything ? allServices : services);
-    return servicesByReader.get(key)!;
+    const readable = seesEverything ? allServices : services;
+    responseCache.set(version, key, readable, seesEverything ? 0 : estimateIndexBytes(services));
+    return readable;
   }
 
   /**

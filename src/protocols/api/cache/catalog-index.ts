@@ -3,13 +3,15 @@
  * cost depends on the services that have changed.
  */
 import type { CatalogState } from '../../../common/catalog/catalog-reader.js';
-import { LruCache } from '../../../common/lib/collections/lru-cache.js';
+import { getMemoryBudgets } from '../../../common/lib/memory/process-memory.js';
 import { runInSlices, type SliceTime, type Steps } from '../../../common/lib/time/time-slicing.js';
 
 export type Catalog = Pick<CatalogState, 'services' | 'versionPolicies' | 'readerKey'>;
 
 /** Maximum number of clients with a partial catalog whose last index is retained. */
 const PARTIAL_READERS_MAX = 16;
+/** Measured memory of an instance in all indexes together. */
+const INDEXED_INSTANCE_BYTES = 256;
 
 export interface CatalogChange {
   readonly before: Catalog;
@@ -19,6 +21,13 @@ export interface CatalogChange {
 }
 
 export const EMPTY_CATALOG: Catalog = { services: new Map(), versionPolicies: new Map() };
+
+/** Estimates the memory of the indexes that may be built from these services, and live as long. */
+export function estimateIndexBytes(services: Catalog['services']): number {
+  let count = 0;
+  for (const { length } of services.values()) count += length;
+  return count * INDEXED_INSTANCE_BYTES;
+}
 
 export function compareCatalogs(before: Catalog, after: Catalog): CatalogChange {
   const names = new Set<string>();
@@ -56,7 +65,25 @@ export function createCatalogIndex<Index>(
   type SeriesByList = WeakMap<object, { latest: Promise<typeof initial> }>;
   const fullSeries: SeriesByList = new WeakMap();
   /** In one series, a full and a partial catalog would undo each other's updates. */
-  const partialSeries = new LruCache<string, SeriesByList>(PARTIAL_READERS_MAX);
+  const partialSeries = new Map<string, { seriesByList: SeriesByList; bytes: number }>();
+  /** Returns a client's series, and evicts the least recently used others beyond the limits. */
+  const usePartialSeries = (readerKey: string, services: Catalog['services']): SeriesByList => {
+    const seriesByList = partialSeries.get(readerKey)?.seriesByList ?? new WeakMap();
+    const bytes = estimateIndexBytes(services);
+    partialSeries.delete(readerKey);
+    let totalBytes = [...partialSeries.values()].reduce((sum, other) => sum + other.bytes, bytes);
+    for (const [key, other] of partialSeries) {
+      if (
+        partialSeries.size < PARTIAL_READERS_MAX &&
+        totalBytes <= getMemoryBudgets().partialIndexes
+      )
+        break;
+      partialSeries.delete(key);
+      totalBytes -= other.bytes;
+    }
+    partialSeries.set(readerKey, { seriesByList, bytes });
+    return seriesByList;
+  };
   const indexes = new WeakMap<object, Promise<Index>>();
   const findSeries = ({ services }: Catalog, seriesByList: SeriesByList) => {
     for (const list of services.values())
@@ -69,8 +96,7 @@ export function createCatalogIndex<Index>(
     const { services, readerKey } = catalog;
     if (indexes.has(services)) return indexes.get(services)!;
     const seriesByList =
-      readerKey === undefined ? fullSeries : (partialSeries.get(readerKey) ?? new WeakMap());
-    if (readerKey !== undefined) partialSeries.set(readerKey, seriesByList);
+      readerKey === undefined ? fullSeries : usePartialSeries(readerKey, services);
     const series = findSeries(catalog, seriesByList);
     const result = series.latest.then((previous) => {
       const change = compareCatalogs(previous.catalog, catalog);
