@@ -465,7 +465,7 @@ export const EventType = {
   EVENT_TYPE_CHANGED: 1,
   EVENT_TYPE_DELETED: 2,
   EVENT_TYPE_OVERRIDDEN: 3,
-  /** An instance's health checks or maintenance mode changed, and its node did not. */
+  /** An instance's health checks, maintenance mode or ACL changed, and its data did not. */
   EVENT_TYPE_HEALTH_CHANGED: 4,
 } as const;
 

@@ -409,7 +409,8 @@ export class ApplyContext {
     if (isInstance(node)) {
       this.state.rewrite(node, stat);
       this.touchParent(node);
-      this.emit('changed', node, 'client', isVacant(node));
+      // A `changed` event would stand for a new version of the data.
+      this.emit('healthChanged', node, 'client', isVacant(node));
     }
     this.state.setAccess(node, access);
     this.state.rewrite(node, stat);

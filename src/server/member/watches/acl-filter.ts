@@ -90,7 +90,7 @@ export class WatchAclFilter {
     const isReader = (aclId: number) => this.#tree.allows(aclId, READ, identities, channel.path);
     const cache = new Map<string, AclChainNode>();
     return events.some(({ type, path, aclId, stat }) => {
-      if (type !== 'changed' || !isInstancePath(path)) return false;
+      if (type !== 'healthChanged' || !isInstancePath(path)) return false;
       const latestAclId = getLatestAclId(this.#getAclChain(path, channel, cache)!, stat);
       return isReader(aclId) !== isReader(latestAclId);
     });

@@ -4,6 +4,7 @@
  * none of its decision logic.
  */
 
+import { isInstancePath } from '../../../../src/common/codec/instance.js';
 import type { Outcome, RejectedOutcome } from '../../../../src/common/model/command-outcome.js';
 import type { Cause, EventType, TreeEvent } from '../../../../src/common/model/event.js';
 import { asRevision, asSessionId } from '../../../../src/common/model/id-types.js';
@@ -155,10 +156,14 @@ export class ModelApplyContext {
     return this.#writeAndEmit('changed', updated, isReclaimed ? 'reclaim' : 'takeover');
   }
 
-  /** Increments the ACL version. Leaves the data unchanged and emits no event. */
+  /** Increments the ACL version. Leaves the data unchanged, and emits an event only for an instance. */
   setAcl(node: TreeNode): NodeStat {
     const stat = { ...node.stat, aclVersion: node.stat.aclVersion + 1 };
     this.#changed.set(node.path, { ...node, stat });
+    if (isInstancePath(node.path)) {
+      this.touchParent(node);
+      this.emitHealthEvent({ ...node, stat });
+    }
     return stat;
   }
 

@@ -270,13 +270,15 @@ export class Model {
     if (type === 'created' || type === 'deleted') this.#updateParentStat(parent!, type, revision);
     else if (previous!.stat.owner !== stat.owner && (cause === 'loss' || cause === 'reclaim'))
       this.#updateParentStat(parent!, cause, revision);
+    else if (type === 'healthChanged' && previous!.stat.aclVersion !== stat.aclVersion)
+      this.#updateParentStat(parent!, 'acl', revision);
     suspects.applyEvent(event, this.state);
     return findEventMismatch(event, previous);
   }
 
   #updateParentStat(
     path: string,
-    type: 'created' | 'deleted' | 'loss' | 'reclaim',
+    type: 'created' | 'deleted' | 'loss' | 'reclaim' | 'acl',
     revision: number,
   ): void {
     const parent = this.state.versions.get(path);
@@ -286,7 +288,8 @@ export class Model {
       ...parent.stat,
       childrenRevision: asRevision(revision),
       createCount: parent.stat.createCount + (isChildAdded ? 1 : 0),
-      childCount: parent.stat.childCount + { created: 1, deleted: -1, loss: 0, reclaim: 0 }[type],
+      childCount:
+        parent.stat.childCount + { created: 1, deleted: -1, loss: 0, reclaim: 0, acl: 0 }[type],
     };
     this.state.versions.put(path, revision, { ...parent, stat });
   }
