@@ -45,10 +45,12 @@ const listServices: Handler = async ({ query, lease }, agent, { time, localRegio
   const services = (await agent.list())
     .filter((item) => !isHostEntry(item))
     .map((item) => toAgentService(item, localRegion));
-  const body = await encodeInSlices(
-    serializeMap(services, filter, ({ ID }) => ID),
-    time,
-    lease,
+  const body = await lease.retryWhileFull(() =>
+    encodeInSlices(
+      serializeMap(services, filter, ({ ID }) => ID),
+      time,
+      lease,
+    ),
   );
   return { headers: JSON_TYPE, body };
 };
@@ -62,10 +64,12 @@ const listChecks: Handler = async ({ query, lease }, agent, { time }) => {
     ...instances.flatMap(toAgentChecks),
     ...(reason === undefined ? [] : [toNodeMaintenanceCheck(node, reason)]),
   ];
-  const body = await encodeInSlices(
-    serializeMap(checks, filter, ({ CheckID }) => CheckID),
-    time,
-    lease,
+  const body = await lease.retryWhileFull(() =>
+    encodeInSlices(
+      serializeMap(checks, filter, ({ CheckID }) => CheckID),
+      time,
+      lease,
+    ),
   );
   return { headers: JSON_TYPE, body };
 };

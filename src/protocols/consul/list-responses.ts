@@ -111,10 +111,10 @@ export function getBody(
   { variant, filter, nodeMeta, node, machine, localRegion }: BodyKey,
   time: SliceTime,
   lease: ResponseLease,
-  pieces: Iterable<Piece>,
+  serialize: () => Iterable<Piece>,
 ): Promise<ResponseBody> {
   const key = `consul ${JSON.stringify([variant, node, machine, nodeMeta, localRegion])}${filter.key}`;
-  return getSharedBody(list, key, lease, (shared) => encodeInSlices(pieces, time, shared));
+  return getSharedBody(list, key, lease, (shared) => encodeInSlices(serialize(), time, shared));
 }
 
 function isUnfiltered({ filter, nodeMeta }: Selection): boolean {
@@ -160,11 +160,7 @@ export function serviceBody(
   lease: ResponseLease,
 ): Promise<ResponseBody> {
   const variant = [query.endpoint, query.passingOnly, query.tags];
-  return getBody(
-    service.instances,
-    { variant, ...query },
-    time,
-    lease,
+  return getBody(service.instances, { variant, ...query }, time, lease, () =>
     serializeService(service, query),
   );
 }
@@ -201,7 +197,7 @@ export function serviceChecksBody(
     const routed = routeInstances(instances, parseVersionPolicy(settings));
     yield* jsonArray([routed], (list) => serializeServiceChecks(list, { ...query, state: 'any' }));
   }
-  return getBody(instances, { ...query, variant: ['checks'] }, time, lease, serialize());
+  return getBody(instances, { ...query, variant: ['checks'] }, time, lease, serialize);
 }
 
 export type CheckQuery = NodeSelection & { readonly state: string };
@@ -274,7 +270,7 @@ export function servicesBody(
     );
     yield '}\n';
   }
-  return getBody(services, { ...query, variant: ['services'] }, time, lease, serialize());
+  return getBody(services, { ...query, variant: ['services'] }, time, lease, serialize);
 }
 
 export function* jsonArray<Item>(

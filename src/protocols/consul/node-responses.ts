@@ -172,7 +172,7 @@ export async function checksBody(
     { ...query, variant: ['checks', query.state, pool] },
     time,
     lease,
-    serialize(),
+    serialize,
   );
 }
 
@@ -206,19 +206,11 @@ export async function nodesBody(
     return filter.matches(entry) ? JSON.stringify(entry) : '';
   };
   const index = await getNodeIndex(catalog, time);
-  const nodes = serializeNodes(
-    index,
-    catalog.pool,
-    serializeNode,
-    toPartKey(`nodes ${localRegion}`, query),
-  );
+  const serialize = () =>
+    serializeNodes(index, catalog.pool, serializeNode, toPartKey(`nodes ${localRegion}`, query));
   const key = { ...query, variant: ['nodes', catalog.pool] };
-  return getBody(
-    catalog.services,
-    key,
-    time,
-    lease,
-    jsonArray([nodes], (pieces) => pieces),
+  return getBody(catalog.services, key, time, lease, () =>
+    jsonArray([serialize()], (pieces) => pieces),
   );
 }
 
@@ -264,6 +256,6 @@ export async function nodeBody(
     { ...query, variant: ['node', format, catalog.pool] },
     time,
     lease,
-    serialize(),
+    serialize,
   );
 }

@@ -259,8 +259,8 @@ function encodeSessions(
 ) {
   const ids = sessions.map(({ id, uuid }) => `${id} ${uuid}`).join();
   const key = `sessions ${createHash('sha256').update(ids).digest('base64')}`;
-  const pieces = jsonArray(sessions, (session) => JSON.stringify(toEntry(session)));
-  return getSharedBody(service, key, lease, (shared) => encodeInSlices(pieces, time, shared));
+  const serialize = () => jsonArray(sessions, (session) => JSON.stringify(toEntry(session)));
+  return getSharedBody(service, key, lease, (shared) => encodeInSlices(serialize(), time, shared));
 }
 
 export const RENEW_PATH = '/v1/session/renew/:name?';

@@ -253,7 +253,8 @@ class CompatDispatcher<Deps> {
     // queries that share a body resume at once when it has been encoded.
     if (hasWaited || length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
       await this.#responseScheduler.wait(length);
-    if (mayReject && length > HTTP_SMALL_RESPONSE_BYTES_MAX) lease.admitWriter();
+    if (mayReject && length > HTTP_SMALL_RESPONSE_BYTES_MAX)
+      await lease.retryWhileFull(() => lease.admitWriter());
     lease.holdAdmitted(sentBody);
     const allHeaders: OutgoingHttpHeaders = Object.assign({}, headers);
     if (shouldCompress) allHeaders['content-encoding'] = 'gzip';

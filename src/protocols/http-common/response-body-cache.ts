@@ -32,16 +32,18 @@ function storeBody(source: object, key: string, body: ResponseBody): void {
     responseCache.set(source, key, new WeakRef(body), BUFFER_OVERHEAD_BYTES);
 }
 
-/** Returns the cached body, or encodes it. The lease then holds it. */
-export async function getSharedBody(
+/** Returns the cached body, or encodes it. The lease then holds it. `encode` may be called again. */
+export function getSharedBody(
   source: object,
   key: string,
   lease: ResponseLease,
   encode: Encoder,
 ): Promise<ResponseBody> {
-  const body = findBody(source, key) ?? (await encodeOnce(source, key, lease, encode));
-  lease.hold(body);
-  return body;
+  return lease.retryWhileFull(async () => {
+    const body = findBody(source, key) ?? (await encodeOnce(source, key, lease, encode));
+    lease.hold(body);
+    return body;
+  });
 }
 
 /** Joins the encoding that is in progress, or starts one and caches its result. */

@@ -5,10 +5,15 @@
  */
 import type { SharedBudget } from '../../common/admission/fair-share.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import type { Clock } from '../../common/lib/environment.js';
+import type { Time } from '../../common/lib/environment.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
-import { FAIR_SHARE_FACTOR, HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../common/model/limits.js';
+import {
+  FAIR_SHARE_FACTOR,
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_STALL_TIMEOUT_MS,
+} from '../../common/model/limits.js';
 import { HTTP_SMALL_RESPONSE_BYTES_MAX, HTTP_WRITE_STALL_MS } from './limits.js';
+import { RetryQueue } from './retry-queue.js';
 
 interface Body {
   readonly storedBytes: number;
@@ -24,13 +29,17 @@ const getLedger = memoizeWeak((_: SharedBudget) => ({
   charges: new Map<Body, Charge>(),
   /** The responses that wait for their clients to read, with the longest wait first. */
   writers: new Map<ResponseLease, { readonly sinceMs: number; disconnect(): void }>(),
+  retries: new RetryQueue(),
 }));
+
+/** For each error of a full send buffer, the bytes that its response needed. */
+const requiredBytesByError = new WeakMap<object, number>();
 
 /** One request's use of the budget. Its owner must close it when the response ends. */
 export class ResponseLease {
   readonly quotaKey: string;
   readonly #budget: SharedBudget;
-  readonly #clock: Pick<Clock, 'nowMs'>;
+  readonly #clock: Pick<Time, 'nowMs' | 'after'>;
   readonly #isUnwanted: (() => boolean) | undefined;
   #body: Body | undefined;
   #reservedBytes = 0;
@@ -40,7 +49,7 @@ export class ResponseLease {
   constructor(
     budget: SharedBudget,
     quotaKey: string,
-    clock: Pick<Clock, 'nowMs'>,
+    clock: Pick<Time, 'nowMs' | 'after'>,
     isUnwanted?: () => boolean,
   ) {
     this.#budget = budget;
@@ -63,11 +72,39 @@ export class ResponseLease {
     return new ResponseLease(this.#budget, this.quotaKey, this.#clock, isUnwanted);
   }
 
+  /**
+   * Runs `attempt`, and queues it again while it fails because the send buffer is full, so that a
+   * burst of large responses is only delayed. It rejects with OVERLOADED after HTTP_STALL_TIMEOUT_MS.
+   * An attempt must have had no effect when it fails in that way, and must not call this method.
+   */
+  async retryWhileFull<Result>(attempt: () => Result | Promise<Result>): Promise<Result> {
+    const dueMs = this.#clock.nowMs() + HTTP_STALL_TIMEOUT_MS;
+    const isOver = () => this.isAbandoned || this.#clock.nowMs() >= dueMs;
+    for (let run = attempt; ; ) {
+      try {
+        return await run();
+      } catch (error) {
+        const requiredBytes = requiredBytesByError.get(error as object);
+        if (requiredBytes === undefined || isOver()) throw error;
+        if (this.#body === undefined) this.clear();
+        const isReady = () => isOver() || this.#evictFor(requiredBytes);
+        const retry = async () => {
+          this.throwIfAbandoned();
+          if (isOver()) throw error;
+          return attempt();
+        };
+        run = () => getLedger(this.#budget).retries.add(isReady, retry, this.#clock);
+      }
+    }
+  }
+
   /** Adds to the memory for building the body. Throws OVERLOADED beyond the client's fair share. */
   reserve(bytes: number): void {
     this.throwIfAbandoned();
     const added = toCharge(this.#reservedBytes + bytes, this.#budget) - this.#reservedCharge;
-    this.#requireCapacity(added);
+    // The final size is unknown. Doubling the estimate keeps the number of attempts small.
+    if (added > 0 && !this.#evictFor(added))
+      throw this.#createError(toCharge(2 * (this.#reservedBytes + bytes), this.#budget));
     this.#reservedBytes += bytes;
     this.#add(this.quotaKey, added);
   }
@@ -77,8 +114,9 @@ export class ResponseLease {
     this.throwIfAbandoned();
     if (body === this.#body) return;
     this.clear();
-    if (!getLedger(this.#budget).charges.has(body))
-      this.#requireCapacity(toCharge(body.storedBytes, this.#budget));
+    const isCharged = getLedger(this.#budget).charges.has(body);
+    const bytes = isCharged ? 0 : toCharge(body.storedBytes, this.#budget);
+    if (bytes > 0 && !this.#evictFor(bytes)) throw this.#createError(bytes);
     this.holdAdmitted(body);
   }
 
@@ -98,7 +136,7 @@ export class ResponseLease {
   /** Throws OVERLOADED unless the client may begin to receive a body that needs several writes. */
   admitWriter(): void {
     this.throwIfAbandoned();
-    if (!this.#evictUntil(() => this.#budget.share > 0)) throw this.#createError();
+    if (!this.#evictFor(0)) throw this.#createError(0);
   }
 
   /** The size of the next write that needs a copy. Large writes are cheaper, unless many wait. */
@@ -154,16 +192,16 @@ export class ResponseLease {
     this.#budget.usageByKey.add(quotaKey, bytes);
   }
 
-  /** The client must be within its share afterwards, so that capacity remains for lighter ones. */
-  #requireCapacity(bytes: number): void {
+  /**
+   * Disconnects stalled clients until `bytes` fit, and returns whether they do. A client that takes
+   * any must be within its share afterwards, so that capacity remains for lighter ones.
+   */
+  #evictFor(bytes: number): boolean {
     const budget = this.#budget;
-    const fits = () =>
-      budget.usageByKey.get(this.quotaKey) + bytes <= budget.share - bytes * FAIR_SHARE_FACTOR;
-    if (bytes > 0 && !this.#evictUntil(fits)) throw this.#createError();
-  }
-
-  /** Disconnects stalled clients until there is capacity, and returns whether there is. */
-  #evictUntil(hasCapacity: () => boolean): boolean {
+    const hasCapacity = () =>
+      bytes === 0
+        ? budget.share > 0
+        : budget.usageByKey.get(this.quotaKey) + bytes <= budget.share - bytes * FAIR_SHARE_FACTOR;
     for (const [lease, { sinceMs, disconnect }] of getLedger(this.#budget).writers) {
       if (hasCapacity() || this.#clock.nowMs() - sinceMs < HTTP_WRITE_STALL_MS) break;
       lease.close();
@@ -172,11 +210,13 @@ export class ResponseLease {
     return hasCapacity();
   }
 
-  #createError(): RollcallError {
+  #createError(requiredBytes: number): RollcallError {
     const { used, limit, usageByKey } = this.#budget;
-    return overloadedError(
+    const error = overloadedError(
       `the send buffer is full: unfinished responses hold ${used} of ${limit} bytes, ${usageByKey.get(this.quotaKey)} of them for this client: retry, or try another member`,
     );
+    requiredBytesByError.set(error, requiredBytes);
+    return error;
   }
 }
 

@@ -48,11 +48,14 @@ export async function send(
     : new ResponseBody([Buffer.from(body[0]), ...shared.chunks, Buffer.from(body[2])]);
   // The response to a write must not be replaced by an error that says that nothing was applied.
   const mayReject = c.req.method === 'GET';
-  if (mayReject) lease.hold(shared);
-  else lease.holdAdmitted(shared);
+  // Text cannot wait for capacity, because it is a copy that no budget counts meanwhile.
+  if (!mayReject) lease.holdAdmitted(shared);
+  else if (typeof body === 'string') lease.hold(shared);
+  else await lease.retryWhileFull(() => lease.hold(shared));
   const { length } = whole;
-  const write = () => {
-    if (mayReject && length > HTTP_SMALL_RESPONSE_BYTES_MAX) lease.admitWriter();
+  const write = async () => {
+    if (mayReject && length > HTTP_SMALL_RESPONSE_BYTES_MAX)
+      await lease.retryWhileFull(() => lease.admitWriter());
     response.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': length });
     writeBody(response, whole, lease, scheduler);
     return RESPONSE_ALREADY_SENT;

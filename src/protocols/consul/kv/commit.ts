@@ -80,11 +80,12 @@ export async function runTransaction(
     if (snapshot.isTruncated) throw createTooManyKeysError(bytesMax);
     return commit(context, operations, snapshot);
   };
-  const result = await retryConflicts(attempt);
+  const run = () => context.lease.retryWhileFull(() => retryConflicts(attempt));
+  const result = await run();
   const isWrite = operations.some(({ verb }) => VERBS[verb].isWrite);
   if (!isWrite || result.hasWritten || result.errors.length > 0) return result;
   await waitForBarrier(context.deps.withClient, context.signal);
-  return retryConflicts(attempt);
+  return run();
 }
 
 /** Deletes all keys with the prefix: atomically if they fit one transaction, else in batches. */
@@ -100,7 +101,8 @@ export async function deletePrefix(context: KvContext, key: Key): Promise<void> 
   };
   // The prefix may gain a key from an earlier write that is not committed yet.
   await waitForBarrier(context.deps.withClient, context.signal);
-  for (let hasMore = true; hasMore; ) hasMore = await retryConflicts(deleteBatch);
+  for (let hasMore = true; hasMore; )
+    hasMore = await context.lease.retryWhileFull(() => retryConflicts(deleteBatch));
 }
 
 function toScope({ verb, key }: KvOperation): ReadScope {

@@ -108,7 +108,9 @@ async function readEncoded(
     };
   };
   if (scope.isPrefix)
-    return getSharedListing(context, { scope, formatKey: format.key, staleFrom, read });
+    return context.lease.retryWhileFull(() =>
+      getSharedListing(context, { scope, formatKey: format.key, staleFrom, read }),
+    );
   // Reading one key costs no more than authorizing a shared read, so only its encoding is shared.
   const { entries, ...summary } = await readListing(context, scope, staleFrom);
   const [entry] = entries;

@@ -81,6 +81,7 @@ async function readServices(
   name?: string,
 ): Promise<{
   readonly source: object;
+  /** It is iterated again if the response has to wait for the send buffer. */
   readonly services: Iterable<Service>;
   readonly staleMs: number | undefined;
 }> {
@@ -104,7 +105,7 @@ async function readServices(
     for (const [service, instances] of services)
       yield { instances, versions: versionPolicies.get(service) };
   }
-  return { source: services, services: listServices(), staleMs };
+  return { source: services, services: { [Symbol.iterator]: listServices }, staleMs };
 }
 
 const routeTargets = memoizeByService((instances, versions) => {

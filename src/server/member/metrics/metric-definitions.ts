@@ -5,7 +5,7 @@
  * metrics, and a test keeps the two in sync.
  */
 
-import { PENDING_REQUESTS_MAX } from '../../../common/model/limits.js';
+import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../../common/model/limits.js';
 import { getLinkState } from '../../../common/model/regions.js';
 import { compareRollouts } from '../../../common/model/rollout.js';
 import { compareHealth } from '../../../common/model/service-health.js';
@@ -91,7 +91,7 @@ const GAUGES: UnlabelledMetrics = {
   ],
   pending_bytes_limit: [
     'Maximum size of the writes that are accepted and not yet applied, in bytes.',
-    (r) => r.stats.pendingBytesMax,
+    () => PENDING_BYTES_MAX,
   ],
   overloaded: [
     '1 while load delays heartbeats or keeps handshakes queued, otherwise 0.',

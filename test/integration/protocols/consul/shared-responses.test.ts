@@ -63,17 +63,54 @@ test('slow clients with equal permissions hold one body, although other keys cha
   await eventually(() => getBudget().used === 0);
 });
 
-test('a client with too many different responses gets 429, and another is served', async () => {
+function limitFreeBytes(bytes: number): void {
   const budget = getBudget();
-  const occupiedBytes = budget.limit - 3.5 * LARGE_BYTES;
-  budget.used += occupiedBytes;
+  budget.used += budget.limit - bytes;
   onTestFinished(() => {
-    budget.used -= occupiedBytes;
+    budget.used -= budget.limit - bytes;
   });
-  const statuses = [];
-  for (const [i, token] of [tokens.a, tokens.a, tokens.a, tokens.b].entries())
-    statuses.push((await stall(`large/${'same'.slice(0, i)}?recurse`, token)).statusCode);
-  expect(statuses).toEqual([200, 200, 429, 200]);
+}
+
+test('a client with too many different responses waits, and another is served', async () => {
+  limitFreeBytes(3.5 * LARGE_BYTES);
+  const order: string[] = [];
+  const held = [await stall('large/?recurse', tokens.a), await stall('large/s?recurse', tokens.a)];
+  const third = stall('large/sa?recurse', tokens.a).then(({ statusCode }) =>
+    order.push(`a ${statusCode}`),
+  );
+  const other = await stall('large/sam?recurse', tokens.b);
+  order.push(`b ${other.statusCode}`);
+  for (const response of [...held, other]) response.destroy();
+  await third;
+  expect(order).toEqual(['b 200', 'a 200']);
+});
+
+test('a burst of different responses beyond the send buffer is served in full', async () => {
+  await eventually(() => getBudget().used === 0);
+  const tags = Object.fromEntries(range(16).map((i) => [`route${i}`, 'x'.repeat(1_000)]));
+  for (const i of range(10))
+    await admin.register('burst', { address: '10.0.0.1', port: i + 1, tags });
+  limitFreeBytes(3_000_000);
+  const headers = {
+    'x-consul-token': await admin.admin.access.createToken('burst', { roles: ['admin'] }),
+  };
+  const read = (path: string, body?: object) =>
+    fetch(`${consul.base}/v1/${path}`, {
+      headers,
+      ...(body && { method: 'PUT', body: JSON.stringify(body) }),
+    }).then((response) => response.json());
+  const key = (i: number) => `large/same-start-${i + 2}`;
+  const entries = [{ Value: Buffer.alloc(500_000).toString('base64') }];
+  await Promise.all(
+    range(8).flatMap((i) => [
+      expect(read(`kv/${key(i)}?recurse`)).resolves.toMatchObject(entries),
+      expect(read(`kv/${key(i)}`)).resolves.toMatchObject(entries),
+      expect(read('txn', [{ KV: { Verb: 'get', Key: key(i) } }])).resolves.toMatchObject({
+        Results: [{ KV: entries[0] }],
+      }),
+      expect(read(`health/service/burst?filter=Service.Port!=${i + 1}`)).resolves.toHaveLength(9),
+    ]),
+  );
 });
 
 describe.each(['member', 'agent'])('through the %s', (via) => {

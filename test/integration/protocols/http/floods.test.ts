@@ -6,17 +6,21 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ClientMemory } from '../../../../src/common/admission/client-memory.js';
 import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../../../src/common/model/limits.js';
+import {
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_STALL_TIMEOUT_MS,
+} from '../../../../src/common/model/limits.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../../src/protocols/http/limits.js';
 import { HTTP_PIPELINED_REQUESTS_MAX } from '../../../../src/protocols/http-common/limits.js';
 import {
   ResponseScheduler,
   readBody,
 } from '../../../../src/protocols/http-common/request-limits.js';
+import { RetryQueue } from '../../../../src/protocols/http-common/retry-queue.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
@@ -78,14 +82,19 @@ test('a burst of four times the HTTP connection limit is served completely', asy
   expect(new Set(await Promise.all(statusLines))).toEqual(new Set(['HTTP/1.1 200 OK']));
 });
 
-test('unread HTTP responses count against the shared send budget, and large responses fail with 503 when it is exceeded', async () => {
+test('unread HTTP responses count against the shared send budget, and large responses fail with 503 when it stays exceeded', async () => {
   const { sendBufferBudget } = http.harness.member.service.connections;
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = openSocket().pause();
   socket.write(formatRequest('GET', '/nodes/large').repeat(20));
   await until(() => sendBufferBudget.used > 0, 'unread bytes are counted');
   sendBufferBudget.used += sendBufferBudget.limit;
-  expect(await http.request('/nodes/large')).toMatchObject({
+  const enqueue = vi.spyOn(RetryQueue.prototype, 'add');
+  onTestFinished(() => enqueue.mockRestore());
+  const response = http.request('/nodes/large');
+  await until(() => enqueue.mock.calls.length > 0, 'the response waits');
+  await http.harness.time.advance(HTTP_STALL_TIMEOUT_MS);
+  expect(await response).toMatchObject({
     status: 503,
     body: { code: 'OVERLOADED', outcome: 'not-applied' },
   });

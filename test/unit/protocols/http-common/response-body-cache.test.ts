@@ -2,7 +2,10 @@ import { expect, test, vi } from 'vitest';
 import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
 import { getMemoryBudgets } from '../../../../src/common/lib/memory/process-memory.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
-import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../../../src/common/model/limits.js';
+import {
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_STALL_TIMEOUT_MS,
+} from '../../../../src/common/model/limits.js';
 import { HTTP_RESPONSES_AT_ONCE_MAX } from '../../../../src/protocols/http-common/limits.js';
 import { ResponseScheduler } from '../../../../src/protocols/http-common/request-limits.js';
 import { ResponseBody } from '../../../../src/protocols/http-common/response-body.js';
@@ -12,6 +15,7 @@ import {
   internBody,
 } from '../../../../src/protocols/http-common/response-body-cache.js';
 import type { ResponseLease } from '../../../../src/protocols/http-common/response-lease.js';
+import { TestTime } from '../../../support/client/test-time.js';
 import { createLease } from '../../../support/protocols/response-lease.js';
 
 const get = (list: object, key: string, encode: () => Promise<ResponseBody>) =>
@@ -72,10 +76,14 @@ test('a request is served although it joined the encoding of a client over its s
     lease.reserve(100_000);
     return ResponseBody.from('x');
   };
+  const clock = new TestTime();
   const bodies = ['heavy', 'light'].map((key) =>
-    getSharedBody(list, 'a', createLease(budget, key), encode),
+    getSharedBody(list, 'a', createLease(budget, key, clock), encode),
   );
-  expect(await Promise.allSettled(bodies)).toMatchObject([
+  const results = Promise.allSettled(bodies);
+  await bodies[1];
+  await clock.advance(HTTP_STALL_TIMEOUT_MS + 1_000);
+  expect(await results).toMatchObject([
     { reason: { code: 'OVERLOADED' } },
     { status: 'fulfilled' },
   ]);

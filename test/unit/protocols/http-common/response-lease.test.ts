@@ -40,7 +40,10 @@ test('one body larger than the budget is served beside others, until its client 
   let nowMs = 0;
   const [budget, disconnect] = [new SharedBudget(32 * MIB), vi.fn()];
   const hold = (quotaKey: string, size: number) => {
-    const lease = new ResponseLease(budget, quotaKey, { nowMs: () => nowMs });
+    const lease = new ResponseLease(budget, quotaKey, {
+      after: () => () => {},
+      nowMs: () => nowMs,
+    });
     lease.hold({ storedBytes: size * MIB });
     return lease;
   };
