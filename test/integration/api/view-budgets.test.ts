@@ -70,11 +70,12 @@ test('unused views make room, so a client can read more than the budget in turn'
     expect((await cache.read(`s${1 + (i % 8)}`, HEAVY)).instances).toHaveLength(1);
 });
 
-test('a catalog that does not fit is rejected, and a service is still served', async () => {
+test('a service that does not fit is rejected, and the others and the catalog are served', async () => {
   const { cache, register, watch } = await start({ views: 5 * TAG_BYTES });
-  for (let port = 1; port <= 8; port++) await register(`s${port}`, port);
-  const view = await watch('s1', LIGHT);
-  await expect(cache.readAll(HEAVY)).rejects.toEqual(OVERLOADED);
+  for (let port = 1; port <= 8; port++) await register(port === 1 ? 'small' : 'large', port);
+  const view = await watch('small', LIGHT);
+  await expect(cache.read('large', HEAVY)).rejects.toEqual(OVERLOADED);
+  expect((await cache.readAll(HEAVY)).services.get('large')).toHaveLength(7);
   expect(view.getState().instances).toHaveLength(1);
 });
 

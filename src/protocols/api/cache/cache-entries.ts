@@ -232,6 +232,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     return this.#changeRevision;
   }
 
+  get isInQuota(): boolean {
+    return !this.#region;
+  }
+
   getState(): CatalogState {
     const [revision, changeRevision] = [this.#revision, this.#changeRevision];
     if (this.#cachedState?.revision === revision) return this.#cachedState;

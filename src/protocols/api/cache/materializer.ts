@@ -55,6 +55,8 @@ export interface MaterializedView<State> {
   readonly depth: 1 | 2;
   /** Estimated memory of the contents. It is 0 for an empty view. */
   readonly bytes: number;
+  /** True if the contents are the one decoded copy of each instance that the storage quota counts. */
+  readonly isInQuota?: boolean;
   /** Estimated memory of the retained changes. */
   readonly changeBytes?: number;
   /**
@@ -157,9 +159,9 @@ export class Materializer<State = unknown> implements CallSink {
     return this.#view.bytes === 0;
   }
 
-  /** Estimated memory, without the retained changes. A snapshot replaces the contents. */
+  /** Estimated memory outside the quota, without the retained changes. */
   get bytes(): number {
-    const contentBytes = Math.max(this.#view.bytes, this.#loadedBytes);
+    const contentBytes = this.#view.isInQuota ? 0 : Math.max(this.#view.bytes, this.#loadedBytes);
     return VIEW_OVERHEAD_BYTES + contentBytes + this.#pollTimes.bytes;
   }
 
