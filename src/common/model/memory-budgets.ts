@@ -2,7 +2,7 @@
  * Divides the memory of a member or an agent among everything that it holds outside the storage
  * quota. docs/reference/memory.md adds the budgets up, and a test compares it with this table.
  */
-import { HISTORY_BYTES_MAX, PENDING_BYTES_MAX } from './limits.js';
+import { HISTORY_BYTES_MAX } from './limits.js';
 
 const MIB = 1024 * 1024;
 /** The memory limit for which the shares are given. It is the lowest that all budgets fit into. */
@@ -21,13 +21,13 @@ interface Budget {
 }
 
 const MEMBER_BUDGETS = {
-  /** Connections, calls, long polls, watches, and requests that are arriving or wait to be read. */
-  clients: { share: 80 },
+  /** Connections, calls, long polls, watches, and requests that are arriving or waiting. */
+  clients: { share: 88 },
   /** Responses and events that clients have not read yet. */
   sendBuffers: { share: 24, max: 256 * MIB },
   /** Encoded responses that are cached for further clients. */
   responseCache: { share: 16, max: 256 * MIB },
-  /** The decoded instances of the services that clients read. */
+  /** The decoded instances of the services that clients read. The quota covers the whole catalog. */
   views: { share: 48 },
   /** The recent changes of those views. */
   viewChanges: { share: 4, max: 16 * MIB },
@@ -41,8 +41,6 @@ const MEMBER_BUDGETS = {
   routingLists: { share: 4, max: 128 * MIB },
   /** The Raft log, which grows while it is retained for a member that fetches a checkpoint. */
   log: { share: 48, max: 1_024 * MIB },
-  /** Writes that are accepted but not yet applied. */
-  pendingWrites: { share: 8, max: PENDING_BYTES_MAX },
   /** Events for watches that resume or lag behind. */
   eventHistory: { share: 8, max: HISTORY_BYTES_MAX },
   /** Call statistics. The maximum holds 15 minutes of 5,000 instances. */

@@ -703,7 +703,8 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
   const outgoing = new PeerOutbox(self, core.receiveFromSelf);
   const originQueue = new OriginQueue(self, boot, () => state.tree.version);
-  const writeAdmission = new WriteAdmission(originQueue, tuning.pendingBytesMax);
+  const memory = options.clientMemory ?? new ClientMemory(Infinity);
+  const writeAdmission = new WriteAdmission(originQueue, memory);
   const readIndexRounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
   const proposals = new ProposalSizes();
   const clocks = new MemberClocks({ self, boot, clock, peers });
@@ -723,7 +724,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     forwarding,
     recentEvents,
     readers,
-    memory: options.clientMemory ?? new ClientMemory(Infinity),
+    memory,
     versions: new VersionTracker(state, clock),
     disks: new ClusterDisks({ self, clock, peers }, tuning),
     overload: new OverloadDetector(options),

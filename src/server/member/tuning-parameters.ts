@@ -78,7 +78,6 @@ export function toMemoryTuning(budgets: MemoryBudgets) {
   return {
     historyBytesMax: budgets.eventHistory,
     logBytesMax: budgets.log,
-    pendingBytesMax: budgets.pendingWrites,
     callStatsBytesMax: budgets.callStats,
     routingBytesMax: budgets.routingLists,
   };

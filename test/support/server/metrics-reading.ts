@@ -8,7 +8,6 @@ const SAMPLE_STATS: ScrapeSnapshot['stats'] = {
   attachments: 6,
   pendingRequests: 1,
   pendingBytes: 100,
-  pendingBytesMax: 64 * 1024 * 1024,
   unconfirmedReads: 0,
   watches: 4,
   laggingWatches: 1,

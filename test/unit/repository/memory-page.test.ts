@@ -29,7 +29,6 @@ const TITLES: Record<keyof MemoryBudgets, string> = {
   partialIndexes: 'Indexes for',
   retainedLists: 'Outdated lists',
   routingLists: 'Lists of services',
-  pendingWrites: 'Pending writes',
   eventHistory: 'Event history',
   callStats: 'Call statistics',
   log: 'Raft log',

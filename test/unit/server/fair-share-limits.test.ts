@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { CLIENT_BYTES, ClientMemory } from '../../../src/common/admission/client-memory.js';
 import type { Rule } from '../../../src/common/model/access.js';
+import { create } from '../../support/state/driver.js';
 import { SingleMemberCluster } from './support.js';
 
 const LIMIT = 100;
@@ -69,4 +70,16 @@ it('the last 5 % of the session limit are reserved for operators', () => {
   const id = admin.open(1_000);
   solo.turn();
   expect(admin.takeDeliveries()).toContain(`${id} attached`);
+});
+
+it('a burst of writes may use the memory for clients up to its share, and then frees it', () => {
+  const memory = new ClientMemory(16_000_000);
+  const solo = SingleMemberCluster.elected({}, memory);
+  const client = solo.connect({ identities: ['token:import'], ordered: false });
+  for (let i = 0; i < 40; i++) client.write(create(`/${i}`, { data: new Uint8Array(500_000) }));
+  expect(Math.round(memory.used / 1_000_000)).toBe(13);
+  solo.advance(2_000);
+  const rejections = client.takeDeliveries().filter((text) => text.includes('OVERLOADED'));
+  expect(rejections).toHaveLength(13);
+  expect(memory.used).toBe(0);
 });

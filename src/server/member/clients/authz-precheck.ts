@@ -5,6 +5,7 @@
  * once that is applied. Later requests on the same connection wait meanwhile.
  */
 
+import type { ClientMemory } from '../../../common/admission/client-memory.js';
 import { decodeWith } from '../../../common/codec/byte-buffer.js';
 import { decodeBody, encodeBody } from '../../../common/codec/command.js';
 import type { Clock } from '../../../common/lib/environment.js';
@@ -12,7 +13,11 @@ import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import type { Envelope, RemoveRule, SetRule } from '../../../common/model/command.js';
 import type { RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { asRevision, NO_SESSION } from '../../../common/model/id-types.js';
-import { ATTACHMENT_REQUESTS_MAX, UNAUTHORIZED_CALLS_MAX } from '../../../common/model/limits.js';
+import {
+  ATTACHMENT_REQUESTS_MAX,
+  PENDING_BYTES_MAX,
+  UNAUTHORIZED_CALLS_MAX,
+} from '../../../common/model/limits.js';
 import { toNamespaceRoot } from '../../../common/model/namespace.js';
 import { ROOT } from '../../../common/model/path.js';
 import { allowsUnauthenticatedPeers } from '../../../common/model/peer-messages.js';
@@ -41,7 +46,8 @@ type Sender = Omit<Envelope, 'origin'>;
 interface AuthzPrecheckDeps {
   readonly state: State;
   readonly clock: Clock;
-  readonly writeAdmission: WriteQueue & { readonly bytesMax: number };
+  readonly writeAdmission: WriteQueue;
+  readonly memory: ClientMemory;
   readonly host: ConnectionHandler;
   members(): readonly MemberView[];
 }
@@ -85,6 +91,12 @@ export class AuthzPrecheck {
     this.#deps = deps;
   }
 
+  /** Writes that may be denied count like the requests of unauthorized clients. */
+  #addBytes(bytes: number): void {
+    this.bytes += bytes;
+    this.#deps.memory.add('', bytes);
+  }
+
   /**
    * Queues the request and returns true if an earlier write on the same connection is still waiting
    * for its authorization precheck. The request is resubmitted later, or rejected if the queue is
@@ -94,7 +106,7 @@ export class AuthzPrecheck {
     if (this.#queuedRequests.size === 0 || request.type === 'touch') return false;
     const queue = this.#queuedRequests.get(connection);
     if (queue === undefined) return false;
-    if (queue.length < ATTACHMENT_REQUESTS_MAX && this.bytes < this.#deps.writeAdmission.bytesMax) {
+    if (queue.length < ATTACHMENT_REQUESTS_MAX && this.bytes < PENDING_BYTES_MAX) {
       queue.push(request);
       this.#recordQueued(request);
       return true;
@@ -113,7 +125,7 @@ export class AuthzPrecheck {
   }
 
   #recordQueued(request: Request): void {
-    this.bytes += requestBytes(request);
+    this.#addBytes(requestBytes(request));
     if (!this.#queuedAtMs.has(request)) this.#queuedAtMs.set(request, this.#deps.clock.nowMs());
   }
 
@@ -174,7 +186,7 @@ export class AuthzPrecheck {
       this.#barrierResults.set(request, delivery?.type === 'outcome' ? 'applied' : 'late');
       this.#queuedRequests.delete(connection);
       for (const pendingRequest of [request, ...queuedRequests]) {
-        this.bytes -= requestBytes(pendingRequest);
+        this.#addBytes(-requestBytes(pendingRequest));
         if (!connection.isClosed) host.handle(connection, pendingRequest);
       }
     };

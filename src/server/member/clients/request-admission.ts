@@ -23,6 +23,7 @@ import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   CHECK_ID_BYTES_MAX,
+  PENDING_BYTES_MAX,
   PENDING_REQUESTS_MAX,
   REQUEST_TIMEOUT_MS_DEFAULT,
   REQUEST_TIMEOUT_MS_MAX,
@@ -61,7 +62,6 @@ import { getCallerName } from './subscriber-status.js';
 interface ChangeQueue {
   readonly count: number;
   readonly bytes: number;
-  readonly bytesMax: number;
   isFullFor(quotaKey: string, isOperator: () => boolean): boolean;
   add(sender: Omit<Envelope, 'origin'>, body: Uint8Array, slot: Slot): void;
 }
@@ -434,7 +434,7 @@ export class RequestAdmission {
       return notApplied('UNAVAILABLE', 'this member is shutting down: try another one');
     if (connection.openCount >= ATTACHMENT_REQUESTS_MAX)
       return notApplied('OVERLOADED', 'too many pending requests on this connection');
-    if (writeAdmission.count >= PENDING_REQUESTS_MAX || bytes >= writeAdmission.bytesMax)
+    if (writeAdmission.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
       return notApplied('OVERLOADED', 'this member has too many pending writes: try again shortly');
     const { quotaKey, identities } = connection.binding;
     if (writeAdmission.isFullFor(quotaKey, () => authorizer.isOperator(identities)))

@@ -135,7 +135,6 @@ function readCoreStats({
     attachments: connections.size,
     pendingRequests: writeAdmission.count,
     pendingBytes: writeAdmission.bytes,
-    pendingBytesMax: writeAdmission.bytesMax,
     unconfirmedReads: reads.awaitingLeaderCount,
     watches: watches.count,
     laggingWatches: [...connections].reduce((sum, { laggingCount }) => sum + laggingCount, 0),

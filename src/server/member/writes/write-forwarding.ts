@@ -5,6 +5,7 @@
  * once. The leader replaces a write that arrives after its deadline with a no-op.
  */
 
+import { type ClientMemory, GUARANTEED } from '../../../common/admission/client-memory.js';
 import { FairQueue, UsageCounter, withinFairShare } from '../../../common/admission/fair-share.js';
 import { ByteWriter } from '../../../common/codec/byte-buffer.js';
 import {
@@ -19,7 +20,7 @@ import { memberIdentity } from '../../../common/model/access.js';
 import { minVersionForCommand } from '../../../common/model/cluster-version.js';
 import type { Envelope, LeaderCommand } from '../../../common/model/command.js';
 import { type MemberId, NO_SESSION } from '../../../common/model/id-types.js';
-import { RAFT_APPEND_BYTES_MAX } from '../../../common/model/limits.js';
+import { PENDING_BYTES_MAX, RAFT_APPEND_BYTES_MAX } from '../../../common/model/limits.js';
 import type { Forward, ForwardReply } from '../../../common/model/peer-messages.js';
 import type { EntryBatch } from '../../../common/model/raft-log.js';
 import type { Raft } from '../../raft/raft.js';
@@ -582,7 +583,7 @@ interface ConnectionBacklog {
  * in one queue, even if its quota key changes meanwhile.
  */
 export class WriteAdmission {
-  readonly bytesMax: number;
+  readonly #memory: ClientMemory;
   readonly #queue: OriginQueue;
   readonly #inFlight: InFlightBytes;
   readonly #fairQueue = new FairQueue<QueuedWrite>();
@@ -593,8 +594,8 @@ export class WriteAdmission {
   /** The earliest time at which a queued write can reach its deadline. */
   #earliestDeadlineMs = Number.POSITIVE_INFINITY;
 
-  constructor(queue: OriginQueue, bytesMax: number) {
-    this.bytesMax = bytesMax;
+  constructor(queue: OriginQueue, memory: ClientMemory) {
+    this.#memory = memory;
     this.#queue = queue;
     this.#inFlight = new InFlightBytes(queue);
   }
@@ -620,8 +621,10 @@ export class WriteAdmission {
   isFullFor(quotaKey: string, isOperator: () => boolean): boolean {
     if (this.#fairQueue.length === 0) return false;
     const ownBytes = this.#queuedBytes.get(quotaKey);
+    if (ownBytes > GUARANTEED.requestBytes && !this.#memory.admits(quotaKey, isOperator))
+      return true;
     return !withinFairShare(
-      { limit: this.bytesMax, used: this.bytes, usedByClient: ownBytes },
+      { limit: PENDING_BYTES_MAX, used: this.#bytes, usedByClient: ownBytes },
       isOperator,
     );
   }
@@ -698,6 +701,7 @@ export class WriteAdmission {
 
   #addQueuedBytes(quotaKey: string, bytes: number): void {
     this.#queuedBytes.add(quotaKey, bytes);
+    this.#memory.add(quotaKey, bytes);
     this.#bytes += bytes;
   }
 }
