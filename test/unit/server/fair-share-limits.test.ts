@@ -83,3 +83,14 @@ it('a burst of writes may use the memory for clients up to its share, and then f
   expect(rejections).toHaveLength(13);
   expect(memory.used).toBe(0);
 });
+
+it("many clients that each queue one large write do not reject another's small ones", () => {
+  const solo = SingleMemberCluster.elected();
+  const data = new Uint8Array(1_000_000);
+  for (let i = 0; i < 80; i++)
+    solo.connect({ identities: [`ip:10.0.0.${i}`] }).write(create('/large', { data }));
+  const client = solo.connect({ identities: ['token:light'] });
+  const id = client.write(create('/small'));
+  solo.advance(2_000);
+  expect(client.takeDeliveries()).toContain(`${id} created`);
+});

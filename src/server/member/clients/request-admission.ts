@@ -62,7 +62,7 @@ import { getCallerName } from './subscriber-status.js';
 interface ChangeQueue {
   readonly count: number;
   readonly bytes: number;
-  isFullFor(quotaKey: string, isOperator: () => boolean): boolean;
+  isFullFor(quotaKey: string, requestBytes: number, isOperator: () => boolean): boolean;
   add(sender: Omit<Envelope, 'origin'>, body: Uint8Array, slot: Slot): void;
 }
 
@@ -185,7 +185,7 @@ export class RequestAdmission {
     const { binding } = connection;
     const { authzPrecheck, writeAdmission } = this.#deps;
     const rejection =
-      this.#checkOverload(connection) ??
+      this.#checkOverload(connection, request.body.length) ??
       this.#checkClusterVersion(kind) ??
       binding.validateSeq(seq) ??
       // Reject a client that has no role only if the write is outside a session. A session's write
@@ -427,7 +427,7 @@ export class RequestAdmission {
     return undefined;
   }
 
-  #checkOverload(connection: ClientConnection): Failure | undefined {
+  #checkOverload(connection: ClientConnection, requestBytes = 0): Failure | undefined {
     const { writeAdmission, authzPrecheck, authorizer } = this.#deps;
     const bytes = writeAdmission.bytes + authzPrecheck.bytes;
     if (this.#isShuttingDown)
@@ -437,7 +437,7 @@ export class RequestAdmission {
     if (writeAdmission.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
       return notApplied('OVERLOADED', 'this member has too many pending writes: try again shortly');
     const { quotaKey, identities } = connection.binding;
-    if (writeAdmission.isFullFor(quotaKey, () => authorizer.isOperator(identities)))
+    if (writeAdmission.isFullFor(quotaKey, requestBytes, () => authorizer.isOperator(identities)))
       return notApplied(
         'OVERLOADED',
         `most pending writes on this member come from ${quotaKey || 'clients like this one'}: try again shortly`,

@@ -616,15 +616,15 @@ export class WriteAdmission {
 
   /**
    * Returns whether this quota key has exceeded its fair share of the queue while little capacity
-   * is left for others.
+   * is left for others. A light client's small requests pass, such as heartbeats and reads.
    */
-  isFullFor(quotaKey: string, isOperator: () => boolean): boolean {
+  isFullFor(quotaKey: string, requestBytes: number, isOperator: () => boolean): boolean {
     if (this.#fairQueue.length === 0) return false;
     const ownBytes = this.#queuedBytes.get(quotaKey);
-    if (ownBytes > GUARANTEED.requestBytes && !this.#memory.admits(quotaKey, isOperator))
-      return true;
+    if (ownBytes + requestBytes <= GUARANTEED.requestBytes) return false;
+    if (!this.#memory.admits(quotaKey, isOperator)) return true;
     return !withinFairShare(
-      { limit: PENDING_BYTES_MAX, used: this.#bytes, usedByClient: ownBytes },
+      { limit: PENDING_BYTES_MAX, used: this.bytes, usedByClient: ownBytes },
       isOperator,
     );
   }
