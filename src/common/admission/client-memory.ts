@@ -19,7 +19,7 @@ export const CLIENT_BYTES = {
   /** An open gRPC call. */
   call: 8 * KIB,
   /** A long poll, a blocking query or an event stream. */
-  longPoll: 18 * KIB,
+  longPoll: 15 * KIB,
   /** A watch on a node, or a read that waits, besides its path. */
   watch: 384,
   /** A subscription to one xDS resource. */
@@ -31,6 +31,9 @@ export const CLIENT_BYTES = {
  * deregister when it has used up its share.
  */
 export const GUARANTEED = { calls: 8, requestBytes: 16 * KIB } as const;
+
+/** The share of the budget that a client's long polls leave to its other requests. */
+const LONG_POLL_HEADROOM = 0.02;
 
 export class ClientMemory {
   readonly limit: number;
@@ -53,10 +56,26 @@ export class ClientMemory {
    * always admitted, because they serve all clients and count toward the budget of its views.
    */
   admits(quotaKey: string, isOperator?: () => boolean): boolean {
-    const requiredBytes = this.used + this.#usageByKey.get(quotaKey) / FAIR_SHARE_FACTOR;
+    const requiredBytes = this.#getRequiredBytes(quotaKey);
     if (requiredBytes < this.limit * (1 - OPERATOR_RESERVED_SHARE)) return true;
     if (quotaKey === LOCAL_MEMBER_IDENTITY) return true;
     return requiredBytes < this.limit && isOperator?.() === true;
+  }
+
+  /**
+   * Like `admits`, for a long poll or an event stream. They are rejected first, because the other
+   * programs at the same address need a new connection to register or to renew a lock.
+   */
+  admitsLongPoll(quotaKey: string): boolean {
+    return (
+      this.#getRequiredBytes(quotaKey) <
+      this.limit * (1 - OPERATOR_RESERVED_SHARE - LONG_POLL_HEADROOM)
+    );
+  }
+
+  /** Returns the limit at which the client's usage would equal its share. */
+  #getRequiredBytes(quotaKey: string): number {
+    return this.used + this.#usageByKey.get(quotaKey) / FAIR_SHARE_FACTOR;
   }
 
   /** Returns the message for a client that is not admitted. */

@@ -180,6 +180,7 @@ class CompatDispatcher<Deps> {
       if (tokenError !== undefined) throw tokenError;
       return body;
     };
+    const lease = this.#responseScheduler.leaseFor(c.env.outgoing, identities);
     return {
       pathParams: c.req.param(),
       // A request through a proxy may have an absolute URL.
@@ -189,20 +190,24 @@ class CompatDispatcher<Deps> {
       identities,
       address,
       validate,
-      lease: this.#responseScheduler.leaseFor(c.env.outgoing, identities),
+      lease,
       signal: incoming.method === 'GET' ? undefined : c.req.raw.signal,
       text: async () => (await bytes(HTTP_BODY_BYTES_MAX)).toString('utf8'),
       bytes,
       longPoll: async (task) => {
         onWait();
         const closing = new AbortController();
-        const release = this.#waiters.acquire(incoming.socket, identities, () => closing.abort());
+        const abort = () => closing.abort();
+        const release = this.#waiters.acquire(incoming.socket, identities, abort);
+        // The signal of `c.req.raw` would create a whole Request for each waiting query.
+        if (lease.isAbandoned) abort();
+        c.env.outgoing.once('close', abort);
         try {
-          const signal = AbortSignal.any([c.req.raw.signal, closing.signal]);
-          const result = await timer.exclude(task(signal));
+          const result = await timer.exclude(task(closing.signal));
           await this.#responseScheduler.wait();
           return result;
         } finally {
+          c.env.outgoing.off('close', abort);
           release();
         }
       },

@@ -106,7 +106,7 @@ export class LongPollLimiter {
   ): () => void {
     const key = quotaKey(identities);
     const memory = this.#memory;
-    if (!memory.admits(key)) throw overloadedError(memory.describeRejection(key));
+    if (!memory.admitsLongPoll(key)) throw overloadedError(memory.describeRejection(key));
     memory.add(key, CLIENT_BYTES.longPoll);
     connection.setTimeout(0);
     this.#closeListeners.add(onClose);

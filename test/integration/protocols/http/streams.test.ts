@@ -184,7 +184,8 @@ test('a member shuts down despite an open stream, and sends that stream a retrya
 
 test('concurrent long polls are limited, one client cannot take all slots, and a released slot can be reused', () => {
   const slots = 100;
-  const waiters = new LongPollLimiter(new ClientMemory(slots * CLIENT_BYTES.longPoll));
+  const memory = new ClientMemory(slots * CLIENT_BYTES.longPoll);
+  const waiters = new LongPollLimiter(memory);
   const socket = { setTimeout: () => socket as never };
   const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`], () => {});
   const releaseCallbacks: (() => void)[] = [];
@@ -193,6 +194,8 @@ test('concurrent long polls are limited, one client cannot take all slots, and a
   };
   expect(fill).toThrow(/OVERLOADED/);
   expect(releaseCallbacks.length).toBeGreaterThan(slots / 2);
+  // Its other requests still get a connection.
+  expect(memory.admits('ip:10.0.0.1')).toBe(true);
   expect(() => enter('10.0.0.2')).not.toThrow();
   for (const release of releaseCallbacks.splice(0, 10)) release();
   expect(() => enter('10.0.0.1')).not.toThrow();
