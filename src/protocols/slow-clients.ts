@@ -76,7 +76,8 @@ export class SlowClientMonitor {
       const { bytesWritten } = socket;
       const isReading = bytesWritten - state.lastBytesWritten >= READ_BYTES_MIN;
       state.lastBytesWritten = bytesWritten;
-      if (!isReading && state.bytes > this.#memberBudget.share) socket.destroy();
+      const { share, queuedCount } = this.#memberBudget;
+      if (!isReading && (queuedCount > 0 || state.bytes > share)) socket.destroy();
     }
   }
 }

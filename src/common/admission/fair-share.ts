@@ -107,6 +107,8 @@ export class SharedBudget {
   /** The usage per quota key, summed over all of its connections. */
   readonly usageByKey = new UsageCounter();
   used = 0;
+  /** Number of requests that wait for capacity. Stalled connections are closed while there are any. */
+  queuedCount = 0;
   /** The listeners that wait for their clients' shares, with their quota keys, oldest first. */
   readonly #waiters = new Map<() => void, string>();
 

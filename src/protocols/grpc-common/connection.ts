@@ -278,7 +278,9 @@ export class Connection implements CallConnection {
   checkActivity(): void {
     if (this.#pingTimer !== undefined) return;
     // Other connections wait for this memory, so evict one that reads almost nothing.
-    if (this.#isSlowClient() && getSendBudget(this).isOverShare) return this.abort();
+    const { queuedCount } = this.options.sendBufferBudget;
+    if (this.#isSlowClient() && (queuedCount > 0 || getSendBudget(this).isOverShare))
+      return this.abort();
     const { bytesRead } = this.#socket;
     this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;

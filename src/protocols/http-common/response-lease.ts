@@ -88,7 +88,9 @@ export class ResponseLease {
         if (requiredBytes === undefined || isOver()) throw error;
         if (this.#body === undefined) this.clear();
         const isReady = () => isOver() || this.#evictFor(requiredBytes);
+        this.#budget.queuedCount++;
         const retry = async () => {
+          this.#budget.queuedCount--;
           this.throwIfAbandoned();
           if (isOver()) throw error;
           return attempt();

@@ -100,8 +100,9 @@ test("when the member's limit on unsent response bytes is exceeded, only the cli
   await harness.call(services.Tree.Create, { path: '/big', data: Buffer.alloc(900_000, 'x') });
   const idleSession = connect(`http://${harness.address}`);
   await new Promise((resolve) => idleSession.once('connect', resolve));
-  startCall('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
-  await eventually(() => sendBufferBudget.used > 0);
+  const call = startCall('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
+  // A response that has not begun would wait for capacity, and hold no memory.
+  await new Promise((resolve) => call.once('response', resolve));
   sendBufferBudget.used += sendBufferBudget.limit;
   await eventually(() => session.destroyed);
   sendBufferBudget.used -= sendBufferBudget.limit;
