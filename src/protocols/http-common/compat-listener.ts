@@ -174,7 +174,7 @@ class CompatDispatcher<Deps> {
     if (hostError !== undefined) throw hostError;
     const bytes = async (bytesMax: number) => {
       const { memory } = this.#context.service.connections;
-      const body = await readBody(incoming, { memory, identities }, bytesMax);
+      const body = await readBody(c.env, { memory, identities }, bytesMax);
       // A client can delay its body until its token has expired or been rotated.
       const tokenError = validate?.();
       if (tokenError !== undefined) throw tokenError;
@@ -198,7 +198,7 @@ class CompatDispatcher<Deps> {
         onWait();
         const closing = new AbortController();
         const abort = () => closing.abort();
-        const release = this.#waiters.acquire(incoming.socket, identities, abort);
+        const release = this.#waiters.acquire(incoming.socket, identities, abort, c.env.outgoing);
         // The signal of `c.req.raw` would create a whole Request for each waiting query.
         if (lease.isAbandoned) abort();
         c.env.outgoing.once('close', abort);

@@ -6,6 +6,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
+import { finished, type Writable } from 'node:stream';
 import {
   CLIENT_BYTES,
   type ClientMemory,
@@ -103,10 +104,15 @@ export class LongPollLimiter {
     connection: { setTimeout(ms: number): unknown },
     identities: readonly string[],
     onClose: (error: RollcallError) => void,
+    response?: ServerResponse,
   ): () => void {
     const key = quotaKey(identities);
     const memory = this.#memory;
-    if (!memory.admitsLongPoll(key)) throw overloadedError(memory.describeRejection(key));
+    if (!memory.admitsLongPoll(key)) {
+      // Otherwise the idle connections of rejected polls would take the rest of the client's share.
+      if (response?.req.httpVersionMajor === 1) response.setHeader('connection', 'close');
+      throw overloadedError(memory.describeRejection(key));
+    }
     memory.add(key, CLIENT_BYTES.longPoll);
     connection.setTimeout(0);
     this.#closeListeners.add(onClose);
@@ -173,10 +179,11 @@ export function serializePipelined(
 
 /**
  * Reads a request body. Stops early with TOO_LARGE if it exceeds `bytesMax`, or with OVERLOADED if
- * the client is over its share of the memory.
+ * the client is over its share of the memory. The body counts until `outgoing` closes, because a
+ * request may wait for the leader for seconds.
  */
 export async function readBody(
-  incoming: IncomingMessage,
+  { incoming, outgoing }: { readonly incoming: IncomingMessage; readonly outgoing: Writable },
   { memory, identities }: { readonly memory: ClientMemory; readonly identities: readonly string[] },
   bytesMax: number,
 ): Promise<Buffer> {
@@ -197,12 +204,15 @@ export async function readBody(
       chunks.push(chunk);
     }
   } catch (error) {
+    memory.add(key, -bytes);
     // The client aborted the request, or it timed out.
     throw isRollcallError(error)
       ? error
       : invalidArgument('the request body was interrupted before it was complete');
-  } finally {
-    memory.add(key, -bytes);
   }
+  // HTTP/2's compatibility response does not report whether it has closed, but its stream does.
+  finished('stream' in outgoing ? (outgoing.stream as Writable) : outgoing, () =>
+    memory.add(key, -bytes),
+  );
   return Buffer.concat(chunks);
 }

@@ -17,6 +17,7 @@ import {
 } from '../../common/model/limits.js';
 import type { TokenValidator } from '../../common/security/auth/token-authenticator.js';
 import type { SharedTicker } from '../api/shared-ticker.js';
+import { HTTP_WRITE_STALL_MS } from '../http-common/limits.js';
 import type { LongPollLimiter } from '../http-common/request-limits.js';
 import type { HttpEnv } from './auth.js';
 import { toProblemDocument } from './problem-details.js';
@@ -118,8 +119,11 @@ export class EventStream {
     this.#sink = this.#response;
     const { identities, validate, session } = c.get('client');
     this.#connection = getHttpChannel(c.env.incoming!);
-    this.#releaseSlot = streamDeps.longPollLimiter.acquire(this.#connection, identities, (error) =>
-      this.fail(error),
+    this.#releaseSlot = streamDeps.longPollLimiter.acquire(
+      this.#connection,
+      identities,
+      (error) => this.fail(error),
+      this.#response,
     );
     this.#deps = streamDeps;
     this.#quotaKey = quotaKey(identities);
@@ -297,8 +301,9 @@ export class EventStream {
     }
     // Detect a stalled client here instead of relying on the socket timeout, which never fires on
     // an HTTP/2 connection whose other streams are still active.
-    const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_STALL_TIMEOUT_MS;
-    if (isStuck && !this.#deps.sendBufferBudget.isWithinShare(this.#quotaKey))
+    const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_WRITE_STALL_MS;
+    const budget = this.#deps.sendBufferBudget;
+    if (isStuck && (budget.queuedCount > 0 || !budget.isWithinShare(this.#quotaKey)))
       this.#connection.destroy();
   }
 

@@ -73,6 +73,7 @@ async function waitForChange(
     getHttpChannel(c.env.incoming!),
     identities,
     (error) => closing.abort(error),
+    c.env.outgoing,
   );
   try {
     const signal = AbortSignal.any([c.req.raw.signal, closing.signal]);

@@ -103,7 +103,8 @@ function exceedsDepth(value: unknown, depth: number): boolean {
 export function readBodyBytes(c: Request, bytesMax: number): Promise<Buffer> {
   // A request to sign in has no authenticated client yet.
   const identities = c.get('client')?.identities ?? [];
-  return readBody(c.env.incoming!, { memory: c.get('clientMemory'), identities }, bytesMax);
+  const exchange = { incoming: c.env.incoming!, outgoing: c.env.outgoing! };
+  return readBody(exchange, { memory: c.get('clientMemory'), identities }, bytesMax);
 }
 
 /**

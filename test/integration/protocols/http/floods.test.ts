@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ClientMemory } from '../../../../src/common/admission/client-memory.js';
 import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
@@ -130,10 +130,51 @@ test('a truncated request body fails with INVALID_ARGUMENT and releases its memo
   const incoming = new Readable({ read: () => {} });
   incoming.push('half of it');
   const memory = new ClientMemory(CLIENTS_BYTES);
-  const pendingBody = readBody(incoming as IncomingMessage, { memory, identities: [] }, 1_000);
+  const pendingBody = readBody(
+    { incoming: incoming as IncomingMessage, outgoing: new PassThrough() },
+    { memory, identities: [] },
+    1_000,
+  );
   setImmediate(() => incoming.destroy());
   await expect(pendingBody).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(memory.used).toBe(0);
+});
+
+test('a complete request body counts until its response has closed', async () => {
+  const incoming = Readable.from([Buffer.alloc(100)]) as IncomingMessage;
+  const [outgoing, memory] = [new PassThrough(), new ClientMemory(CLIENTS_BYTES)];
+  await readBody({ incoming, outgoing }, { memory, identities: [] }, 1_000);
+  expect(memory.used).toBe(100);
+  await once(outgoing.destroy(), 'close');
+  expect(memory.used).toBe(0);
+});
+
+test('a rejected event stream closes its connection, and other requests are served', async () => {
+  const { memory } = http.harness.member.service.connections;
+  const occupiedBytes = Math.floor(0.94 * memory.limit);
+  memory.add('other', occupiedBytes);
+  onTestFinished(() => memory.add('other', -occupiedBytes));
+  const { status, headers } = await http.request('/services/web?watch=true');
+  expect([status, headers.get('connection')]).toEqual([503, 'close']);
+  expect((await http.request('/services')).status).toBe(200);
+});
+
+test('a stalled event stream is closed for a response that waits for its memory', async () => {
+  const budget = http.harness.member.service.connections.sendBufferBudget;
+  const put = () => http.put('/nodes/stalled', 'x'.repeat(1_000_000));
+  await put();
+  openSocket().pause().write(formatRequest('GET', '/nodes/stalled?watch=true'));
+  for (let i = 0; i < 12; i++) await put();
+  // The stream is within its share, but the response does not fit beside it.
+  const occupiedBytes = budget.limit - budget.used - 1_000_000;
+  budget.used += occupiedBytes;
+  onTestFinished(() => {
+    budget.used -= occupiedBytes;
+  });
+  const response = http.request('/nodes/stalled');
+  await until(() => budget.queuedCount > 0, 'the response waits');
+  await http.harness.time.advance(HTTP_STALL_TIMEOUT_MS / 2);
+  expect((await response).status).toBe(200);
 });
 
 test('many unfinished uploads are limited by the request body budget, and small writes still succeed', async () => {
