@@ -81,7 +81,7 @@ export class ClientMemory {
   /** Returns the message for a client that is not admitted. */
   describeRejection(quotaKey: string): string {
     const toMib = (bytes: number) => (bytes / KIB / KIB).toFixed(1);
-    return `connections, watches and requests use ${toMib(this.used)} of ${toMib(this.limit)} MiB here, ${toMib(this.#usageByKey.get(quotaKey))} MiB of it for ${quotaKey || 'clients like this one'}: close some, or try another member`;
+    return `connections, watches and requests use ${toMib(this.used)} of ${toMib(this.limit)} MiB here, ${toMib(this.#usageByKey.get(quotaKey))} MiB of it for ${quotaKey || 'clients like this one'}: close some, or give this process more memory`;
   }
 }
 

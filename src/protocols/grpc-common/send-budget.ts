@@ -8,6 +8,9 @@ import { SharedBudget } from '../../common/admission/fair-share.js';
 import { CONNECTION_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../../common/model/limits.js';
 import { MAX_MEMORY_BUDGETS } from '../../common/model/memory-budgets.js';
 
+/** For each large message that streams are sending, their number and the client that is charged. */
+const sharedCharges = new WeakMap<Uint8Array, { holderCount: number; readonly quotaKey: string }>();
+
 export class SendBudget {
   readonly #memberBudget: SharedBudget;
   /**
@@ -16,6 +19,8 @@ export class SendBudget {
    */
   #quotaKey = '';
   #unsentBytes = 0;
+  /** The part of `#unsentBytes` that is in `sharedCharges`. */
+  #sharedBytes = 0;
   #waiting = new Set<() => void>();
   readonly #closeListeners: (() => void)[] = [];
 
@@ -29,8 +34,10 @@ export class SendBudget {
    * the client's other connections count against it.
    */
   get #limit(): number {
-    const otherConnectionBytes =
-      this.#memberBudget.usageByKey.get(this.#quotaKey) - this.#unsentBytes;
+    const otherConnectionBytes = Math.max(
+      0,
+      this.#memberBudget.usageByKey.get(this.#quotaKey) - this.#unsentBytes,
+    );
     return Math.min(
       CONNECTION_UNSENT_BYTES_MAX,
       Math.max(0, this.#memberBudget.share - otherConnectionBytes),
@@ -42,9 +49,10 @@ export class SendBudget {
    * the client's budget.
    */
   assignQuotaKey(quotaKey: string): void {
-    this.#memberBudget.usageByKey.add(this.#quotaKey, -this.#unsentBytes);
+    const ownBytes = this.#unsentBytes - this.#sharedBytes;
+    this.#memberBudget.usageByKey.add(this.#quotaKey, -ownBytes);
     this.#quotaKey = quotaKey;
-    this.#memberBudget.usageByKey.add(quotaKey, this.#unsentBytes);
+    this.#memberBudget.usageByKey.add(quotaKey, ownBytes);
   }
 
   /**
@@ -93,14 +101,42 @@ export class SendBudget {
 
   reserve(bytes: number): void {
     this.#unsentBytes += bytes;
-    this.#memberBudget.used += bytes;
-    this.#memberBudget.usageByKey.add(this.#quotaKey, bytes);
+    this.#charge(this.#quotaKey, bytes);
   }
 
   release(bytes: number): void {
+    this.#charge(this.#quotaKey, -bytes);
+    this.#onSent(bytes);
+  }
+
+  /**
+   * Like `reserve`, for a message that other streams may be sending too, such as a watch event. It
+   * counts for each connection, but once for the member. Returns a function that releases it.
+   */
+  reserveShared(message: Uint8Array): () => void {
+    const { length } = message;
+    const charge = sharedCharges.get(message) ?? { holderCount: 0, quotaKey: this.#quotaKey };
+    sharedCharges.set(message, charge);
+    if (charge.holderCount++ === 0) this.#charge(charge.quotaKey, length);
+    this.#unsentBytes += length;
+    this.#sharedBytes += length;
+    return () => {
+      if (--charge.holderCount === 0) {
+        sharedCharges.delete(message);
+        this.#charge(charge.quotaKey, -length);
+      }
+      this.#sharedBytes -= length;
+      this.#onSent(length);
+    };
+  }
+
+  #charge(quotaKey: string, bytes: number): void {
+    this.#memberBudget.used += bytes;
+    this.#memberBudget.usageByKey.add(quotaKey, bytes);
+  }
+
+  #onSent(bytes: number): void {
     this.#unsentBytes -= bytes;
-    this.#memberBudget.used -= bytes;
-    this.#memberBudget.usageByKey.add(this.#quotaKey, -bytes);
     if (bytes > SEND_BYTES_GUARANTEED) this.#memberBudget.wakeWaiters();
     if (this.#waiting.size === 0 || this.#unsentBytes > this.#limit / 2) return;
     const waiters = this.#waiting;

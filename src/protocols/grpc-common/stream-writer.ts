@@ -4,7 +4,7 @@
  * status. An optional preface (already encoded fields) is prepended to the first message.
  */
 import type { RollcallError } from '../../common/model/errors.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../common/model/limits.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../../common/model/limits.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
 import { getSendBudget, type SendBudget } from './send-budget.js';
 
@@ -25,6 +25,8 @@ export class StreamWriter {
   /** Encoded fields to prepend to the first message. */
   #preface: Buffer | undefined;
   #unsentBytes = 0;
+  /** The sizes of the large messages among them, by the functions that release them. */
+  #sharedWrites: Map<() => void, number> | undefined;
   /** Whether a producer has seen the buffer full and is waiting for `onDrained`. */
   #isFull = false;
   #isEnded = false;
@@ -45,8 +47,18 @@ export class StreamWriter {
     const bytes = this.#preface === undefined ? message : Buffer.concat([this.#preface, message]);
     this.#preface = undefined;
     this.#unsentBytes += bytes.length;
-    if (!this.#isClosed) this.#sendBudget.reserve(bytes.length);
-    this.#call.write(bytes, () => this.#onWritten(bytes.length));
+    const release = this.#isClosed ? undefined : this.#reserve(bytes);
+    this.#call.write(bytes, () => this.#onWritten(bytes.length, release));
+  }
+
+  /** Only a large message is worth looking up among those of other streams. */
+  #reserve(message: Buffer): (() => void) | undefined {
+    if (message.length <= SEND_BYTES_GUARANTEED)
+      return void this.#sendBudget.reserve(message.length);
+    const release = this.#sendBudget.reserveShared(message);
+    this.#sharedWrites ??= new Map();
+    this.#sharedWrites.set(release, message.length);
+    return release;
   }
 
   unsentBytes(): number {
@@ -87,10 +99,11 @@ export class StreamWriter {
     this.#call.emit('error', toCallStatus(error));
   }
 
-  #onWritten(length: number): void {
+  #onWritten(length: number, release: (() => void) | undefined): void {
     this.#unsentBytes -= length;
     this.completedWrites++;
-    if (!this.#isClosed) this.#sendBudget.release(length);
+    if (release !== undefined && this.#sharedWrites?.delete(release)) release();
+    else if (!this.#isClosed) this.#sendBudget.release(length);
     if (!this.#isFull || this.#unsentBytes > ATTACHMENT_UNSENT_BYTES_MAX / 2) return;
     this.#isFull = false;
     this.#onDrained();
@@ -104,6 +117,12 @@ export class StreamWriter {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#sendBudget.cancelWait(this.#onDrained);
-    this.#sendBudget.release(this.#unsentBytes);
+    let ownBytes = this.#unsentBytes;
+    for (const [release, length] of this.#sharedWrites ?? []) {
+      ownBytes -= length;
+      release();
+    }
+    this.#sharedWrites = undefined;
+    this.#sendBudget.release(ownBytes);
   }
 }

@@ -110,3 +110,20 @@ test("when the member's limit on unsent response bytes is exceeded, only the cli
   expect(idleSession.destroyed).toBe(false);
   idleSession.destroy();
 });
+
+test('an event that stalled connections share counts once against the member', async () => {
+  const { sendBufferBudget } = harness.member.service.connections;
+  await harness.call(services.Tree.Create, { path: '/shared' });
+  const sessions = Array.from({ length: 5 }, () => connect(`http://${harness.address}`));
+  const calls = sessions.map((next) => {
+    session = next.on('error', () => {});
+    return watch('/shared');
+  });
+  // The first message of a stream has a preface, so it is a copy.
+  await Promise.all(calls.map((call) => new Promise((resolve) => call.once('response', resolve))));
+  await harness.call(services.Tree.Set, { path: '/shared', data: Buffer.alloc(1_000_000) });
+  await eventually(() => calls.every(({ readableLength }) => readableLength > 1_000));
+  expect(Math.round(sendBufferBudget.used / 1_000_000)).toBe(1);
+  for (const stalled of sessions) stalled.destroy();
+  await eventually(() => sendBufferBudget.used === 0);
+});
