@@ -16,6 +16,8 @@ export interface MemoryLimits {
 interface Budget {
   /** MiB for every REFERENCE_MEMORY_BYTES of memory. */
   readonly share: number;
+  /** The size in bytes below which it would not work. */
+  readonly min?: number;
   /** The size in bytes beyond which more would not help. */
   readonly max?: number;
 }
@@ -40,7 +42,7 @@ const MEMBER_BUDGETS = {
   /** The decoded instances of services with a traffic split, for unary reads. */
   routingLists: { share: 4, max: 128 * MIB },
   /** The Raft log, which grows while it is retained for a member that fetches a checkpoint. */
-  log: { share: 48, max: 1_024 * MIB },
+  log: { share: 48, min: 48 * MIB, max: 1_024 * MIB },
   /** Events for watches that resume or lag behind. */
   eventHistory: { share: 8, max: HISTORY_BYTES_MAX },
   /** Call statistics. The maximum holds 15 minutes of 5,000 instances. */
@@ -64,7 +66,10 @@ export function computeMemoryBudgets({ limitBytes, heapMaxBytes }: MemoryLimits)
   // In a container, V8 limits the heap to half of the memory. A lower limit reduces the budgets.
   const scale = Math.min(limitBytes, 2 * heapMaxBytes) / REFERENCE_MEMORY_BYTES;
   const entries = Object.entries<Budget>({ ...MEMBER_BUDGETS, ...AGENT_BUDGETS }).map(
-    ([name, { share, max = Infinity }]) => [name, Math.floor(Math.min(share * scale * MIB, max))],
+    ([name, { share, min = 0, max = Infinity }]) => [
+      name,
+      Math.floor(Math.min(Math.max(share * scale * MIB, min), max)),
+    ],
   );
   return Object.fromEntries(entries);
 }
