@@ -12,6 +12,7 @@ const operation = fc.record({
     'start',
     'update',
     'update',
+    'registerAgain',
     'stop',
     'expire',
     'promote',
@@ -30,12 +31,14 @@ class Model {
   record: string | undefined;
   /** The instances with the tag, by how long their registration has had it. */
   readonly #claims = new Map<string, { readonly hasGained: boolean }>();
+  #primary: string | undefined;
 
   write(id: string, server: Server, isUpdate: boolean): void {
     const previous = isUpdate ? this.servers.get(id) : undefined;
     this.servers.set(id, server);
     if (server.hasTag && previous?.hasTag) return;
     this.#claims.delete(id);
+    if (this.#primary === id) this.#primary = undefined;
     if (!server.hasTag) return;
     const hasGained =
       previous !== undefined && ![previous.state, server.state].includes('STARTING');
@@ -43,14 +46,17 @@ class Model {
     if (hasGained) this.record &&= id;
   }
 
-  get claims(): string {
+  /** Decides the primary after an operation, and returns the status of each claim. */
+  elect(): string {
     const ids = [...this.#claims.keys()].filter((id) => this.servers.has(id));
+    const preferred = [...ids.filter((id) => id === this.#primary), ...ids];
     const live = ids.filter((id) => !this.servers.get(id)!.isSuspect);
     const primary =
       this.record ??
       live.findLast((id) => this.#claims.get(id)!.hasGained) ??
-      live.find((id) => this.servers.get(id)!.state === 'UP') ??
-      ids[0];
+      preferred.find((id) => live.includes(id) && this.servers.get(id)!.state === 'UP') ??
+      preferred[0];
+    this.#primary = primary;
     const otherStatus = this.record === undefined ? 'standby' : 'superseded';
     return ids
       .map((id) => `${id} ${id === primary ? 'current' : otherStatus}`)
@@ -62,9 +68,9 @@ class Model {
 function applyToBoth({ kind, id, hasTag, state }: Operation, db: PrimaryDriver, model: Model) {
   const server = model.servers.get(id);
   const isLive = server !== undefined && !server.isSuspect;
-  if (kind === 'start' || (kind === 'update' && isLive)) {
+  if (kind === 'start' || ((kind === 'update' || kind === 'registerAgain') && isLive)) {
     db[kind](id, { ...(hasTag ? PRIMARY : REPLICA), state });
-    model.write(id, { hasTag, state }, kind === 'update');
+    model.write(id, { hasTag, state }, kind !== 'start');
   } else if (kind === 'stop' && server !== undefined) {
     db.stop(id);
     model.servers.delete(id);
@@ -88,7 +94,7 @@ test('the annotations follow the rules after every operation', () => {
       db.checksInvariants = false;
       for (const step of operations) {
         applyToBoth(step, db, model);
-        expect(db.claims).toBe(model.claims);
+        expect(db.claims).toBe(model.elect());
       }
       checkTree(reload(db.tree));
     },

@@ -193,7 +193,7 @@ test('under .consul, primary is a tag until REST promotes an instance, and again
   await send(REST, 'PUT', '/api/v1/services/pool/primary', { id: 'b' });
   expect([await findPrimaries('pool'), await findTagged()]).toEqual([[address], 1]);
   await send(REST, 'DELETE', '/api/v1/services/pool/primary');
-  expect([await findPrimaries('pool'), await findTagged()]).toEqual([['10.0.0.1'], 2]);
+  expect([await findPrimaries('pool'), await findTagged()]).toEqual([[address], 2]);
 });
 
 test('the only healthy claimant is the primary after a rolling update that starts it first', async () => {

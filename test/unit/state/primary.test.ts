@@ -47,6 +47,7 @@ test.each<Case>([
   ['its successor starts, and it stops', (db) => db.start('c', PRIMARY).stop('a'), 'c current'],
   ['its successor starts, and it is drained', (db) => db.start('c', PRIMARY).drain('a'), 'a standby, c current'],
   ['its successor starts, and it fails', (db) => db.start('c', PRIMARY).update('a', DOWN), 'a standby, c current'],
+  ['its successor starts, and it fails and recovers', (db) => db.start('c', PRIMARY).update('a', DOWN).update('a', PRIMARY), 'a standby, c current'],
   ['its successor starts, and it drops the tag', (db) => db.start('c', PRIMARY).update('a', REPLICA), 'c current'],
   ['its successor starts, and it times out', (db) => db.start('c', PRIMARY).expire('a'), 'a standby, c current'],
   ['it returns from a timeout beside its successor', (db) => db.expire('a').start('c', PRIMARY).start('a', PRIMARY), 'a standby, c current'],
@@ -75,6 +76,52 @@ test.each<[...Case, promoted: string]>([
     db.expire('a', 'unlisted').update('b', PRIMARY).start('a', PRIMARY);
   expect(run(failOver(startPair())).claims).toBe(claims);
   expect(run(failOver(startPair().promote('a'))).claims).toBe(promoted);
+});
+
+describe('when a check has moved the role from a to the younger b', () => {
+  const failOver = (fields: object = PRIMARY) =>
+    new PrimaryDriver().start('a', PRIMARY).start('b', fields).update('a', DOWN);
+  const REGISTERED = { ...PRIMARY, registeredAt: 4_711 };
+
+  // biome-ignore format: one case per line
+  test.each<Case>([
+    ['a passes again', (db) => db.update('a', PRIMARY), 'a standby, b current'],
+    ['a passes again, and b updates itself', (db) => db.update('a', PRIMARY).update('b', { ...PRIMARY, weight: 1 }), 'a standby, b current'],
+    ['a passes again, and b registers again', (db) => db.update('a', PRIMARY).registerAgain('b', PRIMARY), 'a standby, b current'],
+    ['a passes again after a checkpoint', (db) => new PrimaryDriver(reload(db.tree)).registerAgain('a', PRIMARY), 'a standby, b current'],
+    ['a passes again, and b fails', (db) => db.update('a', PRIMARY).update('b', DOWN), 'a current, b standby'],
+    ['a passes again, and b times out', (db) => db.update('a', PRIMARY).expire('b'), 'a current, b standby'],
+    ['a passes again, and b restarts', (db) => db.update('a', PRIMARY).start('b', PRIMARY), 'a current, b standby'],
+    ['a passes again, and the cluster is restored', (db) => db.update('a', PRIMARY).restore(), 'a standby, b current'],
+    ['a gains the tag', (db) => db.update('a', REPLICA).update('a', PRIMARY), 'a current, b standby'],
+    ['b fails too', (db) => db.update('b', DOWN), 'a standby, b current'],
+    ['b times out', (db) => db.expire('b'), 'a standby, b current'],
+    ['b is relisted after a has got the role', (db) => db.expire('b', 'unlisted').relist(), 'a current, b standby'],
+  ])('and %s', (_, run, claims) => {
+    expect(run(failOver()).claims).toBe(claims);
+  });
+
+  test('b keeps the role when it moves to another session', () => {
+    const db = failOver(REGISTERED).update('a', PRIMARY);
+    expect(db.start('b', REGISTERED).claims).toBe('a standby, b current');
+  });
+
+  test('a managed b keeps the role when either registers again', () => {
+    const db = new PrimaryDriver();
+    const put = (id: string) =>
+      db.execute(managed(id, { checks: [{ ...ttlCheck(id), status: 'passing' }] }, toFields(id)));
+    const toFields = (id: string) => ({ service: 'db', data: encodeServer(id, PRIMARY) });
+    for (const id of 'ab') put(id);
+    for (const status of ['critical', 'passing'] as const)
+      db.execute({ ...report('a', status), service: 'db' });
+    for (const id of 'ba') put(id);
+    expect(db.claims).toBe('a standby, b current');
+  });
+});
+
+test('a relisted suspect that was the primary does not take the role from an unhealthy successor', () => {
+  const db = new PrimaryDriver().start('b', PRIMARY).start('c', DOWN).expire('b', 'unlisted');
+  expect(db.relist().claims).toBe('b standby, c current');
 });
 
 test('a hundred deploys leave the last instance as the primary, and no record', () => {
@@ -240,7 +287,8 @@ describe('operator commands', () => {
 
   test('a reset lets the claims decide, and needs a record', () => {
     const db = startPair().start('c', PRIMARY).promote('c').reset();
-    expect(db.claims).toBe('a current, c standby');
+    expect(db.claims).toBe('a standby, c current');
+    expect(db.update('c', DOWN).claims).toBe('a current, c standby');
     expect(db.executeForCode({ kind: 'resetPrimary', ...AUTHOR })).toBe('NO_NODE');
   });
 

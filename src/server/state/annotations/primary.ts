@@ -1,11 +1,13 @@
 /**
  * Decides which instance of a service has the primary role, and annotates every claimant. If
  * `rollcall promote` has recorded an instance ID, only that instance has it. Otherwise it is the
- * claimant that last gained the tag, or else the longest-registered healthy one.
+ * claimant that last gained the tag. If none has, the primary keeps the role until it is unhealthy
+ * while another claimant is healthy, and the longest-registered claimant succeeds it.
  *
  * Invariant: only instances with the tag have the annotation `primary`, and at most one of
  * them is `current`. Only the record outlives a registration.
  */
+import { isCurrentPrimary } from '../../../common/catalog/roles.js';
 import { decodeInstance, decodeSpec, isInstancePath } from '../../../common/codec/instance.js';
 import { mayHavePrimaryTag } from '../../../common/codec/primary-tag.js';
 import { groupBy } from '../../../common/lib/collections/group-by.js';
@@ -47,18 +49,23 @@ function hadClaim(path: string, context: ApplyContext): boolean {
   return previous?.extension?.health.annotations?.primary !== undefined;
 }
 
-/** Records since when a written instance has the tag, and whether it has gained it. */
+/**
+ * Records since when a written instance has the tag, and whether it has gained it. Only a claim that
+ * is kept also keeps its status: a relisted suspect has the annotations from before its timeout.
+ */
 function recordClaim(node: NodeRecord, context: ApplyContext): void {
   const previous = context.getPreviousVersion(node);
   if (previous === undefined && node.createRevision !== context.revision) return;
   const claim = classifyClaim(node, previous, context);
-  const { primarySince, primaryGained } =
+  const { primary, primarySince, primaryGained } =
     claim === 'kept'
       ? (previous!.extension?.health.annotations ?? {})
       : {
+          primary: undefined,
           primarySince: claim && String(context.revision),
           primaryGained: claim === 'gained' ? ('true' as const) : undefined,
         };
+  context.annotate(node, 'primary', primary);
   context.annotate(node, 'primarySince', primarySince);
   context.annotate(node, 'primaryGained', primaryGained);
   const [{ primaries }, service] = [context.state, node.parent!.path];
@@ -160,6 +167,8 @@ interface Claimant {
   readonly node: NodeRecord;
   readonly id: string;
   readonly isHealthy: boolean;
+  /** Whether it has had the role until now. */
+  readonly isCurrent: boolean;
   /** The revision since which its registration has the tag. */
   readonly since: number;
   /** Equal to `since` if it has gained the tag and its registration has not ended, otherwise 0. */
@@ -170,6 +179,7 @@ function compareClaimants(a: Claimant, b: Claimant): number {
   return (
     b.gainedAt - a.gainedAt ||
     Number(b.isHealthy) - Number(a.isHealthy) ||
+    Number(b.isCurrent) - Number(a.isCurrent) ||
     a.since - b.since ||
     comparePaths(a.node.path, b.node.path)
   );
@@ -183,7 +193,14 @@ export function readClaimant(node: NodeRecord, state: TreeState): Claimant | und
   const { primarySince, primaryGained } = instance.annotations ?? {};
   const since = Number(primarySince ?? 0);
   const gainedAt = primaryGained && !isRetained(decodeSpec('', '', node.data)!) ? since : 0;
-  return { node, id: lastPathSegment(node.path), isHealthy: isHealthy(instance), since, gainedAt };
+  return {
+    node,
+    id: lastPathSegment(node.path),
+    isHealthy: isHealthy(instance),
+    isCurrent: isCurrentPrimary(instance),
+    since,
+    gainedAt,
+  };
 }
 
 /** Empties every recorded ID, because a restored or recovered state may have missed a promotion. */
