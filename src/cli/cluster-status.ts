@@ -5,6 +5,7 @@
  */
 
 import type * as api from '../client/index.js';
+import { isSuperseded } from '../common/catalog/roles.js';
 import { annotateSurvivors, mergeEvents } from '../common/format/cluster-events.js';
 import {
   type ClusterStatus,
@@ -16,11 +17,13 @@ import {
 import { sleep } from '../common/lib/time/timeout.js';
 import { type FailureOutcome, isRollcallError, RollcallError } from '../common/model/errors.js';
 import { isHealthy } from '../common/model/instance.js';
+import { hasPrimaryTag } from '../common/model/primary.js';
 import { LOCAL_ONLY } from '../common/model/regions.js';
 import { compareRollouts, type ServiceRollout } from '../common/model/rollout.js';
 import { compareHealth } from '../common/model/service-health.js';
 import type { VersionSummary } from '../common/model/split.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
+import type { InstanceName } from './option-parsers.js';
 import { note } from './output.js';
 
 /** The timeout for a direct request to a member. */
@@ -301,6 +304,8 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
 export interface ServicesStatus {
   readonly regions?: api.Regions | undefined;
   readonly registeredIntoDrain?: readonly DrainedRegistration[] | undefined;
+  /** The healthy claimants that a record excludes while their service has no primary. */
+  readonly superseded?: readonly InstanceName[] | undefined;
   /** The unhealthy services, worst first. */
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
@@ -318,20 +323,41 @@ export interface DrainedRegistration extends Pick<api.Instance, 'service' | 'id'
 /** Maximum number of services whose instances are read in parallel. */
 const PARALLEL_READS_MAX = 16;
 
+async function* readInstances(
+  client: api.Client,
+  services: readonly api.ServiceSummary[],
+  state: api.InstanceState,
+): AsyncIterable<api.Instance> {
+  const filter = { ...LOCAL_ONLY.filter, states: [state] };
+  for (let i = 0; i < services.length; i += PARALLEL_READS_MAX) {
+    const batch = services.slice(i, i + PARALLEL_READS_MAX);
+    const lists = await Promise.all(batch.map((it) => client.instances(it.service, { filter })));
+    yield* lists.flatMap((it) => it.instances);
+  }
+}
+
 async function readRegisteredIntoDrain(
   client: api.Client,
   services: readonly api.ServiceSummary[],
 ): Promise<DrainedRegistration[]> {
-  const filter = { ...LOCAL_ONLY.filter, states: ['DRAINING'] } as const;
-  const pending = services.filter(({ draining }) => draining > 0);
+  const affected = services.filter(({ draining }) => draining > 0);
+  const instances = readInstances(client, affected, 'DRAINING');
   const found: DrainedRegistration[] = [];
-  while (pending.length > 0) {
-    const batch = pending.splice(0, PARALLEL_READS_MAX);
-    const lists = await Promise.all(batch.map((it) => client.instances(it.service, { filter })));
-    for (const { service, id, override, ...instance } of lists.flatMap((it) => it.instances))
-      if (override && Math.max(instance.createRevision, instance.incarnation) > override.revision)
-        found.push({ service, id, host: override.host ?? null });
-  }
+  for await (const { service, id, override, ...instance } of instances)
+    if (override && Math.max(instance.createRevision, instance.incarnation) > override.revision)
+      found.push({ service, id, host: override.host ?? null });
+  return found;
+}
+
+async function readSuperseded(
+  client: api.Client,
+  services: readonly api.ServiceSummary[],
+): Promise<InstanceName[]> {
+  const affected = services.filter(({ reason }) => reason === 'no_primary');
+  const found: InstanceName[] = [];
+  for await (const instance of readInstances(client, affected, 'UP'))
+    if (isHealthy(instance) && isSuperseded(instance) && hasPrimaryTag(instance.tags))
+      found.push({ service: instance.service, id: instance.id });
   return found;
 }
 
@@ -348,6 +374,7 @@ export async function readServicesStatus(
     regions,
     registeredIntoDrain:
       services && (await readRegisteredIntoDrain(client, services).catch(() => undefined)),
+    superseded: services && (await readSuperseded(client, services).catch(() => undefined)),
     unhealthy: services?.filter(({ health }) => health !== 'healthy').sort(compareHealth),
     rollouts: services
       ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))

@@ -1,6 +1,7 @@
 /** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
 import type { Client, Instance } from '../client/index.js';
-import { describePrimaryStatus } from '../common/format/primary-status.js';
+import { describeClaimHint, describePrimaryStatus } from '../common/format/primary-status.js';
+import { asSentence } from '../common/format/sentence-case.js';
 import { count } from '../common/format/units.js';
 import { describeInstanceName } from './option-parsers.js';
 
@@ -13,8 +14,7 @@ export function explainPrimary(instance: Instance): string[] {
   if (status === undefined) return [];
   const sentence = `It ${describePrimaryStatus(status)}.`;
   if (status === 'current') return [sentence];
-  const command = `rollcall promote ${describeInstanceName(instance)}`;
-  return [sentence, `If it has the latest data, run \`${command}\`; otherwise remove its tag.`];
+  return [sentence, asSentence(describeClaimHint(instance, status))];
 }
 
 /** Lists the claims of a service, the primary first. */
@@ -50,5 +50,6 @@ export async function explainMissingPrimary(
   }
   return [
     `${service} has no primary that is UP. To choose one, give a replica the tag role=primary, or run \`rollcall promote ${service}/ID\` for an instance that has it.`,
+    `If a check decides the primary, do neither, and remove any record with \`rollcall promote ${service} --reset\`.`,
   ];
 }

@@ -1,4 +1,5 @@
 /** Formats the cluster's decisions about claims to the primary role, for the CLI and the UI. */
+import type { Instance } from '../model/instance.js';
 import type { PrimaryStatus } from '../model/primary.js';
 
 const DESCRIPTIONS: Readonly<Record<PrimaryStatus, string>> = {
@@ -10,4 +11,16 @@ const DESCRIPTIONS: Readonly<Record<PrimaryStatus, string>> = {
 /** Returns the predicate of a sentence about an instance, such as "is the primary". */
 export function describePrimaryStatus(status: PrimaryStatus): string {
   return DESCRIPTIONS[status];
+}
+
+/**
+ * Says what to do about a claimant that is not the primary. The cluster cannot tell who decides the
+ * primary, and a record is wrong where a check does, because it moves only with the tag.
+ */
+export function describeClaimHint(
+  { service, id }: Pick<Instance, 'service' | 'id'>,
+  status: Exclude<PrimaryStatus, 'current'>,
+): string {
+  const action = status === 'standby' ? 'leave it' : `run \`rollcall promote ${service} --reset\``;
+  return `if a check decides the primary, ${action}; otherwise run \`rollcall promote ${service}/${id}\` if it has the latest data, or remove its tag`;
 }

@@ -207,7 +207,8 @@ export function confirmPromote({ name }: ServiceRow, { id }: InstanceRow): void 
     body: (
       <p>
         Callers of the primary go only to this instance ID, until another one is promoted or gains
-        the tag. Make sure that it has the latest data.
+        the tag. Make sure that it has the latest data. Do not promote if a check decides the
+        primary, as with Redis Sentinel.
       </p>
     ),
     needsReason: () => true,

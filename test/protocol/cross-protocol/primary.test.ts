@@ -163,6 +163,35 @@ test('the CLI shows a second claim and a missing primary, and `promote` resolves
   expect(await rollcall('promote db/a')).toEqual(mentioning('no primary while db/a is DOWN'));
 });
 
+test.each([
+  ['if a check decides', 'checked', 0, ['10.0.0.1']],
+  ['otherwise', 'manual', 1, []],
+])(
+  'the command that `status` names for a superseded claimant %s gives it the role',
+  async (_, service, index, afterFailback) => {
+    const a = await register(service, 'a', 'primary');
+    const b = await register(service, 'b', 'primary');
+    const findLines = async () =>
+      (await rollcall('status')).split('\n').filter((line) => line.includes(`${service}/`));
+    await rollcall(`promote ${service}/a`);
+    expect(await findLines()).toEqual([]);
+    await a.setState('DOWN');
+    const [line] = await findLines();
+    const commands = line!.match(/(?<=run `rollcall ).*?(?=`)/g)!;
+    expect(commands).toEqual([`promote ${service} --reset`, `promote ${service}/b`]);
+    expect(await rollcall(`why ${service}/b`)).toEqual(mentioning(...commands));
+    expect(await rollcall(`why ${service}`)).toContain(commands[0]);
+    const { superseded } = JSON.parse(await rollcall('status -o json'));
+    expect(superseded).toContainEqual({ service, id: 'b' });
+
+    await rollcall(commands[index]!);
+    expect([await findPrimaries(service), await findLines()]).toEqual([[address], []]);
+    await b.setState('DOWN');
+    await a.setState('UP');
+    expect(await findPrimaries(service)).toEqual(afterFailback);
+  },
+);
+
 test('`why` says that a service has no primary after the promoted one has left', async () => {
   const primary = await register('left', 'a', 'primary');
   await register('left', 'b', 'replica');

@@ -242,7 +242,7 @@ function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'calls_failing')
     return `\`rollcall traffic ${service}\` shows which instances fail`;
   if (reason === 'no_primary' || reason === 'primary_conflict')
-    return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them`;
+    return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them, unless a check does`;
   if (reason === 'version_shortage')
     return `\`rollcall instances ${service}\` shows which instances are held back; roll out their version, or start more of the active one`;
   if (reason === 'not_ready' || reason === 'instances_down')

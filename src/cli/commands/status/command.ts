@@ -57,6 +57,7 @@ import {
   describeIdleVersions,
   describeRegisteredIntoDrain,
   describeRollouts,
+  describeSuperseded,
   describeUnhealthy,
   getMemberColumns,
   REACHABLE_COLUMN,
@@ -125,7 +126,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 /** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  { unhealthy, rollouts, idleVersions, regions, registeredIntoDrain }: ServicesStatus,
+  { unhealthy, rollouts, idleVersions, regions, registeredIntoDrain, superseded }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -142,6 +143,7 @@ export function toStatusJson(
     members,
     unhealthy: rows,
     registeredIntoDrain: registeredIntoDrain ?? null,
+    superseded: superseded ?? null,
     rollouts: rollouts ?? null,
     idleVersions: idleVersions ?? null,
     regions: regions ? toRegionsJson(regions) : null,
@@ -156,6 +158,7 @@ function printStatus(
     idleVersions,
     regions,
     registeredIntoDrain = [],
+    superseded,
   }: ServicesStatus,
   isWide: boolean,
 ): void {
@@ -163,6 +166,8 @@ function printStatus(
   printLine(`failures    ${describeFailures(reference, members)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
+  for (const [i, line] of describeSuperseded(superseded).entries())
+    printLine(`${i === 0 ? 'primaries' : '         '}   ${paint('yellow', line)}`);
   for (const [i, line] of describeRegisteredIntoDrain(registeredIntoDrain).entries())
     printLine(`${i === 0 ? 'drained' : '       '}     ${paint('yellow', line)}`);
   for (const [i, line] of describeRollouts(rollouts).entries()) {

@@ -9,6 +9,7 @@ import {
   isDiskHealthy,
   type MemberView,
 } from '../../../common/format/member-health.js';
+import { describeClaimHint, describePrimaryStatus } from '../../../common/format/primary-status.js';
 import { describeServiceHealth } from '../../../common/format/service-health.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
 import { describeVersionSummary } from '../../../common/format/version-policy.js';
@@ -88,6 +89,15 @@ function limitLines(lines: readonly string[], noun: string, max = ROWS_SHOWN_MAX
 export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
   const lines = unhealthy.map((summary) => describeServiceHealth(summary.service, summary));
   return limitLines(lines, 'service', UNHEALTHY_SHOWN_MAX);
+}
+
+/** Returns one line for each claimant that a record excludes, with the commands that change that. */
+export function describeSuperseded(instances: ServicesStatus['superseded'] = []): string[] {
+  const lines = instances.map(
+    (it) =>
+      `${it.service}/${it.id} ${describePrimaryStatus('superseded')}: ${describeClaimHint(it, 'superseded')}`,
+  );
+  return limitLines(lines, 'instance');
 }
 
 /** Returns one line for each instance that registered into a drain, with the command that ends it. */
