@@ -1,10 +1,21 @@
-/** Explains failing health checks and maintenance mode, for `rollcall why`. */
-import type { HealthCheck, Instance, Prober } from '../client/index.js';
-import { listFailingChecks, summarizeHealth, toOneLine } from '../common/format/instance-health.js';
+/** Explains failing or missing health checks and maintenance mode, for `rollcall why`. */
+import type { Client, HealthCheck, Instance, Prober } from '../client/index.js';
+import { servicePath } from '../common/codec/instance.js';
+import {
+  describeUnchecked,
+  isUnchecked,
+  listFailingChecks,
+  summarizeHealth,
+  toOneLine,
+} from '../common/format/instance-health.js';
 import { count, describeAge } from '../common/format/units.js';
+import { ignoreErrorCodes } from '../common/model/errors.js';
 import { HOSTS_SERVICE, listHostChecks } from '../common/model/host-checks.js';
 import { getDisplayState } from '../common/model/instance.js';
+import { lastPathSegment } from '../common/model/path.js';
+import { listNames } from './explain-host.js';
 import { describeInstanceName } from './option-parsers.js';
+import { listNodes, takeFirst } from './paginated-listing.js';
 
 /** Maximum number of failing instances to list individually. */
 const LISTED_MAX = 10;
@@ -58,4 +69,20 @@ export function explainServiceHealth(instances: readonly Instance[]): string[] {
   if (failing.length <= LISTED_MAX) return lines;
   const others = count(failing.length - LISTED_MAX, 'other');
   return [...lines, `For ${others}, see \`rollcall instances ${failing[0]!.service}\`.`];
+}
+
+/** Names the instances of a service that nothing checks. Only their nodes tell their sessions. */
+export async function explainUnchecked(
+  client: Client,
+  service: string,
+  instances: readonly Instance[],
+): Promise<string[]> {
+  const nodes = await takeFirst(listNodes(client, servicePath(service))).catch(
+    ignoreErrorCodes('NO_NODE'),
+  );
+  const sessionById = new Map(nodes?.map(({ path, stat }) => [lastPathSegment(path), stat.owner]));
+  const names = instances
+    .filter((instance) => isUnchecked(instance, sessionById.get(instance.id)))
+    .map(describeInstanceName);
+  return names.length === 0 ? [] : [describeUnchecked(listNames(names))];
 }

@@ -33,6 +33,7 @@ import {
   leftOnTokenExpiry,
 } from '../../common/format/deregistration-reasons.js';
 import { describeAgentProblems } from '../../common/format/hosts.js';
+import { describeUnchecked, isUnchecked } from '../../common/format/instance-health.js';
 import { toTrafficSentences } from '../../common/format/traffic-reasons.js';
 import {
   count,
@@ -61,7 +62,7 @@ import {
   findLostTokens,
   REJECTED_HINT,
 } from '../explain-authentication.js';
-import { explainHealth, explainServiceHealth } from '../explain-health.js';
+import { explainHealth, explainServiceHealth, explainUnchecked } from '../explain-health.js';
 import {
   describeAgentDown,
   describeEndpointSharers,
@@ -157,6 +158,7 @@ async function explainService(client: Client, service: string, output: Output): 
     ...regionLines,
     ...agentLines,
     ...explainServiceHealth(instances),
+    ...(await explainUnchecked(client, service, instances)),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
     ...explainXdsExclusions(service, instances, versions),
@@ -260,6 +262,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(traffic === undefined ? [] : toTrafficSentences(describeInstanceName(details), traffic)),
     describePresence(details, now),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
+    ...(current && isUnchecked(current.instance, current.session) ? [describeUnchecked('it')] : []),
     ...(current === undefined ? [] : explainPrimary(current.instance)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeAddressError(current.instance)),

@@ -4,7 +4,8 @@
  */
 import type { HealthCheck } from '../model/health-check.js';
 import { listHostChecks } from '../model/host-checks.js';
-import type { Instance } from '../model/instance.js';
+import { NO_SESSION } from '../model/id-types.js';
+import { type Instance, isHealthy } from '../model/instance.js';
 
 type Health = Pick<Instance, 'checks' | 'maintenance' | 'annotations'>;
 
@@ -38,6 +39,19 @@ export function summarizeHealth(health: Health, max = SUMMARY_CHARACTERS_MAX): s
   const [first = '', ...others] = describeHealthFailures(health);
   const text = shorten(first, max);
   return others.length === 0 ? text : `${text} (+${others.length} more)`;
+}
+
+/**
+ * Returns whether an instance is healthy without a session or a check that could show otherwise.
+ * `session` is the owner of its node, or undefined if the node is gone.
+ */
+export function isUnchecked(instance: Instance, session: number | undefined): boolean {
+  return session === NO_SESSION && !instance.checks?.length && isHealthy(instance);
+}
+
+/** Says what `isUnchecked` means for `subject`, such as "it" or "web/a, web/b". */
+export function describeUnchecked(subject: string): string {
+  return `Nothing checks ${subject}: without a session or a check, an instance stays UP even if its server is dead.`;
 }
 
 /** Shortens a text to at most `max` characters, ending it with an ellipsis if it was longer. */

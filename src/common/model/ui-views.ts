@@ -242,7 +242,7 @@ export interface InstanceRow
   readonly primary?: PrimaryStatus;
   /** Sentences that say whether it receives traffic, and what changes that. */
   readonly traffic: readonly string[];
-  /** A short description of the most severe failing check or of maintenance mode, if any. */
+  /** Describes the most severe failing check or maintenance mode, or that nothing checks it. */
   readonly health?: string;
   /** Maintenance mode and all failing checks, each with the start of its output. */
   readonly failures?: readonly string[];

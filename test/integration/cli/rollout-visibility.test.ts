@@ -98,6 +98,7 @@ test('the commands show idle instances, and when they receive traffic', async ()
     web/c receives no traffic, because the service requires a rollout (approved: version=7).
       To change that, run \`rollcall services set web --require-rollout version=9\` to approve its version instead.
     3 instances of web are registered; no instance has left recently.
+    Nothing checks web/a, web/b, web/c: without a session or a check, an instance stays UP even if its server is dead.
     "
   `);
   expect(

@@ -97,6 +97,7 @@ it('`rollcall why` says that weight 0 receives no traffic only beside a weighted
     web/b receives no traffic, because it has weight 0 while other instances have a weight. The same applies to c.
       To change that, register it with a weight above 0.
     3 instances of web are registered; no instance has left recently.
+    Nothing checks web/a, web/b, web/c: without a session or a check, an instance stays UP even if its server is dead.
     "
   `);
   await rollcall('deregister web/a --reason x');

@@ -4,6 +4,8 @@ import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
 import { instancePath } from '../../../common/codec/instance.js';
 import {
   describeHealthFailures,
+  describeUnchecked,
+  isUnchecked,
   shorten,
   summarizeHealth,
 } from '../../../common/format/instance-health.js';
@@ -149,6 +151,7 @@ async function toInstanceRows(
       ...(override && { override: toOverrideRow(override) }),
       ...(instance.annotations?.primary && { primary: instance.annotations.primary }),
       traffic: sentences.get(id) ?? [],
+      ...(isUnchecked(instance, stat?.owner) && { health: describeUnchecked('it') }),
       ...toHealthFields(instance),
       ...(calls && { calls }),
     };
