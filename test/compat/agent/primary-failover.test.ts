@@ -2,25 +2,23 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { MAIN } from '../../support/clusters/processes.js';
-import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
+import { recordMeasurement } from '../../support/fault-injection/drill.js';
 import {
   describeMissingNamespaceSupport,
   Hosts,
   type Program,
 } from '../../support/network/hosts.js';
+import { untilResults, WRITER } from '../../support/network/primary-writer.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 import { hasCommand } from '../../support/system/languages.js';
 
-const WRITER = fileURLToPath(new URL('../../support/programs/primary-writer.mjs', import.meta.url));
 const ADDRESSES = { old: '10.78.0.1', new: '10.78.0.2', app: '10.78.0.3' };
 type Host = keyof typeof ADDRESSES;
 const HOSTS = Object.keys(ADDRESSES) as Host[];
 const ENDPOINTS = HOSTS.map((host) => `${ADDRESSES[host]}:8655`).join();
-const ROUTES = ['agent-dns', 'member-dns', 'fixed-port', 'sdk'];
 const FIXED_PORT = 7000;
 const MEMBER_DNS_PORT = 8753;
 const WAIT_MS = 90_000;
@@ -109,19 +107,6 @@ class Site {
     };
     await expect.poll(listInstances, { timeout: WAIT_MS }).toEqual(expected);
   }
-}
-
-/** Waits until each route has had `count` more results with the field. */
-async function untilResults({ messages }: Program, field: 'key' | 'error', count: number) {
-  const start = messages.length;
-  const hasEnough = (route: string) =>
-    messages.slice(start).filter((message) => message.route === route && field in message).length >=
-    count;
-  await until(
-    () => ROUTES.every(hasEnough),
-    `${count} results with a ${field} on each route`,
-    WAIT_MS,
-  );
 }
 
 const defineRedis = (id: Host, role: string) => {

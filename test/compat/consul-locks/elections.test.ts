@@ -1,7 +1,8 @@
 /** Tests that Patroni and `consul lock` never have two leaders, and that RabbitMQ forms one cluster. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { installPatroni, startPatroni } from '../../support/consul/patroni.js';
 import {
   addressOf,
   findMissingTool,
@@ -16,38 +17,6 @@ import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const MONITOR = resolve('test/support/programs/consul/primaries.py');
 const POLL = { timeout: WAIT_MS, interval: 250 };
-
-/** Starts Patroni with its default timing. */
-function startPatroni(site: Site, host: string): void {
-  const [address, home] = [addressOf(host), site.path(`pg-${host}`)];
-  const user = { username: 'postgres' };
-  const config = {
-    scope: 'pg',
-    name: host,
-    consul: { host: '127.0.0.1:8500', register_service: true },
-    restapi: { listen: `${address}:8008`, connect_address: `${address}:8008` },
-    bootstrap: {
-      dcs: { postgresql: { use_pg_rewind: true } },
-      initdb: ['no-sync', { locale: 'C' }],
-    },
-    postgresql: {
-      listen: `${address}:5432`,
-      connect_address: `${address}:5432`,
-      data_dir: `${home}/data`,
-      pgpass: `${home}/pgpass`,
-      authentication: { superuser: user, replication: user },
-      parameters: { unix_socket_directories: home, dynamic_shared_memory_type: 'mmap' },
-      pg_hba: ['host all,replication all all trust'],
-    },
-  };
-  mkdirSync(home);
-  writeFileSync(`${home}/patroni.yml`, JSON.stringify(config));
-  const asNobody = `HOME=${home} unshare --ipc setpriv --reuid nobody --regid nogroup --clear-groups`;
-  site.shell(
-    host,
-    `chown nobody ${home}; ${asNobody} patroni ${home}/patroni.yml >${home}.log 2>&1`,
-  );
-}
 
 function startContenders(site: Site) {
   writeFileSync(site.path('holders'), '');
@@ -99,14 +68,7 @@ async function measure(name: string, wait: () => Promise<unknown>): Promise<void
 test('Patroni and `consul lock` have one leader each through kills, a partition and a restore', async (context) => {
   skipIfMissing(context, findMissingTool());
   const site = new Site();
-  await site.install('consul=1.7.3', 'postgresql=15.18', 'python=3.12', 'pip');
-  await run(site.path('env/bin/pip'), [
-    'install',
-    '-q',
-    'patroni==4.1.5',
-    'py-consul==1.8.0',
-    'psycopg2-binary==2.9.10',
-  ]);
+  await installPatroni(site, 'consul=1.7.3');
   await site.startAll();
   const { listLeaders, listHolders, untilSettled } = startContenders(site);
   const failOver = async (

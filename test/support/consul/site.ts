@@ -1,6 +1,6 @@
 /** Three members and three hosts with agents, each in its own network namespace. */
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished } from 'vitest';
@@ -14,7 +14,8 @@ export const WAIT_MS = 180_000;
 export const addressOf = (name: string) => `10.79.0.${[...MEMBERS, ...HOSTS].indexOf(name) + 1}`;
 export const run = promisify(execFile);
 
-const ENDPOINTS = ['--endpoints', MEMBERS.map((name) => `${addressOf(name)}:8655`).join()];
+export const MEMBER_ADDRESSES = MEMBERS.map((name) => `${addressOf(name)}:8655`).join();
+const ENDPOINTS = ['--endpoints', MEMBER_ADDRESSES];
 const INITIAL = [
   '--initial-members',
   MEMBERS.map((name) => `${name}=${addressOf(name)}:8656`).join(),
@@ -37,10 +38,16 @@ export class Site {
       rmSync(this.#directory, { recursive: true, maxRetries: 5 });
     });
     for (const name of [...MEMBERS, ...HOSTS]) this.hosts.add(name, `${addressOf(name)}/24`);
+    for (const host of HOSTS) mkdirSync(this.homePath(host, 'services'), { recursive: true });
   }
 
   path(...names: string[]): string {
     return join(this.#directory, ...names);
+  }
+
+  /** Returns a path in a host's own directory, whose `services` its agent reads. */
+  homePath(host: string, ...names: string[]): string {
+    return this.path(`home-${host}`, ...names);
   }
 
   /** Installs packages from conda-forge, whose programs `shell` then finds. */
@@ -64,8 +71,9 @@ export class Site {
   /** Starts a member or the agent of a host. */
   start(name: string, memberFlags = INITIAL): void {
     const command = MEMBERS.includes(name)
-      ? ['serve', '--listen', addressOf(name), '--insecure', ...memberFlags]
+      ? ['serve', '--listen', addressOf(name), '--insecure', '--dns', ...memberFlags]
       : ['agent', ...ENDPOINTS, '--address', addressOf(name), '--allow-local-registration'];
+    if (HOSTS.includes(name)) command.push('--services', this.homePath(name, 'services'));
     this.#programs.set(
       name,
       this.hosts.run(name, MAIN, ...command, '--name', name, '--data-dir', this.path(name)),
