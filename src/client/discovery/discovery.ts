@@ -261,7 +261,8 @@ function describeNotReady(instances: readonly Instance[], min: number): string {
   return `${upSummary}, not counting ${suspects} listed as suspect (timed out, or restored from a backup); to call suspects, use ready({ min: 0 })`;
 }
 
-function describeNoInstance({ instances: knownInstances, state }: api.InstanceSet): string {
+function describeNoInstance(instanceSet: api.InstanceSet): string {
+  const { instances: knownInstances, state, mayBePartial } = instanceSet;
   if (knownInstances.length === 0)
     return state === 'STALE'
       ? 'no instances are known, and the list is stale (no recent leader confirmation)'
@@ -270,7 +271,10 @@ function describeNoInstance({ instances: knownInstances, state }: api.InstanceSe
   // List the instance states only if none is UP. Otherwise the cause is the caller's pick options
   // (tags, role or exclusions), not the states.
   const statesSuffix = knownInstances.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
-  return `none of the ${knownInstances.length} known instances is usable${statesSuffix}`;
+  const leaderSuffix = mayBePartial
+    ? '; no leader has confirmed the list, so it names no primary: check the cluster with `rollcall status`'
+    : '';
+  return `none of the ${knownInstances.length} known instances is usable${statesSuffix}${leaderSuffix}`;
 }
 
 function countReady(instances: readonly Instance[]): number {

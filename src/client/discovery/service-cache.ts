@@ -4,12 +4,14 @@
  * which source the list comes from. Load balancing is done elsewhere.
  *
  * A new cache stays PENDING until the cluster has supplied a current list, has denied it, or
- * `StaleListDelay` allows a stale one.
+ * `StaleListDelay` allows a stale one. A list from a member that has had no leader since it started
+ * never introduces a primary.
  */
 
 import { isCompatibleEpoch, isSameCluster } from '../../common/catalog/epoch-compare.js';
 import type { InstanceChange } from '../../common/catalog/instance-changes.js';
 import { toPreselectedFilter, withFailover } from '../../common/catalog/region-view.js';
+import { withoutUnconfirmedClaims } from '../../common/catalog/roles.js';
 import { isRoutable, isStandby } from '../../common/catalog/routing.js';
 import {
   ServiceNodes,
@@ -17,6 +19,7 @@ import {
   UNSET_SETTINGS,
 } from '../../common/catalog/service-view.js';
 import { unreachable } from '../../common/lib/assert.js';
+import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import { isRollcallError, type RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -93,6 +96,14 @@ export class ServiceCache {
   #lastList = NO_LIST;
   /** True once the disk cache or a member has supplied a list that a leader had confirmed. */
   #hasConfirmedSource = false;
+  /** True while the watch's latest data is from a member that no leader has confirmed. */
+  #isViewUnconfirmed = false;
+  /** The latest list from any other source, including the disk cache. */
+  #confirmedInstances: readonly Instance[] = [];
+  /** Returns the same array for the same lists, because its identity signals a change. */
+  readonly #withoutUnconfirmedClaims = memoizeWeak((confirmed: readonly Instance[]) =>
+    memoizeWeak((instances: readonly Instance[]) => withoutUnconfirmedClaims(instances, confirmed)),
+  );
   readonly #staleListDelay: StaleListDelay;
   /** Time at which the list was last known to be current. */
   #currentAtMs: number;
@@ -213,6 +224,7 @@ export class ServiceCache {
         return;
       case 'live':
         this.#view.confirm(event.revision);
+        this.#isViewUnconfirmed = false;
         this.#dispatch({ type: 'live' });
         this.#dropDiskList();
         this.#publish();
@@ -230,6 +242,7 @@ export class ServiceCache {
 
   #onDiskCacheLoaded(cachedList: CachedInstanceList): void {
     const wasPartial = this.#mayBePartial;
+    if (wasPartial) this.#confirmedInstances = cachedList.instances;
     this.#hasConfirmedSource = true;
     this.#dispatch({ type: 'saved', cachedList, isBehind: this.#isBehind(cachedList) });
     if (wasPartial && this.#isFromCluster && !this.#isWithheld) this.#publishWithheldList();
@@ -250,7 +263,8 @@ export class ServiceCache {
    */
   #onSnapshot(event: api.WatchEvent & { readonly type: 'snapshot' }): void {
     const { clusterEpoch } = this.#sourceList;
-    this.#hasConfirmedSource ||= !this.#watch.isMemberUnconfirmed;
+    this.#isViewUnconfirmed = this.#watch.isMemberUnconfirmed;
+    this.#hasConfirmedSource ||= !this.#isViewUnconfirmed;
     const isDifferentCluster = !isSameCluster(clusterEpoch, event.clusterEpoch);
     const isEmptied = this.#nodes.replace(event);
     const isRestoreActive = this.#detectRestore(clusterEpoch, event.epochAgeMs);
@@ -336,6 +350,8 @@ export class ServiceCache {
 
   #onChanges(changes: readonly api.TreeChange[], revision: api.RevisionNumber): void {
     const { settings } = this.#nodes;
+    const wasAltered = this.#hasAlteredClaims;
+    this.#isViewUnconfirmed ||= this.#watch.isMemberUnconfirmed;
     const instanceChanges = this.#nodes.apply(changes, revision);
     if (this.#nodes.settings !== settings) this.#refreshSettings();
     if (!this.#dropDiskListIfCaughtUp()) {
@@ -346,7 +362,8 @@ export class ServiceCache {
       if (source.type === 'restored') source.preRestoreList.applyChanges(instanceChanges);
       // The changes apply to the published list only if that is the watch's.
       const isFromWatch = source.type === 'view' || source.type === 'confirmed';
-      if (isFromWatch && this.#needsChanges) return this.#publish(instanceChanges);
+      if (isFromWatch && this.#needsChanges && !wasAltered && !this.#hasAlteredClaims)
+        return this.#publish(instanceChanges);
     }
     this.#publish();
   }
@@ -443,8 +460,25 @@ export class ServiceCache {
     return source.type === 'unconfirmed' ? this.#lastList : this.#view;
   }
 
+  get #isListConfirmed(): boolean {
+    return !this.#isViewUnconfirmed || !this.#isFromCluster;
+  }
+
+  /** The instances of the current source, as callers and the disk cache may have them. */
+  get #usableInstances(): readonly Instance[] {
+    const { instances } = this.#sourceList;
+    if (this.#isListConfirmed) return instances;
+    return this.#withoutUnconfirmedClaims(this.#confirmedInstances)(instances);
+  }
+
+  get #hasAlteredClaims(): boolean {
+    return !this.#isListConfirmed && this.#usableInstances !== this.#sourceList.instances;
+  }
+
   #recordSnapshot(): api.InstanceSet {
-    const { instances, revision, clusterEpoch } = this.#sourceList;
+    const { revision, clusterEpoch } = this.#sourceList;
+    const instances = this.#usableInstances;
+    if (this.#isListConfirmed) this.#confirmedInstances = instances;
     this.#lastList = { instances, revision, clusterEpoch };
     const { lastError } = this.#authErrors;
     const state = toDiscoveryState(this.#cacheState);
@@ -467,7 +501,8 @@ export class ServiceCache {
     const isEmpty = this.#view.instances.length === 0 && type !== 'confirmed';
     const isUnconfirmed = isEmpty || type === 'restored' || this.#mayBePartial;
     if (!this.#isFromCluster || isUnconfirmed) return undefined;
-    const { instances, revision, clusterEpoch } = this.#view;
+    const { revision, clusterEpoch } = this.#view;
+    const instances = this.#usableInstances;
     // The file format requires an integer. Round down, so that the list never appears newer than it
     // is.
     const currentAt = Math.floor(this.#deps.time.wallMs() - this.ageMs);

@@ -2,6 +2,8 @@
  * Decides which instances have a role, for the SDK, DNS and the agent. The `role` tag decides every
  * role but `primary`, for which the cluster's annotation must agree. Pure.
  */
+import { memoizeWeak } from '../lib/collections/group-by.js';
+import { withAnnotation } from '../model/annotations.js';
 import type { Instance } from '../model/instance.js';
 import { hasPrimaryTag, PRIMARY_ROLE } from '../model/primary.js';
 
@@ -45,6 +47,37 @@ export function withoutExcludedClaimants<T extends RoleFields>(
     isCurrentPrimary(instance) ? !isAmbiguous : !isExcludedClaimant(instance),
   );
 }
+
+/**
+ * Returns a list that no leader has confirmed, with every claim to the primary role superseded
+ * unless the confirmed list has the same one. The list may predate any number of failovers. Returns
+ * the same array if it has no such claim.
+ */
+export function withoutUnconfirmedClaims(
+  instances: readonly Instance[],
+  confirmed: readonly Instance[],
+): readonly Instance[] {
+  const confirmedClaims = new Set(confirmed.filter(isClaimant).map(toClaimKey));
+  const isUnconfirmed = (it: Instance) => isClaimant(it) && !confirmedClaims.has(toClaimKey(it));
+  if (!instances.some(isUnconfirmed)) return instances;
+  return instances.map((instance) => (isUnconfirmed(instance) ? toSuperseded(instance) : instance));
+}
+
+function isClaimant(instance: RoleFields): boolean {
+  return hasPrimaryTag(instance.tags) && !isSuperseded(instance);
+}
+
+function toClaimKey({ id, url, annotations }: Instance): string {
+  return JSON.stringify([id, url, annotations?.primary]);
+}
+
+/** It is memoized, because lists are compared by the identity of their instances. */
+const toSuperseded = memoizeWeak((instance: Instance): Instance => {
+  return {
+    ...instance,
+    annotations: withAnnotation(instance.annotations, 'primary', 'superseded')!,
+  };
+});
 
 /** Returns whether an instance has the primary tag without being the primary. */
 function isExcludedClaimant({ annotations, tags }: RoleFields): boolean {

@@ -1,8 +1,13 @@
 /** A member without a leader may have missed registrations, so its empty list proves nothing. */
+import { createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { FixedPorts } from '../../../src/agent/proxy/fixed-ports.js';
 import { startAgentApis } from '../../support/agent/apis.js';
+import { connectRaw, listen } from '../../support/agent/proxy.js';
+import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
+import { freePorts } from '../../support/network/ports.js';
 import { startMembers } from '../../support/protocols/all-protocols.js';
 import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
@@ -60,4 +65,39 @@ test('the agent neither lists nor saves the instances of a member that has resta
   expect(await count(second.at)).toBe('error');
   await cluster.restart('r2');
   await expect.poll(() => count(second.at), { timeout: WAIT_TIMEOUT_MS }).toBe(3);
+});
+
+test('the list of a member that has restarted without a leader names no primary until it is confirmed', async () => {
+  const cluster = await startTestCluster({ members: 3 });
+  onTestFinished(() => cluster.close());
+  const endpoints = cluster.endpoints.slice(0, 1);
+  const client = connect(endpoints, { learnMembers: false });
+  const port = await listen(createServer((socket) => void socket.end('db')));
+  const options = { id: 'a', static: true, tags: { role: 'primary' } };
+  await client.register('db', { address: '127.0.0.1', port }, options);
+  // A member stores that an entry is committed only with later ones.
+  for (const path of ['/a', '/b']) await client.put(path, '');
+  await client.close();
+  for (const name of ['r1', 'r2', 'r3']) await cluster.kill(name);
+  await cluster.restart('r1');
+
+  await using agent = await startAgentApis(endpoints, { learnMembers: false });
+  const fixedPorts = new FixedPorts(agent.context);
+  onTestFinished(() => fixedPorts.close(0));
+  const [anyPort, primaryPort] = (await freePorts(2)) as [number, number];
+  const prepared = await fixedPorts.prepare([
+    { service: 'db', listen: anyPort, protocol: 'tcp' },
+    { service: 'db', listen: primaryPort, protocol: 'tcp', select: 'primary' },
+  ]);
+  await prepared.commit();
+  const view = await agent.context.client.discover('db').ready();
+  expect(view.pick().id).toBe('a');
+  expect(() => view.pick({ role: 'primary' })).toThrow(errorWith('NO_INSTANCE'));
+  expect(await connectRaw(anyPort).closed).toBe('db');
+  expect(await connectRaw(primaryPort).closed).toBe('');
+
+  await cluster.restart('r2');
+  await expect.poll(() => view.state, { timeout: WAIT_TIMEOUT_MS }).toBe('LIVE');
+  expect(view.pick({ role: 'primary' }).id).toBe('a');
+  await expect.poll(() => connectRaw(primaryPort).closed, { timeout: WAIT_TIMEOUT_MS }).toBe('db');
 });

@@ -47,6 +47,7 @@ export function setUp(
     startWatch: ignore,
     stopWatch: ignore,
     checkStaleness: ignore,
+    isMemberUnconfirmed: false,
     unconfirmedMs: Number.POSITIVE_INFINITY,
   };
   const watches: TreeWatch[] = [];
