@@ -48,7 +48,7 @@ export interface RegisterResult {
 
 type RegisterParams = Pick<
   Outgoing<wire.RegisterRequest>,
-  'takeover' | 'ifFree' | 'static' | 'protocolData'
+  'takeover' | 'ifFree' | 'unlessLive' | 'static' | 'protocolData'
 >;
 
 interface InstanceHealthParams {

@@ -54,7 +54,7 @@ export class IdClaim {
   hasInheritedRollback = false;
   /** Set while another registration has taken over the ID, which this claim must not displace. */
   replacement: RollcallError | undefined;
-  /** True once the registration was lost. Any other holder of the ID is then its successor. */
+  /** True once the registration was lost. Any other live holder of the ID is then its successor. */
   wasLost = false;
 
   constructor(options: ClaimOptions) {
@@ -159,6 +159,8 @@ export class IdClaim {
   ): Promise<WatchedRegisterResult> {
     const { takeover, static: isStatic } = this.options;
     const ifFree = this.isWaitingForId;
+    // A static instance has no session to lose, and nothing marks its predecessor in a backup.
+    const unlessLive = !ifFree && !isStatic && this.wasLost;
     const plan = planRegister(spec, {
       checks,
       maintenance,
@@ -166,6 +168,7 @@ export class IdClaim {
       protocolData,
       takeover: takeover && !ifFree && !this.wasLost,
       ifFree,
+      unlessLive,
       static: isStatic,
     });
     const previous = { mayBeRegistered: this.mayBeRegistered, spec: this.#sentSpec };

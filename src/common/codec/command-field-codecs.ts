@@ -183,6 +183,20 @@ export function oneOf<Value extends string>(...values: readonly Value[]): Field<
   };
 }
 
+/** Like `oneOf`, with the byte 0 for an absent value. */
+export function optionalOneOf<Value extends string>(
+  ...values: readonly Value[]
+): Field<Value | undefined> {
+  return {
+    write: (writer, value) => writer.u8(value === undefined ? 0 : values.indexOf(value) + 1),
+    read: (reader) => {
+      const byte = reader.u8();
+      if (byte === 0) return undefined;
+      return values[byte - 1] ?? reader.fail(`expected one of ${values}`);
+    },
+  };
+}
+
 export function validateAcl(acl: readonly AclEntry[]): string | undefined {
   if (acl.length > ACL_ENTRIES_MAX)
     return formatTooLarge(`ACL has ${acl.length} entries, ${ACL_ENTRIES_MAX} is the limit`);

@@ -132,7 +132,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     port: field.PORT,
     isStatic: FLAG,
     takeover: FLAG,
-    ifFree: MARKER,
+    condition: field.optionalOneOf('ifFree', 'unlessLive'),
     data: field.data(),
     extension: EXTENSION_SPEC,
   },

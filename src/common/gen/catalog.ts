@@ -832,6 +832,12 @@ export interface RegisterRequest {
    * the same address and port. A replaced server waits for its ID with it. It excludes `takeover`.
    */
   readonly ifFree: boolean;
+  /**
+   * If true, never replaces another live registration. It fails with REPLACED if the holder has the
+   * same address and port, and with ID_IN_USE otherwise. A holder with the same `registered_at` is the
+   * same registration. Set it after a lost session. It excludes `takeover` and `if_free`.
+   */
+  readonly unlessLive: boolean;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */

@@ -197,8 +197,11 @@ export interface Register extends InstanceRef {
   readonly isStatic: boolean;
   /** If true, replaces a live registration that has the same id. */
   readonly takeover: boolean;
-  /** If set, replaces no registration but one that has timed out, even at the same address. */
-  readonly ifFree?: true | undefined;
+  /**
+   * Restricts which holder of the id is replaced, even at the same address. `ifFree`: only one that
+   * has timed out. `unlessLive`: any but another live registration.
+   */
+  readonly condition?: 'ifFree' | 'unlessLive' | undefined;
   /**
    * The checks, maintenance mode and protocol data. With a `host`, the instance is managed and must
    * be static.

@@ -74,7 +74,7 @@ export function toInstanceSpec(
 interface RegisterOptions extends MaintenanceParams {
   readonly isStatic: boolean;
   readonly takeover: boolean;
-  readonly ifFree?: boolean;
+  readonly condition?: Register['condition'];
   readonly checks?: readonly CheckReport[];
   readonly protocolData?: ProtocolData | undefined;
 }
@@ -86,7 +86,7 @@ export interface ParsedRegistration {
 
 export function toRegisterCommand(
   spec: InstanceSpec,
-  { isStatic, takeover, ifFree, checks = [], protocolData, ...mode }: RegisterOptions,
+  { isStatic, takeover, condition, checks = [], protocolData, ...mode }: RegisterOptions,
 ): Register {
   const { service, id, address, port } = spec;
   const data = encodeInstance(spec);
@@ -99,7 +99,7 @@ export function toRegisterCommand(
     data,
     isStatic,
     takeover,
-    ...(ifFree && { ifFree }),
+    ...(condition && { condition }),
   };
   if (checks.length === 0 && protocolData === undefined && mode.maintenance === undefined)
     return body;
@@ -129,13 +129,14 @@ export function parseRegisterRequest(
   if (checks instanceof RollcallError) return checks;
   const protocolData = message.protocolData && parseProtocolData(message.protocolData, spec);
   if (protocolData instanceof RollcallError) return protocolData;
-  const { static: isStatic, takeover, ifFree, maintenance, isHostMaintenance } = message;
-  if (takeover && ifFree)
-    return invalidArgument('takeover and if_free exclude each other: set one');
+  const { static: isStatic, takeover, maintenance, isHostMaintenance } = message;
+  const conditions = (['ifFree', 'unlessLive'] as const).filter((name) => message[name]);
+  if (conditions.length > (takeover ? 0 : 1))
+    return invalidArgument('takeover, if_free and unless_live exclude each other: set one');
   const options = {
     isStatic,
     takeover,
-    ifFree,
+    condition: conditions[0],
     checks,
     protocolData,
     maintenance,

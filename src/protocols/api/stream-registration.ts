@@ -18,7 +18,7 @@ import type * as wire from '../../common/gen/index.js';
 import { RegistrationStatus } from '../../common/gen/index.js';
 import { backoffDelayMs, registrationBackoff } from '../../common/lib/backoff.js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
-import type { CommandBody } from '../../common/model/command.js';
+import type { CommandBody, Register } from '../../common/model/command.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import type { TreeEvent } from '../../common/model/event.js';
 import type { CheckReport } from '../../common/model/health-check.js';
@@ -79,10 +79,15 @@ interface StreamCaller {
 
 interface RegistrationConfig extends StreamCaller {
   /**
-   * The client's latest instance spec, whether another registration has taken over the ID, and
-   * whether this one may, which ends with its first success. It is shared by all attempts.
+   * The client's latest instance spec, and which holder of the ID the next attempt may replace.
+   * `takeover` applies only without a condition: `unlessLive` from the first success on, and `ifFree`
+   * while another registration has the ID. It is shared by all attempts.
    */
-  readonly desired: { spec: InstanceSpec; isReplaced: boolean; takeover: boolean };
+  readonly desired: {
+    spec: InstanceSpec;
+    condition: Register['condition'];
+    readonly takeover: boolean;
+  };
   /** The client's latest check results, shared by all registration attempts. */
   readonly checks: ReportedChecks;
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
@@ -122,8 +127,12 @@ export class StreamRegistrations {
     if (spec instanceof RollcallError) return spec;
     const checks = parseChecks(message.checks);
     if (checks instanceof RollcallError) return checks;
-    const config = {
-      desired: { spec, isReplaced: message.ifFree, takeover: message.takeover },
+    const config: RegistrationConfig = {
+      desired: {
+        spec,
+        condition: message.ifFree ? 'ifFree' : undefined,
+        takeover: message.takeover,
+      },
       checks: new ReportedChecks(checks),
       ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
       principal,
@@ -226,7 +235,7 @@ export class StreamRegistration {
     this.#config = config;
     this.#stream = stream;
     this.#byKey = byKey;
-    if (config.desired.isReplaced)
+    if (config.desired.condition === 'ifFree')
       this.#index([toRegistrationKeys(config, config.desired.spec)[0]]);
     this.#stopQuorumChecks = context.ticker.add(config.timeoutMs / 4, () => this.#checkQuorum());
     this.#attempt = this.#startAttempt();
@@ -278,13 +287,12 @@ export class StreamRegistration {
       registered: (instance, revision) => {
         this.#failures = 0;
         this.#wasRegistered = true;
-        this.#config.desired.isReplaced = false;
-        this.#config.desired.takeover = false;
+        this.#config.desired.condition = 'unlessLive';
         this.#index(toRegistrationKeys(this.#config, instance));
         this.#sendStatus(instance, revision, RegistrationStatus.REGISTERED);
       },
       replaced: (instance, revision) => {
-        this.#config.desired.isReplaced = true;
+        this.#config.desired.condition = 'ifFree';
         this.#sendStatus(instance, revision, RegistrationStatus.REPLACED);
         this.#scheduleRetry();
       },
@@ -460,10 +468,13 @@ class RegistrationAttempt implements CallSink {
     const onUpdated = 'id' in delivery ? this.#pendingUpdates.get(delivery.id) : undefined;
     if (onUpdated !== undefined)
       return this.#onUpdateResult(delivery as SuccessDelivery, onUpdated);
+    if (rejection?.error.code === 'REPLACED') return this.#watchNode('snapshot');
     if (rejection?.error.code === 'ID_IN_USE') {
+      const { condition } = this.#config.desired;
       // The holder may be this session, if the response to an earlier attempt was lost.
-      if (this.#config.desired.isReplaced) return this.#finish(() => this.#events.lost());
+      if (condition === 'ifFree') return this.#finish(() => this.#events.lost());
       if (this.#remainingIds > 0) return this.#takeNextId();
+      if (condition === 'unlessLive') return this.#watchNode('snapshot');
     }
     if (rejection !== undefined) return this.fail(rejection.error);
     switch (delivery.type) {
@@ -497,11 +508,16 @@ class RegistrationAttempt implements CallSink {
     const extension = { checks: this.#submittedChecks };
     const instance = toRegisteredInstance(submittedSpec, { extension }, registerOutcome);
     this.#events.registered(instance, revision);
-    const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, scope: 'node' } as const;
-    const path = instancePath(submittedSpec.service, submittedSpec.id);
-    this.#submitLater(() => ({ type: 'watch', ...watch, path, start: revision }));
+    this.#watchNode(revision);
     if (this.#config.desired.spec !== submittedSpec) this.submitUpdate(() => undefined);
     for (const check of checks.unwritten) this.submitCheck(check, () => undefined);
+  }
+
+  /** Watches the instance's node. After a rejection, its snapshot reports the successor. */
+  #watchNode(start: Revision | 'snapshot'): void {
+    const { service, id } = this.#submittedSpec!;
+    const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, scope: 'node' } as const;
+    this.#submitLater(() => ({ type: 'watch', ...watch, path: instancePath(service, id), start }));
   }
 
   #onSessionOpened(lastSeq: number): void {
@@ -519,13 +535,13 @@ class RegistrationAttempt implements CallSink {
     this.#submittedSpec = desired.spec;
     const checks = this.#config.checks.all;
     this.#submittedChecks = checks;
-    const ifFree = desired.isReplaced;
+    const { condition } = desired;
     this.#write(
       REGISTER_ID,
       toRegisterCommand(desired.spec, {
         isStatic: false,
-        takeover: desired.takeover && !ifFree,
-        ifFree,
+        takeover: desired.takeover && condition === undefined,
+        condition,
         checks,
       }),
     );

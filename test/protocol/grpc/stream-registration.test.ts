@@ -217,3 +217,37 @@ test('a stream-bound registration whose session expires registers again with its
     { state: InstanceState.DOWN, checks: [failing, checks[1]] },
   ]);
 });
+
+test.each([1, 2])(
+  'a stream-bound registration whose session has expired waits for a successor at port %i',
+  async (port) => {
+    const name = `succeeded-${port}`;
+    const { service } = harness.member;
+    const attach = service.attach.bind(service);
+    const heldAttempts: (() => void)[] = [];
+    let attempts = 0;
+    // The first attempt sends no heartbeats, and the second waits for the successor.
+    const spy = vi.spyOn(service, 'attach').mockImplementation((options, sink) => {
+      const attachment = attach(options, sink);
+      const submit = attachment.submit.bind(attachment);
+      attachment.submit = (requests) => {
+        if (requests[0]?.type === 'openSession' && ++attempts === 2)
+          return void heldAttempts.push(() => submit(requests));
+        submit(requests.filter(({ type }) => type !== 'touch' || attempts > 1));
+      };
+      return attachment;
+    });
+    onTestFinished(() => spy.mockRestore());
+    const timeouts = { sessionTimeoutMs: 10_000, graceMs: 0 };
+    const registration = registerStream(name, { id: 'x', weight: 1, ...timeouts });
+    onTestFinished(() => registration.cancel());
+    await registration.next();
+    await harness.advanceUntil(async () => heldAttempts.length > 0);
+    const successor = registerStream(name, { id: 'x', weight: 2, port });
+    await successor.next();
+    heldAttempts[0]!();
+    expect(await registration.next()).toMatchObject({ status: REPLACED, instance: { weight: 2 } });
+    successor.cancel();
+    await harness.advanceUntil(async () => (await listInstances(name))[0]?.weight === 1);
+  },
+);

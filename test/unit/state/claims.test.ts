@@ -3,10 +3,12 @@
  * it in a conflict, and the effect of operator overrides (drains and blocks).
  */
 import { describe, expect, it } from 'vitest';
-import { decodeInstance } from '../../../src/common/codec/instance.js';
+import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
 import type { Register, SetOverride } from '../../../src/common/model/command.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/common/model/id-types.js';
+import { MIRRORED_FROM } from '../../../src/common/model/instance-extension.js';
 import { OVERRIDES_MAX } from '../../../src/server/state/limits.js';
+import { spec } from '../../support/builders/instance.js';
 import {
   bytes,
   create,
@@ -67,6 +69,40 @@ describe('a first registration', () => {
     const sender = { session, epoch: 1 };
     expect(driver.executeForCode(register('web', 'a'), sender)).toBe('NO_CHILDREN_FOR_EPHEMERALS');
     expect(driver.names('/')).toEqual(before);
+  });
+});
+
+describe('a registration with the condition unlessLive', () => {
+  const toData = (fields: object) =>
+    encodeInstance(spec({ id: 'a', address: '10.0.0.1', port: 8080, ...fields }));
+  const returning = register('web', 'a', {
+    condition: 'unlessLive',
+    data: toData({ registeredAt: 1 }),
+  });
+  const registerAgain = (driver: Driver, body = returning, secret = 3) =>
+    driver.executeForCode(body, { session: driver.open({ secret }), epoch: 1 });
+
+  it.each([
+    ['a successor', { data: toData({ registeredAt: 2 }) }, 'REPLACED'],
+    ['a static successor', { data: toData({ registeredAt: 2 }), isStatic: true }, 'REPLACED'],
+    ['a successor at another address', { address: '10.0.0.2' }, 'ID_IN_USE'],
+    ['its own instance in an earlier session', { data: returning.data }, 'registered'],
+    ["a mirror's copy", { data: toData({ tags: { [MIRRORED_FROM]: 'old' } }) }, 'registered'],
+  ])('that finds %s', (_, holder, expected) => {
+    expect(registerAgain(createRegistered(holder).driver)).toBe(expected);
+  });
+
+  it('does not replace a disconnected successor, which may attach again', () => {
+    const { driver, holder } = createRegistered();
+    driver.execute({ kind: 'detachSession', session: holder, epoch: 1, term: asTerm(1) });
+    expect(registerAgain(driver)).toBe('REPLACED');
+  });
+
+  it('replaces an instance from a backup, unlike a registration that waits for a free id', () => {
+    const { driver } = createRegistered();
+    driver.tree.applyRestore({ revision: asRevision(1_000), term: asTerm(1), time: driver.time });
+    expect(registerAgain(driver, { ...returning, condition: 'ifFree' }, 4)).toBe('ID_IN_USE');
+    expect(registerAgain(driver)).toBe('registered');
   });
 });
 

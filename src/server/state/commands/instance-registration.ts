@@ -8,6 +8,7 @@ import { mayLackPort } from '../../../common/catalog/registration-spec.js';
 import {
   decodeHostPort,
   decodeLocation,
+  decodeSpec,
   instancePath,
   servicePath,
 } from '../../../common/codec/instance.js';
@@ -22,7 +23,7 @@ import {
   toExtensionSpec,
 } from '../../../common/model/extension-changes.js';
 import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
-import type { InstanceExtension } from '../../../common/model/instance-extension.js';
+import { type InstanceExtension, MIRRORED_FROM } from '../../../common/model/instance-extension.js';
 import { DELETE, type Override, WRITE } from '../../../common/model/node.js';
 import { parentPath } from '../../../common/model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
@@ -208,8 +209,10 @@ function checkTakeover(
   context: ApplyContext,
 ): RejectedOutcome | undefined {
   const { path } = existing;
-  if (body.ifFree && context.state.ownerOf(existing)?.placeholderKind !== 'loss')
+  if (body.condition === 'ifFree' && context.state.ownerOf(existing)?.placeholderKind !== 'loss')
     return rejectIdInUse(existing);
+  if (body.condition === 'unlessLive' && isOtherLiveRegistration(body, existing, context))
+    return hasAddress(existing, body) ? rejected('REPLACED', path) : rejectIdInUse(existing);
   if (!isOwnedBySender(existing, context) && !context.hasPermission(WRITE, existing))
     return rejected('DENIED', path);
   const isClaimable = existing.kind === 'persistent' || existing.kind === 'ephemeral';
@@ -219,6 +222,25 @@ function checkTakeover(
     (body.takeover ? undefined : checkIdInUse(body, existing, context)) ??
     checkUpdateQuota(context, existing, body.data)
   );
+}
+
+/**
+ * Returns whether the holder of an id stands for another process that may be running. A disconnected
+ * session does, because its client may be about to attach again. A suspect, a mirror's copy and a
+ * managed instance with a critical check do not. The registration time identifies the sender's own
+ * instance in an earlier session.
+ */
+function isOtherLiveRegistration(
+  body: Register,
+  existing: NodeRecord,
+  context: ApplyContext,
+): boolean {
+  if (isOwnedBySender(existing, context) || isCriticalManaged(existing.path, context)) return false;
+  if (context.state.ownerOf(existing)?.placeholderKind !== undefined) return false;
+  const holder = decodeSpec('', '', existing.data);
+  if (holder === undefined || holder.marker === 'restored') return false;
+  if (holder.tags[MIRRORED_FROM] !== undefined) return false;
+  return holder.registeredAt !== decodeSpec('', '', body.data)?.registeredAt;
 }
 
 /**

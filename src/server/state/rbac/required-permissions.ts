@@ -119,7 +119,7 @@ function copiesProtocolData({ service, id, data, extension }: Register): boolean
 function displacesStatic(body: Register, context: ApplyContext): boolean {
   const path = instancePath(body.service, body.id);
   const existingNode = context.state.nodes.get(path);
-  if (existingNode?.owner !== NO_SESSION || body.ifFree) return false;
+  if (existingNode?.owner !== NO_SESSION || body.condition === 'ifFree') return false;
   if (isManagedBySender(path, context) || isCriticalManaged(path, context)) return false;
   return body.takeover || hasAddress(existingNode, body);
 }

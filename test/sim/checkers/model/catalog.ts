@@ -3,7 +3,7 @@
  * and operator overrides.
  */
 
-import { decodeHostPort } from '../../../../src/common/codec/instance.js';
+import { decodeHostPort, decodeSpec } from '../../../../src/common/codec/instance.js';
 import type {
   Deregister,
   ExpireOverride,
@@ -66,7 +66,10 @@ function claimExistingId(
   }: { readonly work: ModelApplyContext; readonly observedOutcome: Outcome | undefined },
 ): Outcome {
   const { kind, childCount } = existing.stat;
-  if (body.ifFree && !isSuspect(existing, work, observedOutcome)) return rejection('ID_IN_USE');
+  if (body.condition === 'ifFree' && !isSuspect(existing, work, observedOutcome))
+    return rejection('ID_IN_USE');
+  if (body.condition === 'unlessLive' && isOtherLive(body, existing, work))
+    return rejection(hasSameEndpoint(body, existing) ? 'REPLACED' : 'ID_IN_USE');
   if (kind === 'container' || kind === 'ttl') return rejection('NODE_EXISTS');
   if (childCount > 0) return rejection('NOT_EMPTY');
   if (!body.takeover && isInUse(body, existing, { work, observedOutcome }))
@@ -89,6 +92,24 @@ function isSuspect(
   );
 }
 
+/** Without session state, a suspect is recognized by the marker in its data. */
+function isOtherLive(
+  body: Register,
+  { data, stat: { owner } }: TreeNode,
+  { state: { sessions }, at }: ModelApplyContext,
+): boolean {
+  const holder = decodeSpec('', '', data);
+  if (holder === undefined || (owner !== 0 && owner === at.session)) return false;
+  if (holder.marker === 'restored' || holder.marker === 'session') return false;
+  if (sessions?.get(owner)?.isPlaceholder) return false;
+  return holder.registeredAt !== decodeSpec('', '', body.data)?.registeredAt;
+}
+
+function hasSameEndpoint({ address, port }: Register, { data }: TreeNode): boolean {
+  const endpoint = decodeHostPort(data);
+  return endpoint?.address === address && endpoint.port === port;
+}
+
 function isInUse(
   body: Register,
   existing: TreeNode,
@@ -99,9 +120,7 @@ function isInUse(
 ): boolean {
   const { owner } = existing.stat;
   const { sessions } = work.state;
-  const endpoint = decodeHostPort(existing.data);
-  const isSameEndpoint = endpoint?.address === body.address && endpoint.port === body.port;
-  if (isSameEndpoint || (owner !== 0 && owner === work.at.session)) return false;
+  if (hasSameEndpoint(body, existing) || (owner !== 0 && owner === work.at.session)) return false;
   if (sessions !== undefined) return sessions.get(owner)?.isDetached !== true;
   // Without session state, the model cannot tell whether the owner is disconnected, so it trusts
   // the observed outcome.
