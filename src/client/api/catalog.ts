@@ -95,6 +95,12 @@ export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
    */
   readonly ifFree?: boolean | undefined;
   /**
+   * If true, the registration does not replace a live one that has the same ID, address and port.
+   * It is REPLACED until the ID is free. Use it with `retry`.
+   * @internal
+   */
+  readonly unlessLive?: boolean | undefined;
+  /**
    * If true, the instance stays registered until it is explicitly deregistered, even after this
    * process exits.
    */

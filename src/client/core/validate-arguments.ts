@@ -251,6 +251,7 @@ const OPTIONS_BY_CALL = {
     advertise: true,
     takeover: true,
     ifFree: true,
+    unlessLive: true,
     static: true,
     sessionTimeoutMs: true,
     graceMs: true,

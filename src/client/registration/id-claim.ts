@@ -32,6 +32,7 @@ export interface ClaimOptions {
   readonly registeredAt: number;
   readonly takeover: boolean;
   readonly ifFree?: boolean | undefined;
+  readonly unlessLive?: boolean | undefined;
   readonly static: boolean;
   /** Returns the IDs to try in order, starting with `id`. Unset if the caller specified the ID. */
   readonly generateIds?: ((spec: InstanceSpec) => readonly string[]) | undefined;
@@ -160,7 +161,7 @@ export class IdClaim {
     const { takeover, static: isStatic } = this.options;
     const ifFree = this.isWaitingForId;
     // A static instance has no session to lose, and nothing marks its predecessor in a backup.
-    const unlessLive = !ifFree && !isStatic && this.wasLost;
+    const unlessLive = !ifFree && !isStatic && (this.wasLost || this.options.unlessLive === true);
     const plan = planRegister(spec, {
       checks,
       maintenance,

@@ -235,7 +235,7 @@ export class Registrations {
 
   #createClaimOptions(
     service: string,
-    { id, takeover, ifFree, static: isStatic }: api.RegisterOptions,
+    { id, takeover, ifFree, unlessLive, static: isStatic }: api.RegisterOptions,
     { fields }: ResolvedTarget,
   ): ClaimOptions {
     return {
@@ -245,6 +245,7 @@ export class Registrations {
       registeredAt: this.#deps.time.wallMs(),
       takeover: takeover === true,
       ifFree,
+      unlessLive,
       static: isStatic === true,
       resumableSession: isStatic === true ? undefined : this.#resumableSession,
     };

@@ -558,7 +558,8 @@ export class ServiceRegistration implements api.Registration {
   ): Promise<void> {
     const { retry } = this.#startOptions;
     const isFirst = this.#registered === undefined;
-    if (error.code === 'REPLACED' || (!isFirst && error.code === 'ID_IN_USE'))
+    const mayWait = !isFirst || this.#claim.replacement !== undefined;
+    if (error.code === 'REPLACED' || (mayWait && error.code === 'ID_IN_USE'))
       return this.#awaitFreeId(error);
     if (!isFirst || retry !== undefined) this.#deps.onBackgroundFailure?.(this.service, error);
     // A permission that the instance once had may have been revoked by mistake.

@@ -346,3 +346,36 @@ describe('address of the wrapped program', () => {
     await expect.poll(() => getInstanceState('advertised'), POLL_OPTIONS).toBe('UP');
   });
 });
+
+describe('a second start on a port that is open', () => {
+  /** Starts a server under a generated ID, and returns a function that starts a copy. */
+  async function startFirst(service: string) {
+    const [port] = await freePorts(1);
+    const args = ['register', service, '--port', `${port}`];
+    const start = (copy: string, flags: readonly string[], ...command: string[]) =>
+      processes.start(...args, '--tag', `copy=${copy}`, ...flags, '--', ...command);
+    const first = start('1', [], process.execPath, '-e', SERVER_SCRIPT);
+    const list = async () =>
+      (await client.instances(service)).instances.map(({ tags, state }) => `${tags.copy} ${state}`);
+    await expect.poll(list, POLL_OPTIONS).toEqual(['1 UP']);
+    const startSecond = (...flags: string[]) =>
+      start('2', flags, 'sh', '-c', 'echo started; exec sleep 600');
+    return { first, startSecond, list };
+  }
+
+  it('`register` runs the command, but registers it only once the ID is free', async () => {
+    const { first, startSecond, list } = await startFirst('twice');
+    const second = startSecond();
+    await waitForLine(second, 'started');
+    await second.until(({ err }) => /ID is free|, rev /.test(err) || undefined);
+    expect(await list()).toEqual(['1 UP']);
+    first.kill('SIGTERM');
+    await expect.poll(list, POLL_OPTIONS).toEqual([expect.stringMatching(/^2 /)]);
+  });
+
+  it('`register --takeover` replaces the running server at once', async () => {
+    const { startSecond, list } = await startFirst('handover');
+    startSecond('--takeover');
+    await expect.poll(list, POLL_OPTIONS).toEqual(['2 UP']);
+  });
+});

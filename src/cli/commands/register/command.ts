@@ -51,7 +51,9 @@ const HELP = `
 With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
 is unreachable, and is registered as soon as the cluster responds. It does not start if the cluster rejects the
 registration, for example because the ID is in use. The instance is STARTING until the port accepts
-connections. Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING. When
+connections. If the port is already open and a live registration has the ID, COMMAND starts, but is registered
+only once the ID is free, unless you specify --takeover.
+Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING. When
 COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
 If it fails or is killed without having been asked to stop, the instance is marked DOWN first.
 Without COMMAND the instance stays registered until Ctrl-C.
@@ -259,6 +261,8 @@ async function runAndRegister(
     ...options,
     signals: false,
     retry: 'transient',
+    // The open port is another server's. This one would replace it, and seem to be UP until it exits.
+    unlessLive: options.takeover !== true && (await isPortOpen(target)),
   });
   const rejectionSignal = await awaitInitialResponse(registration);
   const doneController = new AbortController();
@@ -313,6 +317,9 @@ async function awaitInitialResponse(registration: Registration): Promise<AbortSi
   return rejectionController.signal;
 }
 
+const WAITING_FOR_ID =
+  'is not registered until its ID is free: a running server has the ID and the port; stop it, or use --takeover';
+
 /** Rejects if the cluster rejects the first attempt. The failure of a later one is only logged. */
 async function awaitFirstAttempt(registration: Registration): Promise<void> {
   const log = (text: string, { message }: Error) =>
@@ -321,7 +328,8 @@ async function awaitFirstAttempt(registration: Registration): Promise<void> {
     if (registration.revision > 0) return;
     if (error === undefined) continue;
     if (state === 'FAILED') throw error;
-    log('not registered yet: serving anyway and retrying', error);
+    if (state === 'REPLACED') logRegistration(registration, WAITING_FOR_ID);
+    else log('not registered yet: serving anyway and retrying', error);
     return void registration.ready().catch((reason: Error) => {
       if (registration.state === 'FAILED')
         log('registration was rejected: serving without it', reason);
@@ -423,6 +431,17 @@ const RETRY_MS = 250;
  * servers listen sooner.
  */
 const SLOW_START_WARNING_MS = 5_000;
+
+/**
+ * Returns whether a program on this machine listens on the port. An address of another machine, as
+ * behind NAT, is not probed, because its timeout would delay the start.
+ */
+async function isPortOpen({ address, port }: RegisterArgs['target']): Promise<boolean> {
+  const hosts = new Set([...LOOPBACK_ADDRESSES, ...systemHostNetwork.addresses()]);
+  if (address !== undefined && isLoopback(address)) hosts.add(address);
+  const results = await Promise.all([...hosts].map((host) => acceptsConnections(host, port)));
+  return results.includes(true);
+}
 
 /**
  * Returns a reporter that marks the instance UP once its port accepts connections. Loopback is
