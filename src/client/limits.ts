@@ -18,3 +18,8 @@ export const EARLY_CALL_REPORT_MS = 1_000;
  * process nothing. One second is the shortest time that can be set.
  */
 export const TCP_KEEPALIVE_MS = 1_000;
+/**
+ * Connection attempts after which an address that may be a load balancer counts as unreachable. Each
+ * may lead to another member. Their backoff adds up to at most 750 ms.
+ */
+export const LOAD_BALANCER_ATTEMPTS = 5;

@@ -22,7 +22,7 @@ export interface ClientOptions {
   readonly learnMembers?: boolean | undefined;
   /**
    * If true, calls fail as soon as no endpoint is reachable instead of waiting until their
-   * deadline. Default: false.
+   * deadline. A sole endpoint may be a load balancer, and gets five attempts. Default: false.
    */
   readonly failFast?: boolean | undefined;
   /** Name of this client in `rollcall sessions`. Default `<program> pid <pid> on <host>`. */

@@ -8,6 +8,7 @@ import { type Backoff, backoffDelayMs } from '../../common/lib/backoff.js';
 import type { Random } from '../../common/lib/environment.js';
 import { type ClusterEpoch, isSameEpoch } from '../../common/model/cluster-epoch.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import { LOAD_BALANCER_ATTEMPTS } from '../limits.js';
 import { RECONNECT_BACKOFF } from './timers.js';
 
 /** Retry interval for an endpoint that belongs to another cluster. */
@@ -71,6 +72,14 @@ export class Endpoints {
   /** True if the last connection attempt to every endpoint failed. */
   get allFailed(): boolean {
     return [...this.#records.values()].every(({ failures }) => failures > 0);
+  }
+
+  /** True if an endpoint may be a load balancer whose next connection leads to another member. */
+  get mayReachOtherMember(): boolean {
+    return [...this.#records.values()].some(
+      ({ endpoint, failures }) =>
+        failures < LOAD_BALANCER_ATTEMPTS && this.mayBeLoadBalancer(endpoint),
+    );
   }
 
   describe() {

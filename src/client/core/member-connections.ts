@@ -149,9 +149,14 @@ export class MemberConnections {
     this.#clusterCheckListeners.push(listener);
   }
 
-  /** True if every endpoint has been tried and none is responding. */
+  /**
+   * True if every endpoint has been tried and none is responding. One failed connection through a
+   * load balancer says nothing about the other members, whereas a member's rejection is a response.
+   */
   get haveAllEndpointsFailed(): boolean {
-    return this.#active?.firstResponseAtMs === undefined && this.#options.endpoints.allFailed;
+    const { endpoints } = this.#options;
+    if (this.#active?.firstResponseAtMs !== undefined || !endpoints.allFailed) return false;
+    return this.lastError?.code !== 'UNAVAILABLE' || !endpoints.mayReachOtherMember;
   }
 
   describe(): ClientDescription['endpoints'] {

@@ -311,6 +311,24 @@ describe('call deadlines', () => {
     await time.advance(100);
     expect((await set).code).toBe('UNAVAILABLE');
   });
+
+  test('with failFast, a call outlasts a refused connection to a sole endpoint, which may be a load balancer', async () => {
+    const { cluster, time, tree } = setUp({ failFast: true, endpoints: [A] });
+    cluster.member(A).isDown = true;
+    const set = tree.set('/x', '').catch(({ code }) => code);
+    await time.advance(2);
+    cluster.member(A).isDown = false;
+    await time.advance(1_000);
+    expect(await set).toHaveProperty('revision');
+  });
+
+  test('with failFast, a call fails within a second if a sole endpoint refuses every connection', async () => {
+    const { cluster, time, tree } = setUp({ failFast: true, endpoints: [A] });
+    cluster.member(A).isDown = true;
+    const set = captureError(tree.set('/x', ''));
+    await time.advance(1_000);
+    expect(await set).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
+  });
 });
 
 describe('aborting a call', () => {

@@ -7,6 +7,7 @@ import { toStreamError } from '../../../client/core/grpc-channel.js';
 import { createSafeLogger } from '../../../client/core/log.js';
 import { addTokenHeader, createTokenSource, TokenGuard } from '../../../client/core/token.js';
 import { findTls } from '../../../client/find-endpoints.js';
+import { LOAD_BALANCER_ATTEMPTS } from '../../../client/limits.js';
 import { type BackupHeader, decodeBackupHeader } from '../../../common/codec/checkpoint.js';
 import { describeSize } from '../../../common/format/units.js';
 import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
@@ -145,7 +146,8 @@ export async function* fetchBackup(
   endpoints: readonly string[],
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  for (const [i, endpoint] of endpoints.entries()) {
+  let lastError: unknown;
+  for (const endpoint of listAttempts(endpoints)) {
     let bytes = 0;
     try {
       for await (const block of streamBlocks(endpoint, signal)) {
@@ -158,9 +160,19 @@ export async function* fetchBackup(
       // These errors are specific to one member, so another may succeed.
       const canTryNextMember =
         isRollcallError(error) && (error.retryable || error.code === 'CORRUPT');
-      if (bytes > 0 || i === endpoints.length - 1 || !canTryNextMember) throw error;
+      if (bytes > 0 || !canTryNextMember) throw error;
+      lastError = error;
     }
   }
+  throw lastError;
+}
+
+/** Yields each endpoint. A sole one may be a load balancer, and is repeated while it fails quickly. */
+function* listAttempts(endpoints: readonly string[]): Generator<string> {
+  const dueMs = performance.now() + CONNECT_MS_MAX / 2;
+  yield* endpoints;
+  if (endpoints.length > 1) return;
+  for (let i = 1; i < LOAD_BALANCER_ATTEMPTS && performance.now() < dueMs; i++) yield* endpoints;
 }
 
 async function* streamBlocks(endpoint: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
