@@ -14,8 +14,6 @@ export interface InstanceChecksDeps extends Pick<RegistryDeps, 'loadCheck' | 'ch
   onResult(checkId: string, result: CheckResult, isCurrent: () => boolean): Promise<void>;
   /** Returns whether the cluster serves the instance as a suspect, which defers its deregistration. */
   isServed(): boolean;
-  /** Returns the service's suspect timeout. Never rejects. */
-  readSuspectTimeoutMs(): Promise<number>;
   /** Called when a check has been critical for its `deregisterAfterMs`. */
   onCriticalTooLong(checkId: string, isCurrent: () => boolean): void;
   /** Called when a probe begins to have no result, because the agent lacks a resource. */
@@ -30,8 +28,6 @@ interface Timer {
 interface RunningCheck {
   readonly probe: Probe | CommandProbe | undefined;
   readonly controller: AbortController;
-  /** True if the check's last result is a timeout. */
-  timedOut?: boolean | undefined;
   ttl?: Timer | undefined;
   deregistration?: Timer | undefined;
 }
@@ -55,7 +51,6 @@ export class InstanceChecks {
       if (!isDeepStrictEqual(this.#running.get(id)?.probe, probe)) this.#stopCheck(id);
       const running = this.#running.get(id) ?? this.#startCheck(id, probe);
       if (probe === undefined && running.ttl?.ms !== ttlMs) this.#startTtl(id, running, ttlMs);
-      running.timedOut = check.timedOut;
       this.#updateDeregistration(check, running, deregisterAfterMs);
     }
   }
@@ -122,26 +117,14 @@ export class InstanceChecks {
     if (ms > 0) this.#startDeregistration(id, running, ms, false);
   }
 
-  /**
-   * An instance that was served gets the full time again, in which it can recover like the others.
-   * As on a member, a check that gets no response gets the suspect timeout in addition.
-   */
+  /** An instance that was served gets the full time again, in which it can recover like the others. */
   #startDeregistration(id: string, running: RunningCheck, ms: number, wasServed: boolean): void {
-    const { time } = this.#deps;
-    const extend = async (expired: Timer): Promise<void> => {
-      const dueMs = time.nowMs() + (await this.#deps.readSuspectTimeoutMs());
-      if (running.deregistration === expired) startTimer(Math.max(0, dueMs - time.nowMs()), true);
+    const expire = (): void => {
+      const isServed = this.#deps.isServed();
+      if (isServed || wasServed) this.#startDeregistration(id, running, ms, isServed);
+      else this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
     };
-    const startTimer = (delayMs: number, isExtension: boolean): void => {
-      const expire = (): void => {
-        const isServed = this.#deps.isServed();
-        if (isServed || wasServed) this.#startDeregistration(id, running, ms, isServed);
-        else if (running.timedOut && !isExtension) void extend(timer);
-        else this.#deps.onCriticalTooLong(id, () => running.deregistration === timer);
-      };
-      const timer: Timer = { ms, cancel: time.after(delayMs, expire) };
-      running.deregistration = timer;
-    };
-    startTimer(ms, false);
+    const timer: Timer = { ms, cancel: this.#deps.time.after(ms, expire) };
+    running.deregistration = timer;
   }
 }

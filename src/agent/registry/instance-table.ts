@@ -6,9 +6,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import { isRoutable } from '../../common/catalog/routing.js';
-import { getSuspectTimeoutMs } from '../../common/codec/balancing-fields.js';
-import { servicePath } from '../../common/codec/instance.js';
-import { decodeSettings } from '../../common/codec/service-settings.js';
 import type { Check } from '../../common/health/check-loop.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
 import { getMaintenanceReason } from '../../common/model/extension-changes.js';
@@ -223,7 +220,6 @@ export class InstanceTable {
           if (isCurrent()) void this.recordResult(entry, checkId, result);
         }),
       isServed: () => isServed(entry.registration),
-      readSuspectTimeoutMs: () => readSuspectTimeoutMs(this.#deps.context, service),
       onCriticalTooLong: (checkId, isCurrent) =>
         void this.#changeEntry(entry, () => {
           if (isCurrent())
@@ -388,12 +384,6 @@ function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boo
   return (
     address === next.spec.address && port === next.spec.port && registration?.isSynced === true
   );
-}
-
-/** Returns the default if the agent cannot read the service's settings. */
-async function readSuspectTimeoutMs({ client }: RegistryContext, service: string): Promise<number> {
-  const node = await client.get(servicePath(service)).catch(() => undefined);
-  return getSuspectTimeoutMs((node && decodeSettings(node.data))?.fields ?? {});
 }
 
 function isServed(registration: Registration | undefined): boolean {

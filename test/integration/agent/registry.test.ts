@@ -8,13 +8,9 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'v
 import { IDENTITIES_MAX, INSTANCES_MAX } from '../../../src/agent/registry/limits.js';
 import type { LocalCheck } from '../../../src/agent/registry/service-definition.js';
 import type { Client } from '../../../src/client/index.js';
-import {
-  FAIL_OPEN_FIELD,
-  SUSPECT_TIMEOUT_FIELD,
-} from '../../../src/common/codec/balancing-fields.js';
+import { FAIL_OPEN_FIELD } from '../../../src/common/codec/balancing-fields.js';
 import { DEFAULT_PROBE_SETTINGS } from '../../../src/common/health/probe-target.js';
 import type { ProbeTarget } from '../../../src/common/model/health-check.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import { NO_SETTINGS, withFields } from '../../../src/common/model/settings.js';
 import {
   apiService,
@@ -136,27 +132,14 @@ describe('checks', () => {
     await poll(() => listStateFiles('instances')).toEqual([]);
   });
 
-  test('a check without a response has the suspect timeout in addition, and the removal is final', async () => {
+  test('a check without a response gets no additional time, and the removal is final', async () => {
     await agent.start();
     const beat = () => agent.instances.report(BEAT, PASSING, agent.caller());
     await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
     await beat();
-    await agent.time.advance(HOUR_MS);
-    await poll(readStates).toEqual(['DOWN']);
-    await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT / 2);
-    expect(await agent.list()).toEqual(['web:DOWN']);
-    await agent.time.advance(SUSPECT_TIMEOUT_MS_DEFAULT);
-    await poll(readStates).toEqual([]);
-    await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
-  });
-
-  test("a check without a response has the service's own suspect timeout in addition", async () => {
-    await client.admin.setService('web', withFields(NO_SETTINGS, { [SUSPECT_TIMEOUT_FIELD]: '0' }));
-    await agent.start();
-    await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
-    await agent.instances.report(BEAT, PASSING, agent.caller());
     await agent.time.advance(HOUR_MS + 1_000);
     await poll(readStates).toEqual([]);
+    await expect(beat()).rejects.toEqual(errorWith('NO_NODE'));
   });
 
   test('a served instance that is replaced is still deregistered by its critical check', async () => {
