@@ -48,6 +48,11 @@ export interface TimedCheck
   readonly revision: Revision;
   readonly incarnation: Revision;
   readonly timedOut: boolean;
+  /**
+   * The time that the check has in addition to `deregisterAfterMs`, unless another instance registers
+   * at its endpoint.
+   */
+  readonly extraMs: number;
   /** True if a member runs a probe for the check. */
   readonly isProbed: boolean;
 }
@@ -58,17 +63,11 @@ export function getExtensionBytes(extension: InstanceExtension): number {
 }
 
 /**
- * Returns how long a check may be critical before its instance is deregistered, or 0 for no limit.
- * A check that gets no response has the suspect timeout in addition: the cause may be the members'
- * own network, and Consul clients register only when they start.
+ * A check that gets no response has the suspect timeout in addition to its deregistration timeout:
+ * the cause may be the members' own network, and Consul clients register only when they start.
  */
-function getDeregisterAfterMs(
-  { deregisterAfterMs }: CheckDefinition,
-  timedOut: boolean,
-  service: NodeRecord,
-): number {
-  if (deregisterAfterMs === 0 || !timedOut) return deregisterAfterMs;
-  return deregisterAfterMs + getSuspectTimeoutMs(decodeSettings(service.data)?.fields ?? {});
+function getExtraMs(timedOut: boolean, service: NodeRecord): number {
+  return timedOut ? getSuspectTimeoutMs(decodeSettings(service.data)?.fields ?? {}) : 0;
 }
 
 export class ExtensionTable {
@@ -114,7 +113,7 @@ export class ExtensionTable {
       const { ttlMs, probe } = definition;
       const deregisterAfterMs = extension.health.annotations?.failOpen
         ? 0
-        : getDeregisterAfterMs(definition, timedOut === true, node.parent!);
+        : definition.deregisterAfterMs;
       const { revision } = extension.writes!.get(checkId)!;
       const check = { path, checkId, revision, incarnation, status, since };
       return {
@@ -123,6 +122,7 @@ export class ExtensionTable {
         isProbed: probe !== undefined,
         ttlMs,
         deregisterAfterMs,
+        extraMs: deregisterAfterMs === 0 ? 0 : getExtraMs(timedOut === true, node.parent!),
       };
     });
   }

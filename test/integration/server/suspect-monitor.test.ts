@@ -47,7 +47,10 @@ function becomeLeader(driver: Driver) {
   const monitor = new SuspectMonitor({
     state: driver,
     sessions,
-    checks: new CheckTimers({ getChecks: () => [], isServedAsSuspect: () => false }, TICK_MS),
+    checks: new CheckTimers(
+      { getChecks: () => [], isServedAsSuspect: () => false, getData: () => new Uint8Array() },
+      TICK_MS,
+    ),
     stampMs: () => startedAt + sessions.now,
     propose: (body) => void proposed.push(body),
   });

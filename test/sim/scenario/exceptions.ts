@@ -142,7 +142,8 @@ export function hasBeenHealthy(truth: Truth, { history }: Server): boolean {
 /**
  * Exception: the server asked to be deregistered after a long failure, and does not register again.
  */
-export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: Server): boolean {
+export function hasExpiredAsCritical(truth: Truth, server: Server): boolean {
+  const { kind, history, service, sharedAtMs } = server;
   if (kind !== 'consul-probe') return false;
   let outage: { sinceMs: number; hasFailed: boolean } | undefined;
   for (const [i, { condition, sinceMs }] of history.entries()) {
@@ -154,8 +155,9 @@ export function hasExpiredAsCritical(truth: Truth, { kind, history, service }: S
     }
     outage ??= { sinceMs, hasFailed: false };
     outage.hasFailed ||= condition !== 'silent';
-    const limitMs =
-      DEREGISTER_AFTER_MS + (outage.hasFailed ? 0 : service.settings.suspectTimeoutMs);
+    // A registration at its address and port ends the additional time.
+    const hasExtraTime = !outage.hasFailed && sharedAtMs < outage.sinceMs;
+    const limitMs = DEREGISTER_AFTER_MS + (hasExtraTime ? service.settings.suspectTimeoutMs : 0);
     if (endMs - outage.sinceMs >= limitMs - SETTLE_MS) return true;
   }
   return false;

@@ -13,7 +13,7 @@ import { ReadIndexRounds } from '../../../src/server/member/clients/read-schedul
 import { LeaderDuties } from '../../../src/server/member/leader/leader-duties.js';
 import { TimerWheel } from '../../../src/server/member/leader/timer-wheel.js';
 import { EXPIRIES_PER_TICK_MAX } from '../../../src/server/member/limits.js';
-import { Driver } from '../../support/state/driver.js';
+import { Driver, register } from '../../support/state/driver.js';
 import {
   CHECK_ID,
   describeChecks,
@@ -84,11 +84,16 @@ class Leader {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
       this.nowMs += stepMs;
       this.duties.tick();
-      this.#rounds.startNext(this.nowMs);
-      if (this.hasQuorum) this.#rounds.onResponse(this.#round, asIndex(0), asIndex(0));
-      this.duties.flushProposals();
-      if (this.isCommitting) this.commit();
+      this.flush();
     }
+  }
+
+  /** Runs a quorum round and its proposals, without a tick. */
+  flush(): void {
+    this.#rounds.startNext(this.nowMs);
+    if (this.hasQuorum) this.#rounds.onResponse(this.#round, asIndex(0), asIndex(0));
+    this.duties.flushProposals();
+    if (this.isCommitting) this.commit();
   }
 
   heartbeat(id: string, status: CheckStatus = 'passing', timedOut = false): void {
@@ -333,6 +338,57 @@ describe('deregistration of a critical instance (HC5)', () => {
     expect(leader.duties.checkExpiries.deregister).toBe(0);
     leader.advance(DEREGISTER_MS + 4 * TICK_MS);
     expect(ids.map((id) => leader.describe(id))).toEqual(['gone', 'gone', 'gone']);
+  });
+});
+
+describe('a registration at the endpoint of a check that has timed out (HC6)', () => {
+  const orders = registerManaged('a', { deregisterAfterMs: DEREGISTER_MS });
+  const billing = register('billing', 'b', { port: orders.port, isStatic: true });
+
+  it.each([
+    ['is a suspect', DEREGISTER_MS],
+    ['is no longer a suspect', EXTENDED_MS - 2 * TICK_MS],
+  ])('deregisters an overdue instance that %s without waiting for a tick', (_, criticalMs) => {
+    const leader = leaderWith(orders);
+    leader.advance(TTL_MS + criticalMs);
+    expect(leader.describe('a')).toBe('timed out');
+    leader.write(billing);
+    leader.flush();
+    expect(leader.describe('a')).toBe('gone');
+  });
+
+  it('leaves the instance its own deregistration timeout, whatever failures follow', () => {
+    const leader = leaderWith(orders);
+    leader.advance(TTL_MS + 1_000);
+    leader.write(billing, reportCheck('a', { status: 'critical' }));
+    leader.advance(TTL_MS);
+    expect(leader.describe('a')).toBe('timed out');
+    leader.expectAfter(DEREGISTER_MS - 1_000 - TTL_MS, 'a', 'gone');
+  });
+
+  it('does not count once the check has passed again', () => {
+    const leader = leaderWith(orders);
+    leader.advance(TTL_MS + 1_000);
+    leader.write(billing, reportCheck('a', { status: 'passing' }));
+    leader.advance(TTL_MS);
+    leader.expectAfter(EXTENDED_MS, 'a', 'gone');
+  });
+
+  it('does not count if it precedes the timeout, or has another port', () => {
+    const leader = leaderWith(orders, billing);
+    leader.advance(TTL_MS);
+    leader.write(register('billing', 'c', { port: orders.port + 1, isStatic: true }));
+    leader.expectAfter(EXTENDED_MS, 'a', 'gone');
+  });
+
+  it("does not include the recovery of the server's second name", () => {
+    const { extension } = orders;
+    const secondName = register('web', 'b', { port: orders.port, isStatic: true, extension });
+    const leader = leaderWith(orders, secondName);
+    leader.advance(TTL_MS + 2 * DEREGISTER_MS);
+    leader.write(reportCheck('b', { status: 'passing' }));
+    leader.advance(1_000);
+    expect([leader.describe('a'), leader.describe('b')]).toEqual(['timed out', 'passing']);
   });
 });
 

@@ -24,7 +24,10 @@ const PASS = report('c', 'passing');
 const DEREGISTER_AFTER_MS = 60_000;
 const CHECKS = [ttlCheck('c', { probe: TCP_PROBE, deregisterAfterMs: DEREGISTER_AFTER_MS })];
 
-const getLimit = ({ tree }: Driver) => tree.extensions.timedChecksAt(A)[0]!.deregisterAfterMs;
+function getLimit({ tree }: Driver): number {
+  const { deregisterAfterMs, extraMs } = tree.extensions.timedChecksAt(A)[0]!;
+  return deregisterAfterMs + extraMs;
+}
 
 test("only a check without a response gets its service's suspect timeout in addition", () => {
   const driver = new Driver();

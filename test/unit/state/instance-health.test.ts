@@ -322,7 +322,7 @@ describe('an expiry', () => {
     const departure = {
       id: 'a',
       reason: 'expired',
-      actorReason: 'check "x" was critical for 60 s',
+      actorReason: 'check "x" was critical for at least 60 s',
     };
     expect(driver.tree.departures('web')).toMatchObject([departure]);
   });

@@ -5,6 +5,11 @@ const EMPTY: ReadonlySet<never> = new Set();
 export class MultiMap<Key, Value> {
   readonly #sets = new Map<Key, Set<Value>>();
 
+  /** The number of keys. */
+  get size(): number {
+    return this.#sets.size;
+  }
+
   get(key: Key): ReadonlySet<Value> {
     return this.#sets.get(key) ?? EMPTY;
   }

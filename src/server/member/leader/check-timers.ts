@@ -7,9 +7,12 @@
  * or write.
  */
 
+import { MultiMap } from '../../../common/lib/collections/multi-map.js';
+import type { TreeEvent } from '../../../common/model/event.js';
 import type { ExpireCheck } from '../../../common/model/health-commands.js';
 import type { CheckHeartbeat } from '../../../common/model/peer-messages.js';
 import type { TimedCheck } from '../../state/instance-extensions.js';
+import { addressKey } from '../../state/suspect-instances.js';
 import { type Instant, TimerWheel, type WheelTimer } from './timer-wheel.js';
 
 export interface CheckTimersDeps {
@@ -17,6 +20,8 @@ export interface CheckTimersDeps {
   getChecks(path: string): readonly TimedCheck[];
   /** Returns whether the instance is a suspect that is listed, and so receives traffic. */
   isServedAsSuspect(path: string): boolean;
+  /** Returns the data of an instance that has checks. */
+  getData(path: string): Uint8Array;
 }
 
 /** The timer of one revision of a check. Every write of the check replaces it. */
@@ -26,6 +31,10 @@ interface CheckTimer extends WheelTimer {
   reportedAt: Instant;
   /** Time since which the check is critical, on the leader's timer clock. */
   readonly criticalAt: Instant | undefined;
+  /** The instance's `addressKey`, if the check has extra time. */
+  endpoint?: string;
+  /** True once another instance has registered at that endpoint, which ends the extra time. */
+  isEndpointReused: boolean;
   /** True while the deregistration waits for the instance to stop being served as a suspect. */
   isDeferred: boolean;
   /** True while a proposed expiry has not been applied. Heartbeats are refused meanwhile. */
@@ -45,6 +54,8 @@ export class CheckTimers {
   readonly #wheel: TimerWheel<CheckTimer>;
   /** The timers by instance path. An instance has at most CHECKS_PER_INSTANCE_MAX. */
   readonly #timers = new Map<string, readonly CheckTimer[]>();
+  /** The timers of the checks that have extra time. */
+  readonly #timersByEndpoint = new MultiMap<string, CheckTimer>();
 
   constructor(deps: CheckTimersDeps, tickMs: number) {
     this.#deps = deps;
@@ -62,7 +73,10 @@ export class CheckTimers {
    */
   update(path: string): void {
     const previousTimers = this.#timers.get(path) ?? [];
-    for (const timer of previousTimers) this.#wheel.cancel(timer);
+    for (const timer of previousTimers) {
+      this.#wheel.cancel(timer);
+      if (timer.endpoint !== undefined) this.#timersByEndpoint.delete(timer.endpoint, timer);
+    }
     const timers = this.#deps.getChecks(path).map((check) => {
       const previous = previousTimers.find((timer) => timer.check.checkId === check.checkId);
       // A limit that begins, as when a service stops failing open, counts from now.
@@ -75,9 +89,33 @@ export class CheckTimers {
     for (const timer of timers) {
       timer.isDeferred = false;
       this.#wheel.schedule(timer);
+      if (!timer.check.timedOut || timer.check.deregisterAfterMs === 0) continue;
+      timer.endpoint = addressKey({ path, data: this.#deps.getData(path) });
+      this.#timersByEndpoint.add(timer.endpoint, timer);
     }
     if (timers.length > 0) this.#timers.set(path, timers);
     else this.#timers.delete(path);
+  }
+
+  /**
+   * If the event is a registration, ends the extra time of the other instances at its endpoint, in
+   * any namespace. Returns the timers that are due as a result. They must not wait for the next
+   * tick, because a probe would pass on the new server.
+   */
+  endExtraTime(event: TreeEvent): DueCheck[] {
+    if (this.#timersByEndpoint.size === 0 || !isRegistration(event)) return [];
+    const timers = [...this.#timersByEndpoint.get(addressKey(event))].filter(
+      ({ check, isEndpointReused }) => check.path !== event.path && !isEndpointReused,
+    );
+    for (const timer of timers) {
+      timer.isEndpointReused = true;
+      timer.isDeferred = false;
+      this.#wheel.schedule(timer);
+    }
+    const dueAt = this.#wheel.now;
+    return timers
+      .filter((timer) => this.#getDeadline(timer) <= dueAt)
+      .map((timer) => ({ timer, dueAt }));
   }
 
   /**
@@ -177,7 +215,17 @@ export class CheckTimers {
     const isSameRegistration = previous?.check.incarnation === check.incarnation;
     const earliestAt = isSameRegistration ? (previous.criticalAt ?? now) : now;
     const criticalAt = check.status === 'critical' ? earliestAt : undefined;
-    return { check, reportedAt: now, criticalAt, isDeferred: false, isExpiring: false, slot: 0 };
+    const isEndpointReused =
+      isSameRegistration && criticalAt !== undefined && previous.isEndpointReused;
+    return {
+      check,
+      reportedAt: now,
+      criticalAt,
+      isEndpointReused,
+      isDeferred: false,
+      isExpiring: false,
+      slot: 0,
+    };
   }
 
   #getDeadline(timer: CheckTimer): number {
@@ -191,9 +239,22 @@ export class CheckTimers {
     return this.#wheel.getDeadline(reportedAt, check.ttlMs);
   }
 
-  #getDeregistrationDeadline({ check, criticalAt, isDeferred }: CheckTimer): number {
-    const { deregisterAfterMs } = check;
+  #getDeregistrationDeadline(timer: CheckTimer): number {
+    const { check, criticalAt, isDeferred, isEndpointReused } = timer;
+    const { deregisterAfterMs, extraMs } = check;
     if (criticalAt === undefined || deregisterAfterMs === 0 || isDeferred) return Infinity;
-    return this.#wheel.getDeadline(criticalAt, deregisterAfterMs);
+    return this.#wheel.getDeadline(
+      criticalAt,
+      deregisterAfterMs + (isEndpointReused ? 0 : extraMs),
+    );
   }
+}
+
+/**
+ * Returns whether an event of an instance is a registration. An update is not: when a server with two
+ * names recovers, the first passing check must not deregister the other name.
+ */
+function isRegistration({ type, cause }: TreeEvent): boolean {
+  if (type === 'created') return cause !== 'loss';
+  return type === 'changed' && (cause === 'takeover' || cause === 'reclaim');
 }

@@ -314,7 +314,12 @@ export class LeaderDuties {
   eventsApplied(events: readonly TreeEvent[]): void {
     if (!this.#isOpen) return;
     this.#suspects.applied(events);
-    for (const { path } of events) if (isInstancePath(path)) this.#checkTimers.update(path);
+    for (const event of events) {
+      if (!isInstancePath(event.path)) continue;
+      this.#checkTimers.update(event.path);
+      const dueChecks = this.#checkTimers.endExtraTime(event);
+      if (dueChecks.length > 0) this.#whenConfirmed(() => this.#expireChecks(dueChecks));
+    }
   }
 
   #confirmReports(): void {
@@ -341,6 +346,7 @@ export class LeaderDuties {
     const checkDeps = {
       getChecks: (path: string) => state.tree.extensions.timedChecksAt(path),
       isServedAsSuspect: (path: string) => state.tree.members.isListedSuspect(path),
+      getData: (path: string) => state.tree.get(path)!.data,
     };
     this.#checkTimers = new CheckTimers(checkDeps, tickMs);
     this.#reaper = new Reaper(reaperDeps, { tickMs, containerIdleMs });

@@ -199,7 +199,7 @@ export function applyExpireCheck(body: ExpireCheck, context: ApplyContext): Done
   const timedChecks = context.state.extensions.timedChecksAt(path);
   const criticalMs = timedChecks.find((timed) => timed.checkId === checkId)!.deregisterAfterMs;
   if (check.status !== 'critical' || criticalMs === 0 || isListed(node)) return DONE;
-  const reason = `check "${checkId}" was critical for ${criticalMs / 1000} s`;
+  const reason = `check "${checkId}" was critical for at least ${criticalMs / 1000} s`;
   context.author = { actor: '', reason };
   context.delete(node, 'expiry');
   return DONE;
