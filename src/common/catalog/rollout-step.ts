@@ -5,7 +5,13 @@
  * are healthy and sufficient. The rules are in docs/reference/rollouts.md. Pure.
  */
 import type { SplitReport } from '../model/call-stats.js';
-import type { CallSummary, Rollout, RolloutWait, WaitCause } from '../model/rollout.js';
+import type {
+  CallSummary,
+  FailureCounts,
+  Rollout,
+  RolloutWait,
+  WaitCause,
+} from '../model/rollout.js';
 import {
   ALL_REPORTED_MS,
   type Evaluation,
@@ -34,15 +40,11 @@ const COMPARISON_WEIGHT = 50;
 /** The timed requests that a step needs. A median takes far fewer than a failure rate. */
 const TIMED_REQUESTS_MIN = 30;
 
-/** The instances of one version, without those that are drained or were stopped on purpose. */
-export interface VersionCounts {
-  readonly total: number;
+export interface VersionCounts extends FailureCounts {
   /** The healthy instances that would share the version's traffic. */
   readonly serving: number;
   /** True if none of them has a positive weight. */
   readonly isWeightless?: boolean;
-  /** The instances that are not healthy, have crashed, or have failed recently. */
-  readonly unhealthy: number;
 }
 
 export interface StepObservation {

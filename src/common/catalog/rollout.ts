@@ -88,7 +88,8 @@ export function listOldVersions({ tag, oldValues }: Split): Version[] {
 }
 
 function toFinished(rollout: Rollout, fields: Partial<Rollout>): Rollout {
-  return { ...rollout, baseline: NO_BASELINE, wait: undefined, pendingUndo: undefined, ...fields };
+  const cleared = { counts: undefined, wait: undefined, pendingUndo: undefined };
+  return { ...rollout, baseline: NO_BASELINE, ...cleared, ...fields };
 }
 
 /** Ends a rollout after its last step, and leaves its split. At 100 %, it approves the version. */

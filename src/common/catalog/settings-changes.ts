@@ -72,7 +72,7 @@ function readVersionValues(settings: ServiceSettings): Values {
 
 /**
  * Lists the changes to the rollout and the split. It omits what the leader
- * rewrites in between: waits, rounds, baselines and shortages.
+ * rewrites in between: waits, rounds, counts, baselines and shortages.
  */
 export function listVersionChanges(
   before: ServiceSettings,

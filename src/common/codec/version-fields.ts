@@ -6,6 +6,7 @@
 import {
   type Baseline,
   type CallSummary,
+  type FailureCounts,
   ROLLOUT_STATES,
   type Rollout,
   type RolloutLimits,
@@ -73,6 +74,8 @@ const CALL_SUMMARY = {
   untimed: optional(isAmount),
 };
 
+const isFailureCounts = objectOf<FailureCounts>({ total: isAmount, unhealthy: isAmount });
+
 export const decodeOldValues = createDecoder<readonly string[]>(listOf(isText));
 
 export const decodeRollout = createDecoder<Rollout>(
@@ -91,6 +94,7 @@ export const decodeRollout = createDecoder<Rollout>(
     progressDeadlineMs: isAmount,
     since: isAmount,
     oldCount: isAmount,
+    counts: optional(objectOf({ old: isFailureCounts, new: isFailureCounts })),
     baseline: objectOf<Baseline>({
       shared: objectOf<CallSummary>(CALL_SUMMARY),
       byIdentity: listOf(objectOf({ ...CALL_SUMMARY, identityHash: isAmount })),

@@ -30,6 +30,14 @@ export interface RolloutWait {
 /** The result of the `--verify` command for one step. */
 export type Verification = 'passed' | { readonly failure: string };
 
+/** The instances of one version, without those that are drained or were stopped on purpose. */
+export interface FailureCounts {
+  /** Includes those that have crashed and were not replaced. */
+  readonly total: number;
+  /** The instances that are not healthy, have crashed, or have failed recently. */
+  readonly unhealthy: number;
+}
+
 export interface Rollout {
   /** The traffic split that the rollout last set. Its seed identifies the rollout. */
   readonly split: Split;
@@ -42,6 +50,8 @@ export interface Rollout {
   readonly progressDeadlineMs: number;
   /** The number of old instances that shared the traffic at the start. */
   readonly oldCount: number;
+  /** What the leader last counted, for a successor that has not observed the failures itself. */
+  readonly counts?: Readonly<Record<'old' | 'new', FailureCounts>> | undefined;
   /** When the rollout entered its current step or ended, in Unix milliseconds. */
   readonly since: number;
   /**

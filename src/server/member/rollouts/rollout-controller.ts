@@ -12,7 +12,7 @@ import {
   withPendingUndo,
   withRollout,
 } from '../../../common/catalog/rollout.js';
-import { decideStep } from '../../../common/catalog/rollout-step.js';
+import { decideStep, type StepObservation } from '../../../common/catalog/rollout-step.js';
 import { withoutSplit } from '../../../common/catalog/traffic-split.js';
 import { instancePath, servicePath } from '../../../common/codec/instance.js';
 import { encodeSettings, isWithinLimits } from '../../../common/codec/service-settings.js';
@@ -23,7 +23,7 @@ import type {
   SplitReportsReply,
   SplitReportsRequest,
 } from '../../../common/model/peer-messages.js';
-import type { Rollout } from '../../../common/model/rollout.js';
+import type { FailureCounts, Rollout } from '../../../common/model/rollout.js';
 import { type ServiceSettings, withFields } from '../../../common/model/settings.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
 import type { LeaderDuties, LeaderLog } from '../leader/leader-duties.js';
@@ -211,10 +211,16 @@ export class RolloutController {
     const [rollout, now] = [service.rollout!, this.#deps.log.stampMs()];
     const observation = run.observe(service, this.#listReachable(nowMs), nowMs);
     const decision = decideStep(rollout, { ...observation, now });
-    if (decision.action === 'continue') return withRollout(settings, decision.rollout);
+    if (decision.action === 'continue')
+      return withRollout(settings, { ...decision.rollout, counts: toCounts(observation) });
     if (decision.action === 'promote') return promote(settings, rollout, now);
     return this.#rollBack(service, settings, rollout, decision.reason);
   }
+}
+
+function toCounts({ instances }: Pick<StepObservation, 'instances'>): Rollout['counts'] {
+  const pick = ({ total, unhealthy }: FailureCounts) => ({ total, unhealthy });
+  return { old: pick(instances.old), new: pick(instances.new) };
 }
 
 function hasSameFields({ fields: a }: ServiceSettings, { fields: b }: ServiceSettings): boolean {

@@ -37,6 +37,7 @@ export class RolloutRun {
   /** `inheritedMs` is the age of the step if it began under another leader. */
   constructor(service: VersionedService, nowMs: number, inheritedMs: number | undefined) {
     const rollout = service.rollout!;
+    service.stopInheriting();
     this.#pausedRevision = service.pausedRevision;
     this.#rollout = rollout;
     this.#stepSinceMs = nowMs - (inheritedMs ?? 0);

@@ -78,11 +78,13 @@ export class VersionTracker {
     const service =
       known ?? new VersionedService(qualifyName(extractNamespaceRoot(path), lastPathSegment(path)));
     service.setSettings(settings, node!.stat.modifyRevision);
-    if (known !== undefined) return;
-    this.services.set(path, service);
-    // These instances joined at an unknown, earlier time.
-    for (const child of tree.children(path, ALL_NODES)!.nodes)
-      if (isInstancePath(child.path)) service.setInstance(child, Number.NEGATIVE_INFINITY);
-    service.sample(this.#clock.nowMs());
+    if (known === undefined) {
+      this.services.set(path, service);
+      // These instances joined at an unknown, earlier time.
+      for (const child of tree.children(path, ALL_NODES)!.nodes)
+        if (isInstancePath(child.path)) service.setInstance(child, Number.NEGATIVE_INFINITY);
+      service.sample(this.#clock.nowMs());
+    }
+    service.inheritFailures(this.#clock.nowMs());
   }
 }

@@ -1,7 +1,8 @@
 /**
  * What a member has observed of a service that has a version policy: the condition of its instances,
  * their failures during the current rollout, and the recent size of its active versions. Every member
- * records this, so that a new leader knows it too.
+ * records this, so that a new leader knows it too. A member that loads a checkpoint during a rollout
+ * inherits the earlier failures from the counts that the leader keeps in the rollout's record.
  */
 import {
   isRollbackTarget,
@@ -40,6 +41,7 @@ import type { Rollout } from '../../../common/model/rollout.js';
 import type { ServiceSettings } from '../../../common/model/settings.js';
 import type { Split, VersionSummary } from '../../../common/model/split.js';
 
+const SIDES = ['old', 'new'] as const;
 const NEVER = Number.NEGATIVE_INFINITY;
 /** A replacement can register this long before the cluster detects the crash that caused it. */
 const REPLACEMENT_LEAD_MS = 60_000;
@@ -57,6 +59,16 @@ interface ObservedInstance
   /** When it joined its version, if that was during the rollout. */
   joinedAtMs: number;
 }
+
+/** The failures of one version that this member knows only from the rollout's record. */
+interface InheritedFailures {
+  /** The instances that have crashed and were not replaced. */
+  lost: number;
+  readonly unhealthy: number;
+  readonly atMs: number;
+}
+
+const NO_FAILURES: Readonly<InheritedFailures> = { lost: 0, unhealthy: 0, atMs: NEVER };
 
 interface Census extends VersionSummary {
   /** The healthy instances that share the traffic. */
@@ -84,6 +96,9 @@ export class VersionedService {
   readonly #instances = new Map<string, ObservedInstance>();
   /** The instances that crashed during the rollout. Each new one of their version replaces one. */
   readonly #lost: Record<Side, Map<string, ObservedInstance>> = { old: new Map(), new: new Map() };
+  readonly #inherited = { old: { ...NO_FAILURES }, new: { ...NO_FAILURES } };
+  /** True if this member has missed the beginning of the rollout, and has not led it since. */
+  #isInheriting = false;
   /** The split that a finished rollout has left. */
   #finishedSplit: Split | undefined;
   /** When each of its versions last had an instance, or else when the rollout finished. */
@@ -99,7 +114,11 @@ export class VersionedService {
     const recorded = parseRollout(settings);
     const rollout = recorded && !isRolloutFinished(recorded) ? recorded : undefined;
     if (rollout?.split.seed !== this.rollout?.split.seed) {
-      for (const lost of Object.values(this.#lost)) lost.clear();
+      for (const side of SIDES) {
+        this.#lost[side].clear();
+        this.#inherited[side] = { ...NO_FAILURES };
+      }
+      this.#isInheriting = rollout?.counts !== undefined;
       for (const instance of this.#instances.values())
         Object.assign(instance, { failedAtMs: NEVER, joinedAtMs: NEVER });
     }
@@ -112,6 +131,25 @@ export class VersionedService {
     const [previous, split] = [this.#finishedSplit, parseFinishedSplit(settings)];
     if (!previous || !split || getStageKey(previous) !== getStageKey(split)) this.#usedAtMs.clear();
     this.#finishedSplit = split;
+  }
+
+  /**
+   * Takes every instance that the leader has counted and this member has not for a crashed one. The
+   * leader lowers its count after a scale-in, so this is called after each change of the settings.
+   */
+  inheritFailures(nowMs: number): void {
+    const counts = this.rollout?.counts;
+    if (!this.#isInheriting || counts === undefined) return;
+    for (const side of SIDES) {
+      const { total, unhealthy } = counts[side];
+      const lost = Math.max(0, total - this.#listCounted(side).length);
+      this.#inherited[side] = { lost, unhealthy, atMs: nowMs };
+    }
+  }
+
+  /** Called when this member leads the rollout. From then on, the recorded counts are its own. */
+  stopInheriting(): void {
+    this.#isInheriting = false;
   }
 
   setInstance(node: TreeNode, nowMs: number): void {
@@ -168,15 +206,17 @@ export class VersionedService {
 
   /** Counts one version of the rollout. A failure since `sinceMs` makes an instance unhealthy. */
   count(side: Side, sinceMs: number): VersionCounts {
-    const instances = [...this.#instances.values(), ...this.#lost[side].values()].filter(
-      (instance) => instance.condition !== 'excused' && this.#getSide(instance) === side,
-    );
+    const [instances, inherited] = [this.#listCounted(side), this.#inherited[side]];
     const healthy = instances.filter(({ condition }) => condition === 'healthy');
+    const total = instances.length + inherited.lost;
     return {
-      total: instances.length,
+      total,
       isWeightless: !healthy.some(({ hasWeight }) => hasWeight),
       serving: countServing(healthy),
-      unhealthy: instances.length - healthy.filter((it) => it.failedAtMs < sinceMs).length,
+      unhealthy: Math.max(
+        total - healthy.filter((it) => it.failedAtMs < sinceMs).length,
+        inherited.atMs < sinceMs ? 0 : Math.min(total, inherited.unhealthy),
+      ),
     };
   }
 
@@ -188,7 +228,7 @@ export class VersionedService {
       this.#peak = { size, atMs: nowMs };
     else if (idle > 0) this.#peak.atMs = nowMs;
     if (this.#finishedSplit === undefined) return;
-    for (const side of ['old', 'new'] as const)
+    for (const side of SIDES)
       if (sides.has(side) || !this.#usedAtMs.has(side)) this.#usedAtMs.set(side, nowMs);
   }
 
@@ -217,6 +257,12 @@ export class VersionedService {
     return idle > 0 || unapproved !== '' ? { idle, requiresRollout, unapproved } : undefined;
   }
 
+  #listCounted(side: Side): ObservedInstance[] {
+    return [...this.#instances.values(), ...this.#lost[side].values()].filter(
+      (instance) => instance.condition !== 'excused' && this.#getSide(instance) === side,
+    );
+  }
+
   #getSide(instance: VersionedInstance): Side | undefined {
     return this.rollout && getNamedSide(instance, this.rollout.split);
   }
@@ -237,7 +283,11 @@ export class VersionedService {
   #replaceLost(side: Side, id: string): boolean {
     const lost = this.#lost[side];
     const [oldest = ''] = lost.keys();
-    return lost.delete(id) || lost.delete(oldest);
+    if (lost.delete(id) || lost.delete(oldest)) return true;
+    const inherited = this.#inherited[side];
+    if (inherited.lost === 0) return false;
+    inherited.lost--;
+    return true;
   }
 
   #getCensus(): Census {

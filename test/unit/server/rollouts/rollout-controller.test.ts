@@ -56,7 +56,9 @@ class Leader {
   readonly #driver = new Driver();
   #nowMs = 0;
   #versions!: VersionTracker;
+  #successor: VersionTracker | undefined;
   #controller!: RolloutController;
+  readonly #clock = { nowMs: () => this.#nowMs, wallMs: () => this.#nowMs };
 
   constructor() {
     this.restart();
@@ -66,8 +68,19 @@ class Leader {
 
   /** Replaces the leader by one that knows only the replicated state. */
   restart(): void {
-    const clock = { nowMs: () => this.#nowMs, wallMs: () => this.#nowMs };
-    this.#versions = new VersionTracker(this.#driver, clock);
+    this.restartFollower();
+    this.electFollower();
+  }
+
+  /** Starts a member that knows only the replicated state, and applies the log from here on. */
+  restartFollower(): void {
+    this.#successor = new VersionTracker(this.#driver, this.#clock);
+  }
+
+  electFollower(): void {
+    const clock = this.#clock;
+    this.#versions = this.#successor!;
+    this.#successor = undefined;
     const getSplitStats = () => ({ split: getStageKey(this.rollout.split), reports: this.reports });
     this.#controller = new RolloutController({
       self: MEMBER,
@@ -101,7 +114,9 @@ class Leader {
   }
 
   apply(body: CommandBody): void {
-    this.#versions.onApplied(this.#driver.apply(body).events);
+    const { events } = this.#driver.apply(body);
+    this.#versions.onApplied(events);
+    this.#successor?.onApplied(events);
   }
 
   /** A proposal is applied one tick after it was made. */
@@ -122,6 +137,11 @@ class Leader {
 
   stop(ids: string): void {
     for (const id of ids) this.apply(remove(`/services/web/${id}`));
+  }
+
+  crash(ids: string, version: string): void {
+    this.put(ids, version, 'DOWN');
+    this.stop(ids);
   }
 
   write(settings: ServiceSettings): void {
@@ -259,6 +279,78 @@ describe('the instances of the new version', () => {
     leader.put('x', '8');
     expect(leader.after(30)).toBe('done 100');
   });
+});
+
+describe.each([
+  ['a restarted leader', 0],
+  ['a restarted member that is elected later', 3],
+])('%s', (_, followerSeconds) => {
+  function replaceLeader(leader: Leader): void {
+    leader.advance(2);
+    leader.restartFollower();
+    leader.advance(followerSeconds);
+    leader.electFollower();
+  }
+
+  test('rolls back a version of which half has crashed', () => {
+    const leader = startRollout('uvwxyz');
+    leader.crash('uvw', '8');
+    replaceLeader(leader);
+    expect(leader.after(DEADLINE_S - 1)).toBe('running 20 unhealthy');
+    replaceLeader(leader);
+    expect(leader.after(DEADLINE_S + 5)).toBe('rolled_back 0');
+  });
+
+  test('promotes a version of which half was stopped gracefully', () => {
+    const leader = startRollout('uvwxyz');
+    leader.stop('uvw');
+    replaceLeader(leader);
+    expect(leader.after(45)).toBe('done 100');
+  });
+
+  test('promotes a version once its crashed instances are replaced', () => {
+    const leader = startRollout('uvwxyz');
+    leader.crash('uvw', '8');
+    replaceLeader(leader);
+    leader.put('mno', '8');
+    expect(leader.after(25)).toBe('running 20 unhealthy');
+    expect(leader.after(25)).toBe('done 100');
+  });
+
+  test('waits after a crash whose instances were already replaced', () => {
+    const leader = startRollout('uvwxyz');
+    leader.crash('uvw', '8');
+    leader.put('mno', '8');
+    replaceLeader(leader);
+    expect(leader.after(24)).toBe('running 20 unhealthy');
+    expect(leader.after(25)).toBe('done 100');
+  });
+
+  test('still needs capacity for the old instances that have crashed', () => {
+    const leader = startRollout('z');
+    leader.crash('abc', '7');
+    replaceLeader(leader);
+    expect(leader.after(45)).toBe('running 20 capacity');
+  });
+
+  test('does not take a later scale-in for a crash', () => {
+    const leader = startRollout('stuvwxyz');
+    replaceLeader(leader);
+    for (const id of 'stuvw') {
+      leader.advance(TICK_MS / 1_000);
+      leader.stop(id);
+    }
+    expect(leader.after(45)).toBe('done 100');
+  });
+});
+
+test('a restarted follower learns of a scale-in that the leader had not yet recorded', () => {
+  const leader = startRollout('uvwxyz');
+  leader.stop('uvw');
+  leader.restartFollower();
+  leader.advance(3);
+  leader.electFollower();
+  expect(leader.after(45)).toBe('done 100');
 });
 
 describe('the reports of members', () => {
