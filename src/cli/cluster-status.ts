@@ -310,7 +310,7 @@ export interface ServicesStatus {
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
   readonly rollouts?: readonly ServiceRollout[] | undefined;
-  /** The other services that have idle instances or an unapproved version, the latter first. */
+  /** The other services that have idle instances or unapproved versions, the latter first. */
   readonly idleVersions?: readonly (VersionSummary & { readonly service: string })[] | undefined;
 }
 
@@ -381,9 +381,9 @@ export async function readServicesStatus(
       .sort(compareRollouts),
     idleVersions: services
       ?.flatMap(({ service, rollout, versions }) =>
-        versions && (!rollout || versions.unapproved) ? { service, ...versions } : [],
+        versions && (!rollout || versions.unapproved.length > 0) ? { service, ...versions } : [],
       )
-      .sort((a, b) => Number(b.unapproved !== '') - Number(a.unapproved !== '')),
+      .sort((a, b) => b.unapproved.length - a.unapproved.length),
   };
 }
 

@@ -207,7 +207,7 @@ export async function readCurrentVersion(client: Client, service: string): Promi
   if (values.length === 1) return { tag, value: values[0]! };
   throw new Failure(
     `cannot tell the current version of ${service}: ${count(values.length, 'version')} receive traffic`,
-    `name it, as in --require-rollout ${tag}=${values[0] || 1}`,
+    `name it, as in --require-rollout ${tag}=VERSION`,
   );
 }
 

@@ -18,7 +18,7 @@ export interface RegionCapacity {
   readonly region: string;
   /** The healthy, current endpoints of a version that is meant to receive traffic. */
   readonly healthy: number;
-  /** All endpoints, which may be suspects, stale copies or an unapproved version. */
+  /** All endpoints, which may be suspects, stale copies or unapproved versions. */
   readonly endpoints: number;
 }
 
@@ -44,10 +44,10 @@ export function selectRegion(
   const counts = (instance: Routable) =>
     getCondition(instance) === 'healthy' || instance.reasons?.[0] === 'restored';
   const capacities = (regions.includes(local) ? regions : [local, ...regions]).map((region) => {
-    const { endpoints, unapproved } = route(byRegion.get(region) ?? [], versions);
+    const { endpoints, isUnapproved } = route(byRegion.get(region) ?? [], versions);
     return {
       region,
-      healthy: unapproved ? 0 : countInstances(endpoints.filter(counts)),
+      healthy: isUnapproved ? 0 : countInstances(endpoints.filter(counts)),
       endpoints: countInstances(endpoints),
     };
   });

@@ -63,16 +63,19 @@ export function getRolloutPhase({ state, wait }: Pick<Rollout, 'state' | 'wait'>
   return state === 'running' && wait !== undefined ? 'waiting' : state;
 }
 
+/** Limits a text that clients can write, for listings and metric labels. */
+export function toSummaryText(text: string): string {
+  return truncateText(text.toWellFormed(), SUMMARY_TEXT_BYTES_MAX);
+}
+
 /** Returns undefined if no rollout is in progress. */
 export function summarizeRollout(rollout: Rollout | undefined): RolloutSummary | undefined {
   if (rollout === undefined || isRolloutFinished(rollout)) return undefined;
-  // Any client with `operate` can write these texts, and they go into listings and metric labels.
-  const limit = (text: string) => truncateText(text.toWellFormed(), SUMMARY_TEXT_BYTES_MAX);
   return {
-    version: limit(formatVersionTag(rollout.split)),
+    version: toSummaryText(formatVersionTag(rollout.split)),
     weight: rollout.split.weight,
     phase: getRolloutPhase(rollout),
-    reason: limit(rollout.wait?.text ?? ''),
+    reason: toSummaryText(rollout.wait?.text ?? ''),
   };
 }
 

@@ -37,8 +37,7 @@ export const CACHED_FILTERS_MAX = 64;
 /** The fields of an instance that routing reads. */
 export interface Routable
   extends InstanceStatus,
-    Pick<Instance, 'id' | 'port' | 'weight' | 'tags' | 'region' | 'annotations'>,
-    Pick<Instance, 'createRevision' | 'incarnation'> {
+    Pick<Instance, 'id' | 'port' | 'weight' | 'tags' | 'region' | 'annotations'> {
   /**
    * The number of equivalent instances that this entry represents; default 1. Only valid with
    * `maxWeight: 'none'`.

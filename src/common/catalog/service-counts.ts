@@ -6,8 +6,8 @@
 
 import { groupBy } from '../lib/collections/group-by.js';
 import type { VersionPolicy } from '../model/split.js';
-import { isCapacity, isRoutable, type Routable } from './routing.js';
-import { findLongestRunning, getVersionKey, hasActiveVersion } from './version-policy.js';
+import type { Routable } from './routing.js';
+import { getVersionKey } from './version-policy.js';
 
 /** Equivalent instances. The fields of `Routable` are those of one of them, which may have left. */
 export interface InstanceGroup extends Routable {
@@ -21,8 +21,6 @@ interface Group {
   readonly key: string;
   readonly sample: Routable;
   readonly instances: Map<string, Routable>;
-  /** The longest-running instance. Undefined until it is needed, and again once it has changed. */
-  oldest?: Routable | undefined;
 }
 
 const FAILS_OPEN = { annotations: { failOpen: 'true' } } as const;
@@ -60,7 +58,6 @@ export class ServiceCounts {
   set(id: string, instance: Routable | undefined): void {
     const group = this.#groupById.get(id);
     if (group !== undefined) {
-      if (group.oldest === group.instances.get(id)) group.oldest = undefined;
       group.instances.delete(id);
       if (group.instances.size === 0) this.#groups.delete(group.key);
       this.#groupById.delete(id);
@@ -72,29 +69,20 @@ export class ServiceCounts {
     return this.#groupById.get(id)?.key;
   }
 
-  /**
-   * Returns the groups in unspecified order, valid until the next change. `withAges` lets `route`
-   * find the longest-running version, which may cost a scan of a group.
-   */
-  listGroups({ withAges = false } = {}): InstanceGroup[] {
-    const groups = [...this.#groups.values()];
-    const isActive = ({ sample }: Group) =>
-      isCapacity(sample) && !sample.region && hasActiveVersion(sample, this.#versions);
-    const selectsByAge =
-      withAges && this.#versions?.approved && groups.length > 1 && !groups.some(isActive);
-    return groups.map((group) => {
-      const { key, sample, instances } = group;
-      if (selectsByAge && isRoutable(sample) && !hasActiveVersion(sample, this.#versions))
-        group.oldest ??= findLongestRunning([...instances.values()]);
-      return { key, instances, multiplicity: instances.size, ...(group.oldest ?? sample) };
-    });
+  /** Returns the groups in unspecified order, valid until the next change. */
+  listGroups(): InstanceGroup[] {
+    return [...this.#groups.values()].map(({ key, sample, instances }) => ({
+      key,
+      instances,
+      multiplicity: instances.size,
+      ...sample,
+    }));
   }
 
   #add(id: string, instance: Routable): void {
     const key = toKey(instance, this.#versions);
     const group: Group = this.#groups.get(key) ?? { key, sample: instance, instances: new Map() };
     group.instances.set(id, instance);
-    group.oldest &&= findLongestRunning([group.oldest, instance]);
     this.#groups.set(key, group);
     this.#groupById.set(id, group);
   }
@@ -108,9 +96,9 @@ function toKey(instance: Routable, versions: VersionPolicy | undefined): string 
 
 /** Copies the fields that routing reads, except `failover`, which is derived from the counts. */
 export function toRoutable(instance: Routable): Routable {
-  const { id, port, state, weight, tags, createRevision, incarnation } = instance;
+  const { id, port, state, weight, tags } = instance;
   const { region, reasons, suspect, annotations } = instance;
-  const fields = { id, port, state, weight, tags, createRevision, incarnation };
+  const fields = { id, port, state, weight, tags };
   if (region === undefined && reasons === undefined && !annotations?.failOpen) return fields;
   return Object.assign(
     fields,

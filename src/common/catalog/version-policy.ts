@@ -14,7 +14,6 @@ import {
   formatVersionTag,
   getNamedSide,
   getSide,
-  getTagValue,
   hasVersion,
   isSameVersion,
   parseSplit,
@@ -25,9 +24,6 @@ import {
 } from './traffic-split.js';
 
 export type VersionedInstance = Pick<Instance, 'id' | 'tags'>;
-
-type AvailableInstance = VersionedInstance &
-  Pick<Instance, 'suspect' | 'createRevision' | 'incarnation'>;
 
 const parseFields = memoizeWeak((fields: ServiceSettings['fields']): VersionPolicy => {
   const approved = fields[REQUIRE_ROLLOUT_FIELD] ?? '';
@@ -63,8 +59,8 @@ export function hasActiveVersion(instance: VersionedInstance, policy?: VersionPo
 export interface VersionSelection {
   /** Returns whether an instance receives no traffic because of its version. */
   readonly isIdle: (instance: VersionedInstance) => boolean;
-  /** The version that serves although the service requires a rollout and it has had none. */
-  readonly unapproved?: Version;
+  /** True if the service requires rollouts, and all versions serve for lack of an approved one. */
+  readonly isUnapproved?: true;
 }
 
 export const ALL_VERSIONS: VersionSelection = { isIdle: () => false };
@@ -74,10 +70,10 @@ export const ALL_VERSIONS: VersionSelection = { isIdle: () => false };
  * suspects. An inactive version is idle, with two exceptions:
  *
  * - Without an approved version, a split idles one version only while the other one is available.
- * - With one, and no active version available, the approved or else the longest-running one serves.
+ * - With one, and no active version available, the approved one serves, or else all of them.
  */
 export function selectVersions(
-  available: readonly AvailableInstance[],
+  available: readonly VersionedInstance[],
   policy: VersionPolicy,
 ): VersionSelection {
   const { split, approved } = policy;
@@ -87,24 +83,9 @@ export function selectVersions(
     return applies ? { isIdle: isInactive } : ALL_VERSIONS;
   }
   if (available.length === 0 || !available.every(isInactive)) return { isIdle: isInactive };
-  const serving = available.find((it) => hasVersion(it, approved)) ?? findLongestRunning(available);
-  const version = { tag: approved.tag, value: getTagValue(serving, approved.tag) };
-  return {
-    isIdle: (instance) => isInactive(instance) && !hasVersion(instance, version),
-    ...(!isSameVersion(version, approved) && { unapproved: version }),
-  };
-}
-
-/**
- * Returns the healthy instance that registered first, or else the first suspect. A takeover counts
- * as a new registration, because a deploy can keep the IDs. `instances` must not be empty.
- */
-export function findLongestRunning<T extends AvailableInstance>(instances: readonly T[]): T {
-  const getStart = (it: T) => Math.max(it.createRevision, it.incarnation);
-  return instances.reduce((a, b) => {
-    const order = Number(!b.suspect) - Number(!a.suspect) || getStart(a) - getStart(b);
-    return order < 0 || (order === 0 && a.id < b.id) ? a : b;
-  });
+  if (!available.some((it) => hasVersion(it, approved)))
+    return { ...ALL_VERSIONS, isUnapproved: true };
+  return { isIdle: (instance) => isInactive(instance) && !hasVersion(instance, approved) };
 }
 
 /** Returns whether both versions of a split have a share of the traffic. */
@@ -129,7 +110,7 @@ export function getPool(instance: VersionedInstance, policy?: VersionPolicy): Po
 /** Returns a key that is equal for the instances that the policy cannot tell apart. */
 export function getVersionKey(instance: VersionedInstance, policy: VersionPolicy = {}): string {
   const { split, approved } = policy;
-  return `${split && getNamedSide(instance, split)} ${approved && getTagValue(instance, approved.tag)}`;
+  return `${split && getNamedSide(instance, split)} ${approved && hasVersion(instance, approved)}`;
 }
 
 /** Makes this the approved version, if the service requires rollouts. */

@@ -1,7 +1,9 @@
 /** Says why an instance receives no traffic, and what changes that. All interfaces use this text. */
+
+import { isRolloutFinished } from '../catalog/rollout.js';
 import type { InstanceTraffic, TrafficExplanation, TrafficReason } from '../catalog/routing.js';
 import { formatVersionTag, getTagValue } from '../catalog/traffic-split.js';
-import { hasActiveVersion } from '../catalog/version-policy.js';
+import { hasActiveVersion, isShared } from '../catalog/version-policy.js';
 import { shellQuote } from '../lib/shell-quote.js';
 import { HOSTS_SERVICE } from '../model/host-checks.js';
 import type { Instance } from '../model/instance.js';
@@ -121,24 +123,26 @@ function describeStandby(subject: Subject): Text {
 function suggestActivation(subject: Subject): string {
   const { service, rollout, versions: { split, approved } = {} } = subject;
   const weight = split?.weight === 0 ? SUGGESTED_PERCENT : 100 - SUGGESTED_PERCENT;
+  const awaitRollout = `let the rollout decide; ${run(subject, 'rollout', 'wait', service)}`;
   const steps: string[] = [];
   if (split && !hasActiveVersion(subject, { split })) {
     // A manual split would end the rollout, and with it the automatic rollback.
     const target = [service, formatVersionTag(split)];
     if (rollout?.state === 'done') return run(subject, 'rollout', 'undo', service);
     if (rollout?.state === 'rolled_back') return run(subject, 'rollout', 'start', ...target);
-    if (rollout) return `let the rollout decide; ${run(subject, 'rollout', 'wait', service)}`;
+    if (rollout) return awaitRollout;
     steps.push(run(subject, 'split', ...target, '--weight', `${weight}`));
   }
-  if (approved && !hasActiveVersion(subject, { approved, split: split && { ...split, weight } })) {
-    const value = getTagValue(subject, approved.tag);
-    const version = formatVersionTag({ ...approved, value });
-    // A rollout needs a tag, and may be unable to replace a split.
-    steps.push(
-      split === undefined && value !== ''
-        ? run(subject, 'rollout', 'start', service, version)
-        : `${run(subject, 'services', 'set', service, '--require-rollout', version)} to approve its version instead`,
-    );
+  if (!approved || hasActiveVersion(subject, { approved, split: split && { ...split, weight } }))
+    return steps.join();
+  const value = getTagValue(subject, approved.tag);
+  const version = formatVersionTag({ ...approved, value });
+  // Only a version without the tag cannot have a rollout. Any other may have been rolled back.
+  if (value === '') {
+    const approval = run(subject, 'services', 'set', service, '--require-rollout', version);
+    return [...steps, `${approval} to approve its version instead`].join(', then ');
   }
-  return steps.join(', then ');
+  const start = run(subject, 'rollout', 'start', service, version);
+  if (rollout && !isRolloutFinished(rollout)) return `${awaitRollout}, then ${start}`;
+  return isShared(split) ? `finish the split, then ${start}` : start;
 }

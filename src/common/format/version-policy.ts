@@ -1,6 +1,6 @@
 /** Describes which versions of a service receive traffic and why, for the CLI and the web UI. */
 import { route } from '../catalog/routing.js';
-import { formatVersionTag, getTagValue } from '../catalog/traffic-split.js';
+import { formatVersionTag, getTagValue, parseVersionTag } from '../catalog/traffic-split.js';
 import { getPool, hasActiveVersion } from '../catalog/version-policy.js';
 import { groupBy } from '../lib/collections/group-by.js';
 import { shellQuote } from '../lib/shell-quote.js';
@@ -43,21 +43,31 @@ export function formatApproval(service: string, version: string): string {
   return `rollcall services set ${shellQuote(service)} --require-rollout ${shellQuote(version)}`;
 }
 
+/**
+ * Returns the command that approves a version of the operator's choice. It names none, because the
+ * cluster remembers only the last rollback, and any version that is still running may have had one.
+ */
+export function formatOpenApproval(service: string, tag: string): string {
+  return formatApproval(service, formatVersionTag({ tag, value: 'VERSION' }));
+}
+
+/** Says which versions serve for lack of an approved one. There must be at least one. */
+export function describeUnapproved({ unapproved }: VersionSummary): string {
+  const names = describeVersionNames(unapproved.map(parseVersionTag));
+  return `no approved instance is available, so all versions serve (${names})`;
+}
+
 /** Says what an operator should do about a service's idle or unapproved instances. */
-export function describeVersionSummary(
-  service: string,
-  { idle, requiresRollout, unapproved }: VersionSummary,
-): string {
+export function describeVersionSummary(service: string, summary: VersionSummary): string {
+  const { idle, requiresRollout, unapproved } = summary;
+  if (unapproved.length > 0) {
+    const approval = formatOpenApproval(service, parseVersionTag(unapproved[0]!).tag);
+    return `${describeUnapproved(summary)}; start one, or approve a version that you have verified with \`${approval}\``;
+  }
   const advice = requiresRollout
-    ? `stop them, or ${unapproved === '' ? 'start their rollout' : 'approve their version instead'}`
+    ? 'stop them, or start their rollout'
     : 'stop them unless they await a rollout, because they receive traffic once the other version is gone';
-  return [
-    unapproved !== '' &&
-      `${unapproved} serves because no approved instance is available; approve it with \`${formatApproval(service, unapproved)}\``,
-    idle > 0 && `instances of an idle version are running (${idle}); ${advice}`,
-  ]
-    .filter(Boolean)
-    .join('; ');
+  return `instances of an idle version are running (${idle}); ${advice}`;
 }
 
 /** The instances of one pool, which share a percentage of the users. */

@@ -618,7 +618,10 @@ export interface ServiceSummary {
   readonly versions: VersionSummary | undefined;
 }
 
-/** The effects of a service's split or approved version that need an operator's attention. */
+/**
+ * The effects of a service's split or approved version that need an operator's attention. Its
+ * texts are truncated to 256 bytes.
+ */
 export interface VersionSummary {
   /** Number of healthy instances that receive no traffic because of their version. */
   readonly idle: number;
@@ -627,8 +630,8 @@ export interface VersionSummary {
    * the other version of the split is gone.
    */
   readonly requiresRollout: boolean;
-  /** The version that serves for lack of an approved one, as TAG=VALUE. Empty if there is none. */
-  readonly unapproved: string;
+  /** Up to ten of the versions that serve for lack of an approved one, as TAG=VALUE, sorted. */
+  readonly unapproved: readonly string[];
 }
 
 /** A rollout in progress. Its texts are truncated to 256 bytes. */

@@ -32,6 +32,6 @@ export interface VersionSummary {
   /** The number of healthy instances that receive no traffic because of their version. */
   readonly idle: number;
   readonly requiresRollout: boolean;
-  /** The version that serves for lack of an approved one, as TAG=VALUE. Empty if there is none. */
-  readonly unapproved: string;
+  /** Up to ten of the versions that serve for lack of an approved one, as TAG=VALUE, sorted. */
+  readonly unapproved: readonly string[];
 }

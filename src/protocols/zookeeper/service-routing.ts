@@ -50,7 +50,7 @@ export class ServiceRouting {
 
   /** Applies routing, and returns the paths of the instances that it has disabled or enabled. */
   update(): string[] {
-    const groups = this.#counts.listGroups({ withAges: true });
+    const groups = this.#counts.listGroups();
     const endpoints = effectiveEndpoints(groups, this.#counts.versions, { maxWeight: 'none' });
     const enabled = new Set(endpoints.map(({ key }) => key));
     const previous = this.#isGroupDisabled;

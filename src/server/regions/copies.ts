@@ -18,7 +18,7 @@ export function selectExports(
   instances: readonly Instance[],
   versions: VersionPolicy | undefined,
 ): readonly Instance[] {
-  const { endpoints, sides, unapproved } = route(instances, versions);
+  const { endpoints, sides, isUnapproved } = route(instances, versions);
   const byShare =
     sides && (versions!.split!.weight > 50 ? [sides.new, sides.old] : [sides.old, sides.new]);
   const selected = new Set(
@@ -26,7 +26,7 @@ export function selectExports(
   );
   return instances.flatMap((instance) => {
     if (!isRoutable(instance)) return instance;
-    if (selected.has(instance)) return unapproved ? asLastResort(instance) : instance;
+    if (selected.has(instance)) return isUnapproved ? asLastResort(instance) : instance;
     // A lookup of the region's primary finds it whatever its version or weight.
     return isCurrentPrimary(instance) ? withoutWeight(instance) : [];
   });

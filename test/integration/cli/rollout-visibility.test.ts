@@ -96,7 +96,7 @@ test('the commands show idle instances, and when they receive traffic', async ()
     web/b receives no traffic, because the split gives version=8 0 %.
       To change that, run \`rollcall rollout start web version=8\`.
     web/c receives no traffic, because the service requires a rollout (approved: version=7).
-      To change that, run \`rollcall services set web --require-rollout version=9\` to approve its version instead.
+      To change that, run \`rollcall rollout start web version=9\`.
     3 instances of web are registered; no instance has left recently.
     Nothing checks web/a, web/b, web/c: without a session or a check, an instance stays UP even if its server is dead.
     "
@@ -113,10 +113,10 @@ test('the commands show idle instances, and when they receive traffic', async ()
   `);
   await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
   expect(await rollcall('why web/b')).toContain('the intended version is not available');
-  expect(await rollcall('why web/c')).toContain('web/c receives no traffic');
+  expect(await rollcall('why web/c')).toContain('the intended version is not available');
   expect(JSON.parse(await rollcall('instances web -o json'))).toMatchObject([
     { id: 'b', idle: false, receivesTraffic: true },
-    { id: 'c', idle: true, receivesTraffic: false },
+    { id: 'c', idle: false, receivesTraffic: true },
   ]);
 });
 
@@ -131,15 +131,48 @@ test('`status` and `rollout start` give the command that approves a hotfix', asy
   const approval = 'services set web --require-rollout version=8';
   await rollcall('services set web --require-rollout version=7');
   await rollcall('drain web/a --force --reason broken');
-  expect(await rollcall('status')).toContain(`\`rollcall ${approval}\``);
+  expect(await rollcall('status')).toContain(`\`rollcall ${approval.replace('8', 'VERSION')}\``);
   await expect(rollcall(START)).rejects.toMatchObject({ hint: expect.stringContaining(approval) });
   await register('c', 9);
   await expect(rollcall(START.replace('=8', '=9'))).rejects.toMatchObject({
-    hint: expect.stringMatching(/require-rollout version=8.*require-rollout version=9/),
+    hint: expect.stringMatching(/require-rollout version=VERSION.*require-rollout version=9/),
   });
   await rollcall(approval);
   await rollcall('undrain web/a');
   expect(await listServing()).toEqual(['b']);
+});
+
+test.each([
+  ['the last rollout', []],
+  ['a rollout whose record is gone', ['split web --end']],
+  ['a rollout before the current split', ['split web version=10 --weight 0']],
+])('no command advises approving the version that %s has rolled back', async (_, commands) => {
+  await rollcall('services set web --require-rollout version=7');
+  await rollcall(START);
+  await rollcall('rollout undo web');
+  for (const command of commands) await rollcall(command);
+  const outputs = [await rollcall('why web/b')];
+  await register('c', 9);
+  await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
+  expect(await listServing()).toEqual(['b', 'c']);
+  const readHint = (line: string) => rollcall(line).catch(({ hint }) => hint);
+  outputs.push(
+    await rollcall('status'),
+    await readHint(START.replace('=8', '=9')),
+    await readHint('services set web --require-rollout'),
+  );
+  expect(outputs[1]).toContain('all versions serve (version=8, version=9)');
+  expect(outputs.join()).not.toContain('--require-rollout version=8');
+});
+
+test('`rollout start` does not offer an approval to retry the version that was rolled back', async () => {
+  await rollcall('services set web --require-rollout version=7');
+  await rollcall(START);
+  await rollcall('rollout undo web');
+  await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
+  await expect(rollcall(START)).rejects.toMatchObject({
+    hint: 'to roll out in steps, first start an instance of the approved version',
+  });
 });
 
 test.each(['split web --end', 'split web version=9 --weight 0', START.replace('=8', '=9')])(

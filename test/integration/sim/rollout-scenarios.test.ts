@@ -125,7 +125,7 @@ const ROWS: Record<string, Row> = {
     steps: [at(22, { do: 'undo', service }), at(30, ...stop(1, 3)), at(40, ...start(3, 1))],
     phases: ['rolled_back'],
   },
-  'only one unapproved version serves when the approved one is gone': {
+  'all unapproved versions serve when the approved one is gone': {
     steps: [
       REQUIRE_ROLLOUT,
       at(22, { do: 'undo', service }),

@@ -99,7 +99,6 @@ const CALL_RULES: readonly CallRule[] = [
   { invariant: 'E', rule: 'drain-ignored', after: 'cluster', check: findDrainedTarget },
   { invariant: 'E', rule: 'fail-open', after: 'service', check: findClosedFailOpen },
   { invariant: 'E', rule: 'idle-version', after: 'cluster', check: findIdleTarget },
-  { invariant: 'E', rule: 'two-unapproved', after: 'service', check: findSecondUnapproved },
   { invariant: 'J', rule: 'withheld-instance', after: 'service', check: findWithheldInstance },
   { invariant: 'J', rule: 'withheld-role', after: 'service', check: findWithheldRole },
 ];
@@ -244,15 +243,6 @@ function findIdleTarget({ truth, versions, targets, eligible }: Call): string | 
   return (
     active &&
     `calls ${describeServer(target)} of the idle version ${target.version}, although ${getName(active)} is healthy`
-  );
-}
-
-function findSecondUnapproved({ truth, versions, targets }: Call): string | undefined {
-  if (versions.approved === undefined) return undefined;
-  const [first, ...rest] = targets.filter((it) => versions.isInactive(it) && isListed(truth, it));
-  const second = rest.find(({ version }) => version !== first!.version);
-  return (
-    second && `calls both ${getName(first!)} and ${getName(second)}, whose versions await a rollout`
   );
 }
 

@@ -133,7 +133,7 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'split at 0, a third version, old side gone', instances: ABX, split: 0, updates: { b: THIRD_VERSION }, deregistered: ['a'], shares: { b: 50, x: 50 } },
   { name: 'split at 5, a third version, old side gone', instances: ABX, split: 5, updates: { b: THIRD_VERSION }, deregistered: ['a'], shares: { b: 50, x: 50 } },
   { name: 'rollout required', instances: ABX, requiresRollout: true, shares: HALVES },
-  { name: 'rollout required, approved version DOWN', instances: ABX, requiresRollout: true, updates: { a: DOWN, b: THIRD_VERSION }, shares: { x: 100 } },
+  { name: 'rollout required, approved version DOWN', instances: ABX, requiresRollout: true, updates: { a: DOWN, b: THIRD_VERSION }, shares: { b: 50, x: 50 } },
   { name: 'split at 100, new side with a failing check', instances: ABX, split: 100, updates: { x: withChecks('critical') }, shares: HALVES },
   { name: 'failing open, all with a failing check', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, managed: { c: ['failCheck'] }, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
   { name: 'failing open, one healthy', instances: ABC, failOpen: true, updates: { a: FAILING, b: FAILING }, shares: { c: 100 } },

@@ -8,7 +8,6 @@ import { rollBack } from '../../../src/common/catalog/rollout.js';
 import { route } from '../../../src/common/catalog/routing.js';
 import { parseSplit } from '../../../src/common/catalog/traffic-split.js';
 import { withSplit } from '../../../src/common/catalog/version-policy.js';
-import { asRevision } from '../../../src/common/model/id-types.js';
 import { NO_SETTINGS } from '../../../src/common/model/settings.js';
 import type { VersionPolicy } from '../../../src/common/model/split.js';
 import { instance } from '../../support/builders/instance.js';
@@ -20,7 +19,6 @@ const splitAt = (weight: number) => ({ ...INITIAL_ROLLOUT.split, weight });
 function anyInstances(...versions: string[]) {
   const fields = fc.record({
     tags: fc.record({ version: fc.constantFrom(...versions) }),
-    incarnation: fc.integer({ min: 1, max: 4 }).map(asRevision),
     weight: fc.constantFrom(0, 100),
   });
   return fc.array(fields).map((rows) => rows.map((row, i) => instance({ ...row, id: `i${i}` })));
@@ -97,8 +95,9 @@ test('`undo` leaves no split once a later version has been approved', () => {
   expect(parseSplit(rollBack(settings, promoted, { reason: '', now: 0 }))).toBeUndefined();
 });
 
-test('an unapproved version does not prevent a failover', () => {
-  const instances = [instance({ tags: { version: '8' } }), instance({ region: 'west' })];
+test('unapproved versions do not prevent a failover', () => {
+  const local = ['8', '9'].map((version) => instance({ id: version, tags: { version } }));
+  const instances = [...local, instance({ region: 'west' })];
   const select = (value: string) => {
     const versions = { approved: { tag: 'version', value } };
     return selectRegion(instances, { local: 'east', regions: ['west'], minimum: 1, versions });

@@ -24,7 +24,12 @@ import {
   parseSplit,
 } from '../../../common/catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
-import { formatApproval } from '../../../common/format/version-policy.js';
+import { summarizeVersions } from '../../../common/catalog/version-summary.js';
+import {
+  describeUnapproved,
+  formatApproval,
+  formatOpenApproval,
+} from '../../../common/format/version-policy.js';
 import { sleep } from '../../../common/lib/time/timeout.js';
 import type { Baseline, Rollout, RolloutLimits } from '../../../common/model/rollout.js';
 import type { Split } from '../../../common/model/split.js';
@@ -155,16 +160,23 @@ function createInitialSplit(
   throw new Failure(message, `start with a step of at least ${previous.weight}`);
 }
 
-/** Throws while an unapproved version serves, because a rollback would have no version to return to. */
+/** Throws while unapproved versions serve, because a rollback would have no version to return to. */
 function checkApproved({ service, instances, settings }: ServiceSnapshot, requested: string): void {
-  const { unapproved } = route(instances, parseVersionPolicy(settings));
-  if (unapproved === undefined) return;
-  const version = formatVersionTag(unapproved);
+  const summary = summarizeVersions(instances, settings);
+  if (summary.unapproved.length === 0) return;
+  const last = parseRollout(settings);
+  const wasRolledBack = last?.state === 'rolled_back' && formatVersionTag(last.split) === requested;
+  const openApproval = formatOpenApproval(service, parseVersionPolicy(settings)!.approved!.tag);
+  const hints = [
+    'to roll out in steps, first start an instance of the approved version',
+    summary.unapproved.some((version) => version !== requested) &&
+      `, or approve another one that you have verified with \`${openApproval}\``,
+    !wasRolledBack &&
+      `; to give ${requested} all traffic at once, run \`${formatApproval(service, requested)}\``,
+  ];
   throw new Failure(
-    `cannot start a rollout: ${service} has no available instance of its approved version, and ${version} serves all users`,
-    version === requested
-      ? `approve it with \`${formatApproval(service, version)}\``
-      : `to roll out in steps, first run \`${formatApproval(service, version)}\`; to give ${requested} all traffic at once, run \`${formatApproval(service, requested)}\``,
+    `cannot start a rollout of ${service}: ${describeUnapproved(summary)}`,
+    hints.filter(Boolean).join(''),
   );
 }
 

@@ -71,9 +71,8 @@ export function listServices(
     if (budget === 0 && length > 0) break;
     length++;
     if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
-    rolloutBytes += Buffer.byteLength(
-      versions.summarize(qualifyName(root, name))?.unapproved ?? '',
-    );
+    const summary = versions.summarize(qualifyName(root, name));
+    if (summary !== undefined) rolloutBytes += Buffer.byteLength(JSON.stringify(summary));
   }
   const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
     const qualifiedName = qualifyName(root, name);

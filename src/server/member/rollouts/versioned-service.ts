@@ -11,10 +11,10 @@ import {
   parseRollout,
 } from '../../../common/catalog/rollout.js';
 import type { VersionCounts } from '../../../common/catalog/rollout-step.js';
-import { isRoutable } from '../../../common/catalog/routing.js';
+import { type Routable, route } from '../../../common/catalog/routing.js';
+import { toRoutable } from '../../../common/catalog/service-counts.js';
 import { DEPARTURE_WINDOW_MS } from '../../../common/catalog/service-health.js';
 import {
-  formatVersionTag,
   getNamedSide,
   getStageKey,
   hasVersion,
@@ -24,9 +24,9 @@ import {
   getPool,
   getWinningSide,
   parseVersionPolicy,
-  selectVersions,
   type VersionedInstance,
 } from '../../../common/catalog/version-policy.js';
+import { summarizeVersions } from '../../../common/catalog/version-summary.js';
 import { decodeInstance } from '../../../common/codec/instance.js';
 import { LEAVE_REASONS } from '../../../common/codec/leave-reason.js';
 import { SHORTAGE_FIELD } from '../../../common/codec/version-fields.js';
@@ -46,13 +46,9 @@ const NEVER = Number.NEGATIVE_INFINITY;
 /** A replacement can register this long before the cluster detects the crash that caused it. */
 const REPLACEMENT_LEAD_MS = 60_000;
 
-interface ObservedInstance
-  extends Pick<Instance, 'id' | 'tags' | 'suspect' | 'createRevision' | 'incarnation'> {
+interface ObservedInstance extends Routable {
   /** An `excused` instance is drained or in maintenance mode. */
   readonly condition: 'healthy' | 'starting' | 'failing' | 'excused';
-  readonly isRestored: boolean;
-  readonly isAvailable: boolean;
-  readonly hasWeight: boolean;
   readonly owner: SessionId;
   /** When it last failed or recovered from a failure. A first start is not a recovery. */
   failedAtMs: number;
@@ -70,7 +66,8 @@ interface InheritedFailures {
 
 const NO_FAILURES: Readonly<InheritedFailures> = { lost: 0, unhealthy: 0, atMs: NEVER };
 
-interface Census extends VersionSummary {
+interface Census {
+  readonly summary: VersionSummary;
   /** The healthy instances that share the traffic. */
   readonly serving: number;
   /** The number of instances that the service evidently runs with. */
@@ -155,17 +152,10 @@ export class VersionedService {
   setInstance(node: TreeNode, nowMs: number): void {
     const decoded = decodeInstance(node);
     if (decoded === undefined) return this.removeInstance(node.path, 'client', nowMs);
-    const { id, tags, weight, suspect, createRevision, incarnation } = decoded;
+    const { id } = decoded;
     const instance = {
-      id,
-      tags,
-      createRevision,
-      incarnation,
-      ...(suspect && { suspect }),
+      ...toRoutable(decoded),
       condition: classify(decoded),
-      isRestored: hasReason(decoded, 'restored'),
-      isAvailable: isRoutable(decoded),
-      hasWeight: weight > 0,
       owner: node.stat.owner,
       failedAtMs: NEVER,
       joinedAtMs: nowMs,
@@ -211,7 +201,7 @@ export class VersionedService {
     const total = instances.length + inherited.lost;
     return {
       total,
-      isWeightless: !healthy.some(({ hasWeight }) => hasWeight),
+      isWeightless: !healthy.some(({ weight }) => weight > 0),
       serving: countServing(healthy),
       unhealthy: Math.max(
         total - healthy.filter((it) => it.failedAtMs < sinceMs).length,
@@ -222,7 +212,8 @@ export class VersionedService {
 
   /** Updates the recent size and the use of a finished split. Called about once per second. */
   sample(nowMs: number): void {
-    const { size, idle, sides } = this.#getCensus();
+    const { size, summary, sides } = this.#getCensus();
+    const { idle } = summary;
     // The size cannot fall while instances are idle, because they may be meant to replace the rest.
     if (size >= this.#peak.size || (idle === 0 && nowMs > this.#peak.atMs + DEPARTURE_WINDOW_MS))
       this.#peak = { size, atMs: nowMs };
@@ -234,12 +225,13 @@ export class VersionedService {
 
   /**
    * Returns the earlier number of serving instances, if fewer than half remain beside idle ones, or
-   * if only an unapproved version serves.
+   * if only unapproved versions serve.
    */
   findShortage(): number | undefined {
-    const { serving, idle, unapproved } = this.#getCensus();
+    const { serving, summary } = this.#getCensus();
+    const { idle, unapproved } = summary;
     const earlier = Math.max(1, this.#peak.size, Number(this.settings.fields[SHORTAGE_FIELD]) || 0);
-    return unapproved !== '' || (idle > 0 && 2 * serving < earlier) ? earlier : undefined;
+    return unapproved.length > 0 || (idle > 0 && 2 * serving < earlier) ? earlier : undefined;
   }
 
   /**
@@ -253,8 +245,8 @@ export class VersionedService {
 
   /** Returns undefined if no instance is idle or serves without approval. */
   summarize(): VersionSummary | undefined {
-    const { idle, requiresRollout, unapproved } = this.#getCensus();
-    return idle > 0 || unapproved !== '' ? { idle, requiresRollout, unapproved } : undefined;
+    const { summary } = this.#getCensus();
+    return summary.idle > 0 || summary.unapproved.length > 0 ? summary : undefined;
   }
 
   #listCounted(side: Side): ObservedInstance[] {
@@ -300,20 +292,15 @@ function takeCensus(instances: readonly ObservedInstance[], settings: ServiceSet
   const policy = parseVersionPolicy(settings) ?? {};
   const { split, approved } = policy;
   const getSide = (instance: VersionedInstance) => split && getNamedSide(instance, split);
-  const { isIdle, unapproved } = selectVersions(
-    instances.filter((it) => it.isAvailable),
-    policy,
-  );
+  const { isIdle } = route(instances, policy);
   const healthy = instances.filter(({ condition }) => condition === 'healthy');
-  const running = [...healthy, ...instances.filter(({ isRestored }) => isRestored)];
+  const running = [...healthy, ...instances.filter((it) => hasReason(it, 'restored'))];
   // A canary is additional capacity, and the old version at 100 % had all traffic before.
   const regular = running.filter((it) => !isIdle(it) && getPool(it, policy) !== 'canary');
   const replaced = split?.weight === 100 ? running.filter((it) => getSide(it) === 'old') : [];
   return {
     serving: countServing(healthy.filter((it) => !isIdle(it))),
-    idle: healthy.filter(isIdle).length,
-    requiresRollout: approved !== undefined,
-    unapproved: unapproved ? formatVersionTag(unapproved) : '',
+    summary: summarizeVersions(instances, settings),
     size: Math.max(countServing(regular), countServing(replaced)),
     sides: new Set(instances.map(getSide)),
     isSplitOverruled:
@@ -325,7 +312,7 @@ function takeCensus(instances: readonly ObservedInstance[], settings: ServiceSet
 
 /** An instance with weight 0 receives traffic only if all have weight 0. */
 function countServing(instances: readonly ObservedInstance[]): number {
-  return instances.filter(({ hasWeight }) => hasWeight).length || instances.length;
+  return instances.filter(({ weight }) => weight > 0).length || instances.length;
 }
 
 function classify({ reasons = [] }: Instance): ObservedInstance['condition'] {

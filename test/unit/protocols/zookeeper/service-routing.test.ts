@@ -1,22 +1,20 @@
 /** Tests the cost of updating the routing of a service when its instances change. */
 import { expect, test } from 'vitest';
-import { asRevision } from '../../../../src/common/model/id-types.js';
 import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-routing.js';
 
 function createInstance(i: number, tags: Record<string, string>, weight = 1) {
-  const revisions = { createRevision: asRevision(i), incarnation: asRevision(i) };
-  return { id: `${i}`, port: 80, state: 'UP', weight, tags, ...revisions } as const;
+  return { id: `${i}`, port: 80, state: 'UP', weight, tags } as const;
 }
 
-test('the longest-running unapproved version changes when its oldest instance leaves', () => {
+test('all unapproved versions are enabled while the approved one has no instance', () => {
   const routing = new ServiceRouting();
   routing.setVersionPolicy({ approved: { tag: 'version', value: '7' } });
-  for (const [i, version] of ['8', '9', '8'].entries())
+  for (const [i, version] of ['7', '8', '9'].entries())
     routing.set(`/${i}`, createInstance(i, { version }));
-  expect(routing.update()).toEqual(['/1']);
+  expect(routing.update()).toEqual(['/1', '/2']);
   routing.set('/0', undefined);
-  routing.update();
-  expect(['/1', '/2'].map((path) => routing.isDisabled(path))).toEqual([false, true]);
+  expect(routing.update()).toEqual(['/1', '/2']);
+  expect(['/1', '/2'].map((path) => routing.isDisabled(path))).toEqual([false, false]);
 });
 
 test('with a traffic split active, adding an instance costs the same number of tag lookups in a large service as in a small one', () => {

@@ -519,15 +519,23 @@ describe('in a service that requires rollouts', () => {
     expect(leader.listServing()).toBe('mno');
   });
 
-  test('the longest-running version serves for lack of the approved one, also if IDs are kept', () => {
+  test('all versions serve for lack of the approved one, which is a shortage', () => {
     const leader = new Leader();
     approve(leader, 'version=7');
     leader.put('abcde', '8');
     leader.put('an', '9');
-    expect(leader.listServing()).toBe('bcde');
-    expect(leader.settings.fields[SHORTAGE_FIELD]).toBe('5');
-    leader.put('bcde', '8', 'DOWN');
-    expect(leader.listServing()).toBe('an');
+    expect(leader.listServing()).toBe('abcden');
+    expect(leader.settings.fields[SHORTAGE_FIELD]).toBeDefined();
+    leader.put('z', '7');
+    expect(leader.listServing()).toBe('z');
+  });
+
+  test('a rolled back version does not take all traffic when its fix replaces the old one', () => {
+    const leader = startRollout('z', BAD);
+    approve(leader, 'version=7');
+    expect(leader.after(3)).toBe('rolled_back 0');
+    leader.put('abcde', '9');
+    expect(leader.listServing()).toBe('abcdez');
   });
 
   test('the approval of a rolled back version ends its split', () => {
