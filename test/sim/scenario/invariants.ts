@@ -101,6 +101,7 @@ const CALL_RULES: readonly CallRule[] = [
   { invariant: 'E', rule: 'idle-version', after: 'cluster', check: findIdleTarget },
   { invariant: 'J', rule: 'withheld-instance', after: 'service', check: findWithheldInstance },
   { invariant: 'J', rule: 'withheld-role', after: 'service', check: findWithheldRole },
+  { invariant: 'J', rule: 'all-calls-fail', after: 'service', check: findAvoidableOutage },
 ];
 
 export function checkObservation(truth: Truth, observation: Observation): Violation[] {
@@ -349,13 +350,17 @@ function listOwedEntries({ truth, service, caller }: Call): Entry[] {
   return listHealthyEntries(truth, service).filter((entry) => entry.every(isOwed));
 }
 
-/** Returns whether a split that applies, or `--require-rollout`, may exclude the server. */
+/** Returns whether a split that applies, or an available approved version, may exclude the server. */
 function mayBeIdle({ truth, service, versions, targets }: Call, server: Server): boolean {
   if (!versions.isInactive(server)) return !versions.isSettled;
   // The catalog may still have an earlier version of a server that is not certain to be listed.
   const listVersions = (it: Server) => (isListed(truth, it) ? [it.version] : [...it.versions]);
   if (versions.approved !== undefined)
-    return targets.flatMap(listVersions).some((version) => version !== server.version);
+    return targets
+      .flatMap(listVersions)
+      .some(
+        (it) => it !== server.version && (it === versions.approved || versions.idlesOthers(it)),
+      );
   const mayBeAvailable = (it: Server) =>
     targets.includes(it) || (!it.hasLeft && (it.weight === 0 || mayLookHealthy(truth, it)));
   return service.servers
@@ -381,4 +386,45 @@ function findWithheldRole(call: Call): string | undefined {
   if (caller.role !== 'primary' || endpoints.length > 0) return undefined;
   const [entry] = mayBeDesignated(truth, service) ? [] : listOwedEntries(call);
   return entry && `finds no primary, although a lease registry lists ${describeServer(entry[0]!)}`;
+}
+
+/**
+ * The reasons for which a caller may fail all its calls beside a server that would respond. No other
+ * setting is one. The selected region is another: `checkCall` judges a call only within its region.
+ */
+const OUTAGE_EXCEPTIONS: Readonly<Record<string, (call: Call, server: Server) => boolean>> = {
+  drain: ({ truth }, server) => truth.drains.getServerState(server) !== 'undrained',
+  splitOrApprovedVersion: mayBeIdle,
+  record: ({ truth, service, caller }) =>
+    caller.role === 'primary' && truth.getPrimary(service).record !== 'absent',
+  // Without a record, a claimant that has gained the tag keeps the role while it is DOWN.
+  gainedTag: ({ truth, service, caller }) =>
+    caller.role === 'primary' && mayBeDesignated(truth, service),
+  // A role has one holder, even if its calls fail and no check reveals that.
+  roleHolder: ({ truth, caller, targets }) =>
+    caller.role === 'primary' && targets.some((it) => mayLookHealthy(truth, it)),
+  zeroWeight: ({ targets }, { weight }) => weight === 0 && targets.some((it) => it.weight > 0),
+};
+
+/** All calls fail, although most of the entries of a plain lease registry would serve them. */
+function findAvoidableOutage(call: Call): string | undefined {
+  const { truth, service, caller, targets, isComplete } = call;
+  // A sample of picks can miss the servers that respond, unless there is at most one endpoint.
+  if (!isComplete && targets.length > 0 && caller.role !== 'primary') return undefined;
+  const serves = (server: Server) => respondToCall(server) === 'ok' && server.defect !== 'failing';
+  if (targets.some(serves)) return undefined;
+  const listed = service.servers.filter(
+    (it) => matchesTags(it, caller) && !it.hasLeft && mayLookHealthy(truth, it),
+  );
+  const serving = listHealthyEntries(truth, service).filter((entry) =>
+    entry.every((it) => matchesTags(it, caller) && serves(it)),
+  );
+  if (2 * serving.length <= listed.length) return undefined;
+  const isExcused = (server: Server) =>
+    Object.values(OUTAGE_EXCEPTIONS).some((applies) => applies(call, server));
+  const entry = serving.find((servers) => !servers.some(isExcused));
+  return (
+    entry &&
+    `fails all calls, although ${serving.length} of the ${listed.length} servers in a lease registry respond, such as ${describeServer(entry[0]!)}`
+  );
 }

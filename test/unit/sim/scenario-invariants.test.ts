@@ -97,16 +97,39 @@ test('a version that awaits its rollout must get no calls until it is the last o
   change(crash(a));
   change(crash(b));
   expect(check([c])).toEqual([]);
-  expect(check([])).toEqual(['no-instance', 'withheld-instance']);
+  expect(check([])).toEqual(['no-instance', 'withheld-instance', 'all-calls-fail']);
 });
 
 test('an empty or incomplete list of healthy servers violates C and J', () => {
   const { a, b, check } = setUp();
-  expect(check([])).toEqual(['no-instance', 'withheld-instance']);
+  expect(check([])).toEqual(['no-instance', 'withheld-instance', 'all-calls-fail']);
   expect(check([a, b], {}, { isComplete: true })).toEqual([
     'missing-instance',
     'withheld-instance',
   ]);
+});
+
+test('failing all calls beside a majority that responds violates J, unless an exception applies', () => {
+  const failsAllCalls = (prepare: (setup: ReturnType<typeof setUp>) => unknown): boolean => {
+    const setup = setUp();
+    const { truth, a, change, check } = setup;
+    Object.assign(a, { defect: 'failing', version: 2 });
+    truth.getVersions(a.service).approved = 0;
+    change(() => prepare(setup));
+    const filter = a.role === undefined ? {} : { role: a.role };
+    return check([a], filter, { isComplete: true }).includes('all-calls-fail');
+  };
+  const split = { version: 2, oldVersions: [1], weight: 100 };
+  const excuses: Parameters<typeof failsAllCalls>[0][] = [
+    ({ b }) => Object.assign(b, { defect: 'failing' }),
+    ({ truth, a }) => truth.drains.beginCommand(a.host)({ state: 'drained' }),
+    ({ truth, a }) => truth.getVersions(a.service).advance({ split }),
+    ({ truth, a }) => Object.assign(truth.getVersions(a.service), { approved: 2 }),
+    ({ b, c }) => [b, c].map((it) => Object.assign(it, { weight: 0 })),
+    ({ a, b, c }) => [a, b, c].map((it) => Object.assign(it, { role: 'primary' })),
+  ];
+  expect(failsAllCalls(() => {})).toBe(true);
+  expect(excuses.map(failsAllCalls)).toEqual(excuses.map(() => false));
 });
 
 test('three servers that time out together must be served, but two need not', () => {
