@@ -324,6 +324,26 @@ groups:
           first_step: "Run `rollcall rollout show {{ $labels.service }}` to see what it waits for."
           runbook: docs/operations/runbook.md#rollcallrolloutheld
 
+      - alert: RollcallCanaryAboveWeight
+        # The value is the weight. The delay lets the only old instance restart.
+        expr: |
+          max by (cluster, service, version) (
+            (rollcall_split_weight_percent{job="rollcall"} < rollcall_split_share_percent{job="rollcall"})
+            unless ignoring (service, version) rollcall:partitioned
+          )
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.version }} of {{ $labels.service }} receives more than its {{ $value }}% of the traffic"
+          description: >-
+            The split does not apply, because its old version is down or was replaced. If another version
+            serves, `rollcall rollout undo {{ $labels.service }}` repairs a rollout in progress, and
+            `rollcall split {{ $labels.service }} {{ $labels.version }} --weight {{ $value }}` any other split.
+          hurts_users: "Soon: an unproven or rolled-back version has more users than intended."
+          act_now: "No: RollcallServiceHighErrorRate pages if calls fail."
+          first_step: "Run `rollcall split {{ $labels.service }}` to see the real share, and the command that repairs it."
+          runbook: docs/operations/runbook.md#rollcallcanaryaboveweight
+
       - alert: RollcallNoSpareMember
         # A single-member cluster has no failure tolerance by design.
         expr: rollcall:failure_tolerance == 0 and count by (cluster) (up{job="rollcall"}) > 1

@@ -197,6 +197,25 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallRolloutHeld", alertstate="firing", service="web", version="version=8", severity="ticket"}', value: 1 }
       - { eval_time: 9m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
+  - name: RollcallCanaryAboveWeight fires only above the weight, and ignores a partitioned member
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_split_weight_percent{job="rollcall", instance="r1", service="web", version="version=8"}', values: '0x40' }
+      - { series: 'rollcall_split_share_percent{job="rollcall", instance="r1", service="web", version="version=8"}', values: '30x20 0x20' }
+      - { series: 'rollcall_split_weight_percent{job="rollcall", instance="r1", service="api", version="version=8"}', values: '5x40' }
+      - { series: 'rollcall_split_share_percent{job="rollcall", instance="r1", service="api", version="version=8"}', values: '100x4 5x16 0x20' }
+      - { series: 'rollcall_split_weight_percent{job="rollcall", instance="r2", service="db", version="version=8"}', values: '5x40' }
+      - { series: 'rollcall_split_share_percent{job="rollcall", instance="r2", service="db", version="version=8"}', values: '100x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '-1x40' }
+    promql_expr_test:
+      - { eval_time: 45s, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - eval_time: 3m15s
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallCanaryAboveWeight", alertstate="firing", service="web", version="version=8", severity="ticket"}', value: 1 }
+      - { eval_time: 9m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+
   - name: RollcallServiceDown fires even though a partitioned member still reports the instances
     interval: 15s
     input_series:

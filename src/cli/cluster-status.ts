@@ -21,7 +21,7 @@ import { hasPrimaryTag } from '../common/model/primary.js';
 import { LOCAL_ONLY } from '../common/model/regions.js';
 import { compareRollouts, type ServiceRollout } from '../common/model/rollout.js';
 import { compareHealth } from '../common/model/service-health.js';
-import type { VersionSummary } from '../common/model/split.js';
+import { isAboveWeight, type VersionSummary } from '../common/model/split.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import type { InstanceName } from './option-parsers.js';
 import { note } from './output.js';
@@ -310,8 +310,8 @@ export interface ServicesStatus {
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
   readonly rollouts?: readonly ServiceRollout[] | undefined;
-  /** The other services that have idle instances or unapproved versions, the latter first. */
-  readonly idleVersions?: readonly (VersionSummary & { readonly service: string })[] | undefined;
+  /** The services whose versions need attention. Those that only have idle instances come last. */
+  readonly versions?: readonly (VersionSummary & { readonly service: string })[] | undefined;
 }
 
 /** An instance that is younger than its drain, which may have been meant for a predecessor. */
@@ -379,12 +379,19 @@ export async function readServicesStatus(
     rollouts: services
       ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))
       .sort(compareRollouts),
-    idleVersions: services
+    versions: services
       ?.flatMap(({ service, rollout, versions }) =>
-        versions && (!rollout || versions.unapproved.length > 0) ? { service, ...versions } : [],
+        versions && (isMisrouted(versions) || (!rollout && versions.idle > 0))
+          ? { service, ...versions }
+          : [],
       )
-      .sort((a, b) => b.unapproved.length - a.unapproved.length),
+      .sort((a, b) => Number(isMisrouted(b)) - Number(isMisrouted(a))),
   };
+}
+
+/** Returns whether a version has traffic that the service's settings do not give it. */
+function isMisrouted({ unapproved, split }: VersionSummary): boolean {
+  return unapproved.length > 0 || isAboveWeight(split);
 }
 
 /** Counts the instances that are UP. Suspects are not counted. */

@@ -147,7 +147,7 @@ export function toServiceSummaryJson(summary: api.ServiceSummary): object {
     instances,
     expected: expected || null,
     ...pick(summary, 'up', 'starting', 'draining', 'down', 'suspect', 'missing'),
-    ...pick(summary, 'health', 'reason', 'lost', 'failedShare'),
+    ...pick(summary, 'health', 'reason', 'lost', 'failedShare', 'versions'),
     sinceTime: since === 0 ? null : toIsoTime(since),
   };
 }

@@ -9,6 +9,7 @@ import { listOldVersions, parseRollout } from '../../common/catalog/rollout.js';
 import { listManagedChanges } from '../../common/catalog/settings-changes.js';
 import { formatVersionTag, parseVersionTag } from '../../common/catalog/traffic-split.js';
 import { parseVersionPolicy, releaseVersion } from '../../common/catalog/version-policy.js';
+import { summarizeVersions } from '../../common/catalog/version-summary.js';
 import {
   EXPECTED_FIELD,
   FAIL_OPEN_FIELD,
@@ -35,11 +36,16 @@ import {
   describeDuration,
   describeUntil,
 } from '../../common/format/units.js';
-import { describeVersionNames, getPoolShares } from '../../common/format/version-policy.js';
+import {
+  describeShare,
+  describeVersionNames,
+  getPoolShares,
+} from '../../common/format/version-policy.js';
 import { getDisplayState, INSTANCE_STATES } from '../../common/model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
+import { isAboveWeight } from '../../common/model/split.js';
 import { callEachMember, countUp, warnIfIncomplete } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -72,6 +78,12 @@ import {
 } from '../output.js';
 import { changeSettings, readCurrentVersion, type Settings } from '../service-settings.js';
 
+const SPLIT_COLUMN: Column<api.ServiceSummary> = {
+  title: 'SPLIT',
+  value: ({ versions }) => (versions?.split ? describeShare(versions.split) : ''),
+  paint: (text, { versions }) => (isAboveWeight(versions?.split) ? paint('yellow', text) : text),
+};
+
 function serviceColumns(now: number): readonly Column<api.ServiceSummary>[] {
   return [
     { title: 'SERVICE', value: (row) => row.service },
@@ -97,7 +109,10 @@ export function addServices(program: Command): void {
       if (output !== 'name')
         return printRows(services, output, {
           row: toServiceSummaryJson,
-          columns: serviceColumns(wallMs()),
+          columns: [
+            ...serviceColumns(wallMs()),
+            ...(services.some(({ versions }) => versions?.split) ? [SPLIT_COLUMN] : []),
+          ],
         });
       for (const { service } of services) printLine(service);
     })
@@ -351,6 +366,7 @@ function toOverviewJson({ details, instances, overrides, departures }: ServiceOv
     settings,
     instances: details.instances,
     states: Object.fromEntries(countByState(instances)),
+    versions: summarizeVersions(instances, settings),
     subscribers,
     revision,
     overrides: overrides.map(toOverrideJson),
@@ -392,7 +408,8 @@ function listVersionRows(settings: Settings, instances: readonly api.Instance[])
   const split = policy?.split;
   const shares = policy === undefined ? [] : getPoolShares(instances, policy);
   const rows = {
-    rollout: rollout && describeRollout(rollout),
+    rollout:
+      rollout && describeRollout(rollout, summarizeVersions(instances, settings).split?.share),
     split:
       split &&
       `${formatVersionTag(split)} at ${split.weight} %; old version: ${describeVersionNames(listOldVersions(split)) || 'none'}`,

@@ -9,6 +9,7 @@ import { parseFallbackPolicy, predictInstances } from '../../common/catalog/fall
 import { isCapacity, route } from '../../common/catalog/routing.js';
 import { getNamedSide, type Side } from '../../common/catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { summarizeVersions } from '../../common/catalog/version-summary.js';
 import {
   SPLIT_FIELD_NAMES,
   SPLIT_WEIGHT_REQUIREMENT,
@@ -19,6 +20,7 @@ import {
   describeSuspectRisk,
   type ServiceInstances,
 } from '../../common/format/traffic-split.js';
+import { suggestShareRepair } from '../../common/format/version-policy.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
@@ -90,6 +92,8 @@ async function runSplit(
   if (isDataFormat(flags.output)) return printObject(toSplitJson(updatedSnapshot), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
   for (const line of describeSplit(updatedSnapshot)) printText(line);
+  const repair = suggestShareRepair(service, summarizeVersions(instances, settings));
+  if (repair !== undefined) printText(repair);
 }
 
 /** Requires `--force` to move traffic to a version that has only suspects. A dry run only warns. */
@@ -136,8 +140,9 @@ function parseSplitChange(
 }
 
 /**
- * Returns the JSON output: the split, and the IDs of healthy instances. `new`, `old` and `other` group
- * them by version, and `idle` lists those that receive no traffic.
+ * Returns the JSON output: the split, the real share of its new version, and the IDs of healthy
+ * instances. `new`, `old` and `other` group them by version, and `idle` lists those that receive
+ * no traffic.
  */
 function toSplitJson({ service, instances, settings }: ServiceInstances): object {
   const policy = parseVersionPolicy(settings);
@@ -149,5 +154,14 @@ function toSplitJson({ service, instances, settings }: ServiceInstances): object
   if (split === undefined) return { service, split: null, idle };
   const listIds = (side?: Side) =>
     healthy.filter((it) => getNamedSide(it, split) === side).map(({ id }) => id);
-  return { service, split, new: listIds('new'), old: listIds('old'), other: listIds(), idle };
+  const { share } = summarizeVersions(instances, settings).split!;
+  return {
+    service,
+    split,
+    share,
+    new: listIds('new'),
+    old: listIds('old'),
+    other: listIds(),
+    idle,
+  };
 }

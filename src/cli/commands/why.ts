@@ -18,6 +18,7 @@ import type {
 } from '../../client/index.js';
 import { getFailingSince } from '../../common/catalog/state-since.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
+import { summarizeVersions } from '../../common/catalog/version-summary.js';
 import { instancePath } from '../../common/codec/instance.js';
 import { validateInstanceUrl } from '../../common/codec/instance-address.js';
 import { describeActor } from '../../common/format/actors.js';
@@ -43,6 +44,7 @@ import {
   describeTime,
   describeUntil,
 } from '../../common/format/units.js';
+import { describeShareDeviation } from '../../common/format/version-policy.js';
 import { groupBy } from '../../common/lib/collections/group-by.js';
 import { isLoss } from '../../common/model/cluster-events.js';
 import { getHostName } from '../../common/model/hosts.js';
@@ -50,7 +52,7 @@ import { getDisplayState } from '../../common/model/instance.js';
 import { hasReason } from '../../common/model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../common/model/limits.js';
 import { getCopyRegion, LOCAL_ONLY, toOriginalId } from '../../common/model/regions.js';
-import type { VersionPolicy } from '../../common/model/split.js';
+import type { VersionPolicy, VersionSummary } from '../../common/model/split.js';
 import { callEachMember } from '../cluster-status.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -151,9 +153,10 @@ async function explainService(client: Client, service: string, output: Output): 
     throw new Failure(message, `${hint}; ${agentHint}`);
   }
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
-  const versions = parseVersionPolicy(await readSettings(client, service));
+  const settings = await readSettings(client, service);
   const lines = [
     ...describeServiceTraffic(service, await client.admin.explain(service)),
+    ...explainShare(service, summarizeVersions(instances, settings)),
     ...describeDeparted(serviceState, wallMs()),
     ...regionLines,
     ...agentLines,
@@ -161,9 +164,14 @@ async function explainService(client: Client, service: string, output: Output): 
     ...(await explainUnchecked(client, service, instances)),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
-    ...explainXdsExclusions(service, instances, versions),
+    ...explainXdsExclusions(service, instances, parseVersionPolicy(settings)),
   ];
   for (const line of lines) printText(line);
+}
+
+function explainShare(service: string, summary: VersionSummary | undefined): string[] {
+  const deviation = summary && describeShareDeviation(service, summary);
+  return deviation === undefined ? [] : [`${deviation}.`];
 }
 
 /** Counts the instances that receive traffic, and explains the others once for each cause. */
@@ -261,6 +269,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
   return [
     ...(traffic === undefined ? [] : toTrafficSentences(describeInstanceName(details), traffic)),
     describePresence(details, now),
+    ...explainShare(details.service, current?.versionSummary),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current && isUnchecked(current.instance, current.session) ? [describeUnchecked('it')] : []),
     ...(current === undefined ? [] : explainPrimary(current.instance)),
@@ -553,6 +562,7 @@ interface CurrentInstance {
   /** All instances of the service, including this one. */
   readonly serviceInstances?: readonly Instance[];
   readonly versions?: VersionPolicy | undefined;
+  readonly versionSummary?: VersionSummary;
   /** The other services at its address and port. Set only if it has probes. */
   readonly endpointSharers?: readonly string[];
   /** When the instance registered, in Unix milliseconds by the leader's clock. */
@@ -648,6 +658,7 @@ async function fetchCurrentInstance(
     instance,
     serviceInstances: instances,
     versions: parseVersionPolicy(settings),
+    versionSummary: summarizeVersions(instances, settings),
     endpointSharers: await fetchEndpointSharers(client, instance),
     joinedTime: createTime,
     changedTime: modifyTime,

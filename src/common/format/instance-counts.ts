@@ -1,5 +1,6 @@
 /** Formats the instance counts of a service, and the progress of its rollout. */
 import type { Rollout, RolloutSummary } from '../model/rollout.js';
+import { describeShare } from './version-policy.js';
 
 type StateCounts = Readonly<
   Record<'expected' | 'up' | 'starting' | 'draining' | 'down' | 'suspect' | 'lost', number>
@@ -28,23 +29,21 @@ export function describeStates(summary: StateCounts): string {
 
 /**
  * Describes the state of a rollout, for both the CLI and the web UI. The caller adds the `since`
- * time.
+ * time. `share` is the new version's real share, which is unknown for a past state.
  */
-export function describeRollout({
-  split,
-  state,
-  steps,
-  reason,
-  wait,
-  pendingUndo,
-}: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason' | 'wait' | 'pendingUndo'>): string {
+export function describeRollout(
+  rollout: Pick<Rollout, 'split' | 'state' | 'steps' | 'reason' | 'wait' | 'pendingUndo'>,
+  share = rollout.split.weight,
+): string {
+  const { split, state, steps, reason, wait, pendingUndo } = rollout;
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
-  if (state === 'rolled_back') return `${name} was rolled back: ${reason}`;
+  if (state === 'rolled_back')
+    return `${name} was rolled back${share > 0 ? `, but receives ${share} % of the traffic` : ''}: ${reason}`;
   if (pendingUndo !== undefined)
     return `${name} is rolled back as soon as the old version has sent a heartbeat`;
   if (state === 'done' && weight === 100) return `${name} was promoted: all steps are done`;
-  const statusText = `${name} receives ${weight} % of the traffic`;
+  const statusText = describeShare({ version: name, weight, share });
   if (state === 'done') return `${statusText}, and all steps are done`;
   const remainingSteps = steps.filter((step) => step > weight).map((step) => `${step} %`);
   const nextSteps =

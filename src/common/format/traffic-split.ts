@@ -5,10 +5,11 @@ import type { ServiceVersions } from '../catalog/old-version.js';
 import { isCapacity, isRoutable, route } from '../catalog/routing.js';
 import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
 import { hasActiveVersion, parseVersionPolicy, withSplit } from '../catalog/version-policy.js';
+import { getNewVersionShare } from '../catalog/version-summary.js';
 import type { Instance } from '../model/instance.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import { count } from './units.js';
-import { getPoolShares } from './version-policy.js';
+import { describeShare, getPoolShares } from './version-policy.js';
 
 export interface ServiceInstances extends ServiceVersions {
   readonly service: string;
@@ -43,14 +44,17 @@ function describeDeviation(
   split: Split,
 ): string | undefined {
   const [name, weightText] = [formatVersionTag(split), describeWeight(split)];
-  const { endpoints, sides, isIdle } = route(instances, policy);
+  const routed = route(instances, policy);
+  const { endpoints, sides, isIdle } = routed;
   if (sides !== undefined) return undefined;
   if (split.oldValues.length === 0)
     return `the split to ${name} does not apply, because it names no old version; set its weight again once that is running`;
   if (endpoints.length === 0) return `no server is UP; ${weightText} once both versions have one`;
   const newCount = endpoints.filter((it) => getSide(it, split) === 'new').length;
-  if (newCount > 0 && newCount < endpoints.length)
-    return `${name} has a weight of ${split.weight} %, but shares the users with a version that the split does not name`;
+  if (newCount > 0 && newCount < endpoints.length) {
+    const share = getNewVersionShare(routed, split);
+    return `${describeShare({ version: name, weight: split.weight, share })}, because it shares the users with a version that the split does not name`;
+  }
   const unused = newCount === 0 ? 'new' : 'old';
   const isUnusedUp = instances.some((it) => isRoutable(it) && getSide(it, split) === unused);
   if (isUnusedUp && getSidePercent(split, unused) === 0) return undefined;

@@ -1,11 +1,23 @@
 /** Describes which versions of a service receive traffic and why, for the CLI and the web UI. */
 import { route } from '../catalog/routing.js';
-import { formatVersionTag, getTagValue, parseVersionTag } from '../catalog/traffic-split.js';
-import { getPool, hasActiveVersion } from '../catalog/version-policy.js';
+import {
+  formatVersionTag,
+  getTagValue,
+  isNewVersion,
+  parseVersionTag,
+} from '../catalog/traffic-split.js';
+import { hasActiveVersion } from '../catalog/version-policy.js';
+import { getNewVersionShare } from '../catalog/version-summary.js';
 import { groupBy } from '../lib/collections/group-by.js';
 import { shellQuote } from '../lib/shell-quote.js';
 import type { Instance } from '../model/instance.js';
-import type { Version, VersionPolicy, VersionSummary } from '../model/split.js';
+import {
+  isAboveWeight,
+  type SplitSummary,
+  type Version,
+  type VersionPolicy,
+  type VersionSummary,
+} from '../model/split.js';
 
 const LISTED_VERSIONS_MAX = 5;
 
@@ -57,13 +69,57 @@ export function describeUnapproved({ unapproved }: VersionSummary): string {
   return `no approved instance is available, so all versions serve (${names})`;
 }
 
-/** Says what an operator should do about a service's idle or unapproved instances. */
+/** Describes a real share, such as "version=8 receives 30 % of the traffic instead of 5 %". */
+export function describeShare({
+  version,
+  weight,
+  share,
+}: Omit<SplitSummary, 'rolloutState'>): string {
+  const deviation = share === weight ? '' : ` instead of ${weight} %`;
+  return `${version} receives ${share} % of the traffic${deviation}`;
+}
+
+/** Says how to return a split's new version to its weight. Undefined unless it is above that. */
+export function suggestShareRepair(service: string, summary: VersionSummary): string | undefined {
+  const { split, idle, requiresRollout, unapproved } = summary;
+  if (split === undefined || !isAboveWeight(split)) return undefined;
+  if (unapproved.length > 0) return suggestApproval(service, summary);
+  const { version, weight, share, rolloutState } = split;
+  // Both commands name the versions that serve now as the old one. A manual split would end a
+  // rollout in progress, and with it the automatic rollback.
+  const command =
+    rolloutState === 'running' || rolloutState === 'paused'
+      ? `run \`rollcall rollout undo ${shellQuote(service)}\` and start the rollout again`
+      : `run \`rollcall split ${shellQuote(service)} ${shellQuote(version)} --weight ${weight}\``;
+  if (share < 100) return `the old version has no available instance; ${command}`;
+  const start = 'start an instance of the old version, with a weight above 0';
+  if (!requiresRollout || idle === 0) return start;
+  const approval = formatOpenApproval(service, parseVersionTag(version).tag);
+  return `${start}; or approve the version that has replaced it with \`${approval}\`, then ${command}`;
+}
+
+/** Returns undefined if there is no split, or its new version has the share that it should have. */
+export function describeShareDeviation(
+  service: string,
+  summary: VersionSummary,
+): string | undefined {
+  const { split } = summary;
+  if (split === undefined || split.share === split.weight) return undefined;
+  const outcome = split.rolloutState === 'rolled_back' ? ', although it was rolled back' : '';
+  const repair = suggestShareRepair(service, summary);
+  return `${describeShare(split)}${outcome}${repair ? `: ${repair}` : ''}`;
+}
+
+function suggestApproval(service: string, summary: VersionSummary): string {
+  const approval = formatOpenApproval(service, parseVersionTag(summary.unapproved[0]!).tag);
+  return `${describeUnapproved(summary)}; start one, or approve a version that you have verified with \`${approval}\``;
+}
+
+/** Says what an operator should do about an excess share, unapproved versions or idle instances. */
 export function describeVersionSummary(service: string, summary: VersionSummary): string {
-  const { idle, requiresRollout, unapproved } = summary;
-  if (unapproved.length > 0) {
-    const approval = formatOpenApproval(service, parseVersionTag(unapproved[0]!).tag);
-    return `${describeUnapproved(summary)}; start one, or approve a version that you have verified with \`${approval}\``;
-  }
+  const { idle, requiresRollout, unapproved, split } = summary;
+  if (isAboveWeight(split)) return describeShareDeviation(service, summary)!;
+  if (unapproved.length > 0) return suggestApproval(service, summary);
   const advice = requiresRollout
     ? 'stop them, or start their rollout'
     : 'stop them unless they await a rollout, because they receive traffic once the other version is gone';
@@ -82,22 +138,21 @@ export interface PoolShare {
 
 /** Returns the share that each pool has now, which differs from a split that does not apply. */
 export function getPoolShares(all: readonly Instance[], policy: VersionPolicy): PoolShare[] {
-  const { endpoints, sides, isIdle } = route(all, policy);
-  const isCanary = (instance: Instance) => getPool(instance, policy) === 'canary';
-  const isMixed = sides === undefined && groupBy(endpoints, isCanary).size > 1;
+  const { split } = policy;
+  const result = route(all, policy);
   const toPool = (instance: Instance) => {
-    if (isIdle(instance)) return 'idle';
-    return isCanary(instance) && !isMixed ? 'canary' : 'regular';
+    if (result.isIdle(instance)) return 'idle';
+    return split && isNewVersion(instance, split) ? 'new' : 'regular';
   };
-  const [registered, routed] = [groupBy(all, toPool), groupBy(endpoints, toPool)];
-  const { weight = 0 } = policy.split ?? {};
-  return (['canary', 'regular', 'idle'] as const).flatMap((pool) => {
+  const [registered, routed] = [groupBy(all, toPool), groupBy(result.endpoints, toPool)];
+  const newShare = split ? getNewVersionShare(result, split) : 0;
+  return (['new', 'regular', 'idle'] as const).flatMap((pool) => {
     const instances = registered.get(pool);
     if (instances === undefined) return [];
-    const share = pool === 'canary' ? weight : Number((100 - weight).toFixed(2));
+    const share = pool === 'new' ? newShare : Number((100 - newShare).toFixed(2));
     return {
       versions: describeVersionNames(instances.map((it) => getVersion(it, policy))),
-      percent: routed.has(pool) ? (sides ? share : 100) : 0,
+      percent: routed.has(pool) ? share : 0,
       isIdle: pool === 'idle',
       instances,
       endpoints: routed.get(pool) ?? [],

@@ -614,13 +614,13 @@ export interface ServiceSummary {
   readonly failedShare: number;
   /** The rollout that is in progress. Unset if there is none. */
   readonly rollout: RolloutSummary | undefined;
-  /** Unset unless a healthy instance is idle, or an unapproved version serves. */
+  /** Unset unless there is a split, a healthy instance is idle, or an unapproved version serves. */
   readonly versions: VersionSummary | undefined;
 }
 
 /**
- * The effects of a service's split or approved version that need an operator's attention. Its
- * texts are truncated to 256 bytes.
+ * What a service's split and approved version do to its local instances now. Its texts are
+ * truncated to 256 bytes.
  */
 export interface VersionSummary {
   /** Number of healthy instances that receive no traffic because of their version. */
@@ -632,13 +632,30 @@ export interface VersionSummary {
   readonly requiresRollout: boolean;
   /** Up to ten of the versions that serve for lack of an approved one, as TAG=VALUE, sorted. */
   readonly unapproved: readonly string[];
+  /** Unset if the service has no split. */
+  readonly split: SplitSummary | undefined;
+}
+
+/** A split's weight beside the share of the traffic that its new version really has. */
+export interface SplitSummary {
+  /** The new version, as TAG=VALUE. */
+  readonly version: string;
+  /** Percentage of users that the split assigns to the new version. */
+  readonly weight: number;
+  /**
+   * Percentage of the local traffic that routing gives the new version. It differs from `weight`
+   * if the split does not apply, for example after a third version has replaced the old one.
+   */
+  readonly share: number;
+  /** "running", "paused", "done" or "rolled_back" if a rollout has set the split. Otherwise empty. */
+  readonly rolloutState: string;
 }
 
 /** A rollout in progress. Its texts are truncated to 256 bytes. */
 export interface RolloutSummary {
   /** The new version, as TAG=VALUE. */
   readonly version: string;
-  /** Percentage of users on the new version. */
+  /** The weight of the current step. `SplitSummary.share` is the traffic that the version has. */
   readonly weight: number;
   /** "running", "waiting", "paused" or "held". A held rollout needs an operator's attention. */
   readonly phase: string;

@@ -218,6 +218,7 @@ export interface Messages {
   Snapshot: tree.Snapshot;
   SnapshotNode: tree.SnapshotNode;
   SplitCalls: calls.SplitCalls;
+  SplitSummary: catalog.SplitSummary;
   Stale: tree.Stale;
   Stat: tree.Stat;
   StatusRequest: cluster.StatusRequest;

@@ -117,7 +117,7 @@ export interface Baseline {
 export interface RolloutSummary {
   /** The new version, as TAG=VALUE. */
   readonly version: string;
-  /** The percentage of users on the new version. */
+  /** The weight of the current step. `SplitSummary.share` is the traffic that the version has. */
   readonly weight: number;
   readonly phase: RolloutPhase;
   /** Why the rollout waits or is held. Empty otherwise. */

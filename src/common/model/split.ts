@@ -27,11 +27,31 @@ export interface VersionPolicy {
   readonly approved?: Version | undefined;
 }
 
-/** The effects of a service's version policy that need an operator's attention. */
+/** A split's weight beside the share of the traffic that its new version really has. */
+export interface SplitSummary {
+  /** The new version, as TAG=VALUE. */
+  readonly version: string;
+  readonly weight: number;
+  /** The percentage of the local traffic. It differs from `weight` if the split does not apply. */
+  readonly share: number;
+  /** The state of the rollout that has set the split. Empty for a manual split. */
+  readonly rolloutState: string;
+}
+
+export interface ServiceSplit extends SplitSummary {
+  readonly service: string;
+}
+
+export function isAboveWeight(split: SplitSummary | undefined): boolean {
+  return split !== undefined && split.share > split.weight;
+}
+
+/** What a service's version policy does to its local instances now. */
 export interface VersionSummary {
   /** The number of healthy instances that receive no traffic because of their version. */
   readonly idle: number;
   readonly requiresRollout: boolean;
   /** Up to ten of the versions that serve for lack of an approved one, as TAG=VALUE, sorted. */
   readonly unapproved: readonly string[];
+  readonly split: SplitSummary | undefined;
 }

@@ -15,8 +15,6 @@ export interface SplitSideView {
 
 export interface RolloutView {
   readonly stored: Rollout;
-  /** The status, in the words of `rollcall rollout show`. */
-  readonly text: string;
   /** Whether a healthy instance would take the traffic after a rollback. */
   readonly hasRollbackTarget: boolean;
   /** The `oldValues` that the split has after a rollback. */
@@ -27,6 +25,8 @@ export interface SplitView {
   readonly split: Split;
   /** False if the split is only the last one of a finished rollout. */
   readonly isInForce: boolean;
+  /** The status, with the new version's real share, as in `rollcall rollout show`. */
+  readonly text: string;
   /** The `oldValues` that the split has after a change of its weight. */
   readonly nextOldValues: readonly string[];
   readonly old: SplitSideView;

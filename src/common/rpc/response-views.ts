@@ -35,7 +35,7 @@ export type ServiceSummary = Omit<
   ServiceHealth & {
     /** The rollout that is in progress. */
     readonly rollout: RolloutSummary | null;
-    /** Null unless a healthy instance is idle, or an unapproved version serves. */
+    /** Null unless there is a split, a healthy instance is idle, or an unapproved version serves. */
     readonly versions: VersionSummary | null;
   };
 

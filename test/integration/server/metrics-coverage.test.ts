@@ -58,6 +58,8 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_backup_interval_seconds',
   'rollcall_overloaded',
   'rollcall_rollout',
+  'rollcall_split_weight_percent',
+  'rollcall_split_share_percent',
   'rollcall_region_link_up',
   'rollcall_region_link_age_seconds',
   'rollcall_region_copies',

@@ -112,7 +112,7 @@ async function readReports(system: System): Promise<Reports | undefined> {
     unhealthy,
     rollouts,
     registeredIntoDrain,
-    idleVersions,
+    versions,
   }: Record<string, { service: string; id?: string }[] | null> = JSON.parse(status.stdout || '{}');
   if (!unhealthy || hosts.outcome !== 'ok') return undefined;
   const samples = METRIC_TABLE.service_health!.values(snapshot);
@@ -124,7 +124,7 @@ async function readReports(system: System): Promise<Reports | undefined> {
       metric: toPhases(METRIC_TABLE.rollout!.values(snapshot).map(({ labels }) => labels!)),
     },
     unhealthy: unhealthy.map(({ service }) => service),
-    idle: idleVersions!.map(({ service }) => service),
+    idle: versions!.map(({ service }) => service),
     registeredIntoDrain: (registeredIntoDrain ?? []).map(({ service, id }) => `${service}/${id}`),
     reasons: new Map(
       samples.map(({ labels }) => [String(labels!.service), String(labels!.reason)]),

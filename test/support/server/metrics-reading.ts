@@ -63,6 +63,7 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
     },
   ],
   rollouts: [{ service: 'web', version: 'version=8', weight: 5, phase: 'held', reason: '' }],
+  splits: [{ service: 'web', version: 'version=8', weight: 5, share: 30, rolloutState: 'running' }],
   health: [
     { service: 'api', health: 'healthy', reason: 'ok' },
     { service: 'web', health: 'degraded', reason: 'most_missing' },

@@ -55,7 +55,7 @@ it.each([
   [
     'service',
     toServiceSummaryJson(makeServiceSummary()),
-    'service instances expected up starting draining down suspect missing health reason lost failedShare sinceTime',
+    'service instances expected up starting draining down suspect missing health reason lost failedShare versions sinceTime',
   ],
 ])('the JSON row of a %s contains exactly the documented fields', (_, row, fields) => {
   expect(Object.keys(row).join(' ')).toBe(fields);

@@ -278,8 +278,9 @@ test('a third version shares the users of the old one, and at 100 % those of the
         "with version=7, version=9: 2 servers, each with 45 % of the calls",
       ],
       [
-        "web: version=8 has a weight of 100 %, but shares the users with a version that the split does not name",
-        "with version=8, version=9: 2 servers, each with 50 % of the calls",
+        "web: version=8 receives 50 % of the traffic instead of 100 %, because it shares the users with a version that the split does not name",
+        "with version=8: 1 server, with 50 % of the calls",
+        "with version=9: 1 server, with 50 % of the calls",
         "with version=7: 1 server, with 0 % of the calls (idle)",
       ],
     ]

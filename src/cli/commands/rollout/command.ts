@@ -18,6 +18,7 @@ import {
 } from '../../../common/codec/balancing-fields.js';
 import { describeRollout } from '../../../common/format/instance-counts.js';
 import { describeDuration, describeTime } from '../../../common/format/units.js';
+import { suggestShareRepair } from '../../../common/format/version-policy.js';
 import { HOOK_MS_DEFAULT } from '../../../common/model/client-limits.js';
 import type { Rollout } from '../../../common/model/rollout.js';
 import { getCommandDeps, wallMs } from '../../command-deps.js';
@@ -41,7 +42,7 @@ import {
   undoRollout,
   updateRollout,
 } from './actions.js';
-import { watchRollout } from './progress.js';
+import { readVersionSummary, watchRollout } from './progress.js';
 import { listStartWarnings } from './start-warnings.js';
 import { createCommandVerifier, type Verify } from './step-verification.js';
 
@@ -90,7 +91,8 @@ export function addRollout(program: Command): void {
   )
     .quickAction(async (client, service: string) => {
       const pause = (rollout: Rollout) => withState(rollout, 'paused');
-      printRollout(await updateRollout(client, service, pause, 'rollout paused'));
+      const rollout = await updateRollout(client, service, pause, 'rollout paused');
+      await printRollout(client, service, rollout);
     })
     .examples([['web', 'until `rollcall rollout resume web`']]);
   addVerifyOptions(
@@ -232,7 +234,7 @@ async function runStart(
     note(warning);
   await warnOfUnweightedCallers(client, service);
   if (!flags.detach) return displayProgress(client, service, rollout, verify);
-  printRollout(rollout);
+  await printRollout(client, service, rollout);
   note(describeDetached(service, rollout));
 }
 
@@ -244,13 +246,13 @@ async function runResume(client: Client, service: string, flags: VerifyFlags): P
   });
   const rollout = await updateRollout(client, service, resume, 'rollout resumed');
   if (verify !== undefined) return displayProgress(client, service, rollout, verify);
-  printRollout(rollout);
+  await printRollout(client, service, rollout);
   note(describeDetached(service, rollout));
 }
 
 async function runUndo(client: Client, service: string, options: UndoOptions): Promise<void> {
   const { rollout, hasTarget } = await undoRollout(client, service, options);
-  printRollout(rollout);
+  await printRollout(client, service, rollout);
   if (!hasTarget)
     printText(
       `${formatVersionTag(rollout.split)} keeps the traffic until the old version is healthy`,
@@ -265,12 +267,12 @@ async function printStatus(client: Client, service: string, { output }: Flags): 
   warnAboutDeniedReports(service, calls);
   const rollout = requireRollout(service, settings);
   const results = sumReports(calls.split === getStageKey(rollout.split) ? calls.reports : []);
-  if (isDataFormat(output))
-    return printObject(
-      { service, phase: getRolloutPhase(rollout), ...rollout, ...results },
-      output,
-    );
-  printRollout(rollout);
+  if (isDataFormat(output)) {
+    const share = (await readVersionSummary(client, service, rollout))?.split?.share ?? null;
+    const phase = getRolloutPhase(rollout);
+    return printObject({ service, phase, share, ...rollout, ...results }, output);
+  }
+  await printRollout(client, service, rollout);
   if (isRolloutFinished(rollout)) return;
   printLine(`new version: ${describeResults(results.new)}`);
   printLine(`old version: ${describeResults(results.old)}`);
@@ -308,9 +310,13 @@ function parseSteps(text: string): readonly number[] {
   return steps;
 }
 
-function printRollout(rollout: Rollout): void {
+async function printRollout(client: Client, service: string, rollout: Rollout): Promise<void> {
+  const summary = await readVersionSummary(client, service, rollout);
+  const text = describeRollout(rollout, summary?.split?.share);
   const event = isRolloutFinished(rollout) ? 'ended' : 'step began';
-  printText(`${describeRollout(rollout)}; ${event} at ${describeTime(rollout.since, wallMs())}`);
+  printText(`${text}; ${event} at ${describeTime(rollout.since, wallMs())}`);
+  const repair = summary && suggestShareRepair(service, summary);
+  if (repair !== undefined) printText(repair);
 }
 
 /** Prints the rollout's progress until it ends, or until a signal ends this process. */
@@ -320,10 +326,11 @@ async function displayProgress(
   rollout: Rollout,
   verify?: Verify,
 ): Promise<void> {
-  const deps = { client, service, time: getCommandDeps().time, onProgress: printRollout, verify };
+  const onProgress = (current: Rollout) => printRollout(client, service, current);
+  const deps = { client, service, time: getCommandDeps().time, onProgress, verify };
   await runUntilSignal(async (signal) => {
     try {
-      reportOutcome(service, await watchRollout(deps, rollout, signal));
+      await reportOutcome(client, service, await watchRollout(deps, rollout, signal));
     } catch (error) {
       if (!signal.aborted) throw error;
       note(describeDetached(service, rollout));
@@ -338,9 +345,13 @@ function describeDetached(service: string, { requiresVerify }: Rollout): string 
     : `the rollout continues in the cluster: \`rollcall rollout wait ${service}\` waits for it, and ${undo}`;
 }
 
-function reportOutcome(service: string, rollout: Rollout | undefined): void {
+async function reportOutcome(
+  client: Client,
+  service: string,
+  rollout: Rollout | undefined,
+): Promise<void> {
   if (rollout === undefined) throw createReplacedError(service);
-  if (rollout.state === 'done') return printRollout(rollout);
+  if (rollout.state === 'done') return printRollout(client, service, rollout);
   const resultsHint = `\`rollcall traffic ${service}\` shows the results of each instance, and \`rollcall why ${service}\` the failed checks and crashes`;
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,

@@ -3,13 +3,15 @@
 import type { Client, ServiceSettingsView } from '../../../client/index.js';
 import { isRolloutFinished, parseRollout, withRollout } from '../../../common/catalog/rollout.js';
 import { isCapacity } from '../../../common/catalog/routing.js';
-import { isNewVersion } from '../../../common/catalog/traffic-split.js';
+import { getStageKey, isNewVersion, parseSplit } from '../../../common/catalog/traffic-split.js';
+import { summarizeVersions } from '../../../common/catalog/version-summary.js';
 import { describeRollout } from '../../../common/format/instance-counts.js';
 import type { Time } from '../../../common/lib/environment.js';
 import { sleep } from '../../../common/lib/time/timeout.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
 import type { Rollout } from '../../../common/model/rollout.js';
+import type { VersionSummary } from '../../../common/model/split.js';
 import { readSettings } from '../../service-settings.js';
 import { StepVerifier, type Verify } from './step-verification.js';
 
@@ -20,7 +22,7 @@ interface ProgressDeps {
   readonly time: Time;
   readonly service: string;
   /** Called with the rollout in progress, at first and whenever its description changes. */
-  onProgress(rollout: Rollout): void;
+  onProgress(rollout: Rollout): void | Promise<void>;
   readonly verify?: Verify | undefined;
 }
 
@@ -44,7 +46,7 @@ export async function watchRollout(
       const rollout = parseRollout(settings);
       if (rollout?.split.seed !== seed) return undefined;
       if (isRolloutFinished(rollout)) return rollout;
-      if (description !== describeRollout(rollout)) deps.onProgress(rollout);
+      if (description !== describeRollout(rollout)) await deps.onProgress(rollout);
       description = describeRollout(rollout);
       if (verifier !== undefined && rollout.split.weight > 0)
         await verifyStep(deps, verifier, settings, rollout).catch(ignoreTransientError);
@@ -73,6 +75,22 @@ async function verifyStep(
     version: settings.version,
     reason: 'result of the --verify command',
   });
+}
+
+/**
+ * Reads what the rollout's split does to the traffic now. Resolves with undefined if that split is
+ * no longer in force, or the cluster is unavailable.
+ */
+export async function readVersionSummary(
+  client: Client,
+  service: string,
+  rollout: Rollout,
+): Promise<VersionSummary | undefined> {
+  const reads = [readSettings(client, service), client.instances(service, LOCAL_ONLY)] as const;
+  const [settings, list] = (await Promise.all(reads).catch(ignoreTransientError)) ?? [];
+  const split = parseSplit(settings);
+  if (split === undefined || getStageKey(split) !== getStageKey(rollout.split)) return undefined;
+  return summarizeVersions(list!.instances, settings!);
 }
 
 /** Ignores the errors that the next poll recovers from, and rethrows all others. */

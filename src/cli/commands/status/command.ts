@@ -54,11 +54,11 @@ import {
   printTable,
 } from '../../output.js';
 import {
-  describeIdleVersions,
   describeRegisteredIntoDrain,
   describeRollouts,
   describeSuperseded,
   describeUnhealthy,
+  describeVersions,
   getMemberColumns,
   REACHABLE_COLUMN,
   USAGE_COLUMNS,
@@ -126,7 +126,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 /** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  { unhealthy, rollouts, idleVersions, regions, registeredIntoDrain, superseded }: ServicesStatus,
+  { unhealthy, rollouts, versions, regions, registeredIntoDrain, superseded }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -145,7 +145,7 @@ export function toStatusJson(
     registeredIntoDrain: registeredIntoDrain ?? null,
     superseded: superseded ?? null,
     rollouts: rollouts ?? null,
-    idleVersions: idleVersions ?? null,
+    versions: versions ?? null,
     regions: regions ? toRegionsJson(regions) : null,
   };
 }
@@ -155,7 +155,7 @@ function printStatus(
   {
     unhealthy = [],
     rollouts = [],
-    idleVersions,
+    versions,
     regions,
     registeredIntoDrain = [],
     superseded,
@@ -174,7 +174,7 @@ function printStatus(
     const text = rollouts[i]?.phase === 'held' ? paint('yellow', line) : line;
     printLine(`${i === 0 ? 'rollouts' : '        '}    ${text}`);
   }
-  for (const [i, line] of describeIdleVersions(idleVersions).entries())
+  for (const [i, line] of describeVersions(versions).entries())
     printLine(`${i === 0 ? 'deploys' : '       '}     ${paint('yellow', line)}`);
   if (regions !== undefined) printRegions(regions);
   printLine(`version     ${describeVersion(reference, members)}`);

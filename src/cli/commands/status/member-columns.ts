@@ -115,8 +115,8 @@ export function describeRollouts(rollouts: readonly ServiceRollout[]): string[] 
   return limitLines(lines, 'rollout');
 }
 
-/** Returns one line for each service that has idle instances or an unapproved version. */
-export function describeIdleVersions(services: ServicesStatus['idleVersions'] = []): string[] {
+/** Returns one line for each service whose versions need attention. */
+export function describeVersions(services: ServicesStatus['versions'] = []): string[] {
   const lines = services.map((it) => `${it.service}: ${describeVersionSummary(it.service, it)}`);
   return limitLines(lines, 'service');
 }

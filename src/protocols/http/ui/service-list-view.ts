@@ -21,7 +21,7 @@ import { UI_ROWS_MAX } from '../limits.js';
 import { getCallTrends, getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseChoice, parseCount, type Query, toServiceRoute } from './query-params.js';
-import { withSplitSummaries } from './split-view.js';
+import { describeSplitSummary } from './split-view.js';
 
 /** Returns a row for every service, sorted by name. */
 export async function listAllServices(source: ViewDataSource): Promise<ServiceRow[]> {
@@ -42,9 +42,12 @@ export function toServiceRow({
   expected,
   counts,
   health,
+  rollout,
+  versions,
 }: ServiceListEntry): ServiceRow {
   const row = { name, instances, expected, ...withMissingCount(counts, expected), ...health };
-  return { ...row, reasonText: describeHealthReason(row) };
+  const split = versions?.split && describeSplitSummary(versions.split, rollout?.phase);
+  return { ...row, reasonText: describeHealthReason(row), ...(split && { split }) };
 }
 
 export function sumCounts(rows: readonly InstanceStateCounts[]): InstanceStateCounts {
@@ -136,10 +139,7 @@ export async function buildServicesView(
     .map((row) => (calls.has(row.name) ? { ...row, calls: calls.get(row.name)! } : row));
   const comparator = parseChoice(COMPARATORS, query.order) ?? COMPARATORS.problems;
   const pageOffset = parseCount(query.from);
-  const rows = await withSplitSummaries(
-    source,
-    matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX),
-  );
+  const rows = matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX);
   return {
     rows: rows.map((row) => {
       const trend = trends.byName.get(row.name);

@@ -6,32 +6,29 @@ import {
   listOldVersions,
   listRollbackValues,
   parseRollout,
-  summarizeRollout,
 } from '../../../common/catalog/rollout.js';
 import { sumReports } from '../../../common/catalog/rollout-baseline.js';
 import { isCapacity, route } from '../../../common/catalog/routing.js';
-import { readSettingsView } from '../../../common/catalog/service-view.js';
-import {
-  formatVersionTag,
-  getNamedSide,
-  getStageKey,
-  type Side,
-} from '../../../common/catalog/traffic-split.js';
+import { getNamedSide, getStageKey, type Side } from '../../../common/catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
-import { servicePath } from '../../../common/codec/instance.js';
+import { summarizeVersions } from '../../../common/catalog/version-summary.js';
 import { describeRollout } from '../../../common/format/instance-counts.js';
 import {
   describeSplit,
   describeSuspectRisk,
   type ServiceInstances,
 } from '../../../common/format/traffic-split.js';
-import { describeVersionNames } from '../../../common/format/version-policy.js';
+import {
+  describeShare,
+  describeVersionNames,
+  suggestShareRepair,
+} from '../../../common/format/version-policy.js';
 import type { SplitReport } from '../../../common/model/call-stats.js';
 import type { Instance, RememberedSuspect } from '../../../common/model/instance.js';
+import type { RolloutPhase } from '../../../common/model/rollout.js';
 import type { ServiceSettings } from '../../../common/model/settings.js';
-import type { Split, VersionPolicy } from '../../../common/model/split.js';
+import type { Split, SplitSummary, VersionPolicy } from '../../../common/model/split.js';
 import type { SplitSideView, SplitView } from '../../../common/model/ui-split-view.js';
-import type { ServiceRow } from '../../../common/model/ui-views.js';
 import { fromSplitCallsMessage } from '../../../common/rpc/proto-conversions.js';
 import type { ViewDataSource } from './data-source.js';
 
@@ -68,16 +65,20 @@ export async function buildSplitView(
   const targets = instances.filter(
     (it) => rollout && isCapacity(it) && isRollbackTarget(it, settings, rollout),
   );
+  const summary = summarizeVersions(instances, settings);
+  const share = summary.split?.share ?? split.weight;
+  const diversion = policy && describeDiversion(snapshot, policy);
   return {
     split,
     isInForce,
+    text: rollout ? describeRollout(rollout, share) : describeShare(summary.split!),
     nextOldValues: getNextOldValues(snapshot, split),
     old: toSideView('old', 0),
     new: toSideView('new', 100),
-    notice: policy && describeDiversion(snapshot, policy),
+    notice:
+      [diversion, suggestShareRepair(service, summary)].filter(Boolean).join('; ') || undefined,
     rollout: rollout && {
       stored: rollout,
-      text: describeRollout(rollout),
       hasRollbackTarget: targets.length > 0,
       rollbackValues: listRollbackValues(split, targets),
     },
@@ -123,26 +124,11 @@ async function listSuspects(source: ViewDataSource, service: string) {
   }
 }
 
-/** A finished rollout is mentioned only through the split that it has left. */
-function summarizeVersions(settings: ServiceSettings): string | undefined {
-  const split = parseVersionPolicy(settings)?.split;
-  if (split === undefined) return undefined;
-  const phase = summarizeRollout(parseRollout(settings))?.phase;
+/** Describes a split for the service list. A finished rollout is mentioned only through its split. */
+export function describeSplitSummary(
+  { version, weight, share }: SplitSummary,
+  phase: RolloutPhase | undefined,
+): string {
   const label = phase === 'running' ? 'rolling out' : phase ? `rollout ${phase}` : 'split';
-  return `${label}: ${formatVersionTag(split)} at ${split.weight} %`;
-}
-
-/** Adds a summary of its traffic split to each row of one page of the service list. */
-export async function withSplitSummaries(
-  source: ViewDataSource,
-  rows: readonly ServiceRow[],
-): Promise<ServiceRow[]> {
-  const queries = rows.map(({ name }) => ({ type: 'get', path: servicePath(name) }) as const);
-  const { results } = await source.read({ type: 'batch', queries }, 'batch');
-  return rows.map((row, i) => {
-    const result = results[i];
-    const settings = readSettingsView(result?.type === 'node' ? result.node : undefined);
-    const split = summarizeVersions(settings);
-    return split === undefined ? row : { ...row, split };
-  });
+  return `${label}: ${version} at ${share} %${share === weight ? '' : ` instead of ${weight} %`}`;
 }

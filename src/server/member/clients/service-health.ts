@@ -16,7 +16,7 @@ interface HealthReaderDeps {
 /** Returns the health of a service, given its full name. */
 export type HealthReader = (service: string) => ServiceHealth;
 
-/** Reports the idle and unapproved instances of a service, given its full name. */
+/** Summarizes the versions of a service, given its full name. */
 export interface VersionReader {
   summarize(service: string): VersionSummary | undefined;
 }

@@ -9,6 +9,7 @@ import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../../common/model/l
 import { getLinkState } from '../../../common/model/regions.js';
 import { compareRollouts } from '../../../common/model/rollout.js';
 import { compareHealth } from '../../../common/model/service-health.js';
+import { isAboveWeight } from '../../../common/model/split.js';
 import type { CustomMetric, Sample } from './custom-collector.js';
 import type { InstanceCount, ScrapeSnapshot } from './scrape-snapshot.js';
 
@@ -226,6 +227,16 @@ const LABELLED: MetricTable = {
     help: 'Always 1. One series for each rollout in progress, with its phase: running, waiting, paused or held.',
     values: ({ rollouts }) => rolloutSamples(rollouts),
   },
+  split_weight_percent: {
+    type: 'gauge',
+    help: 'Percentage of users that a traffic split assigns to its new version.',
+    values: ({ splits }) => splitSamples(splits, 'weight'),
+  },
+  split_share_percent: {
+    type: 'gauge',
+    help: 'Percentage of the local traffic that routing gives the new version of a split.',
+    values: ({ splits }) => splitSamples(splits, 'share'),
+  },
   region_link_up: linkGauge(
     '1 if every import from another region is current, otherwise 0.',
     (link) => Number(getLinkState(link) === 'current'),
@@ -391,6 +402,16 @@ function rolloutSamples(rollouts: ScrapeSnapshot['rollouts']): Sample[] {
     .toSorted(compareRollouts)
     .slice(0, ROLLOUTS_MAX)
     .map(({ service, version, phase }) => ({ value: 1, labels: { service, version, phase } }));
+}
+
+/** Maximum number of splits that get a series. An alert depends on those above their weight. */
+const SPLITS_MAX = 1_000;
+
+function splitSamples(splits: ScrapeSnapshot['splits'], field: 'weight' | 'share'): Sample[] {
+  return splits
+    .toSorted((a, b) => Number(isAboveWeight(b)) - Number(isAboveWeight(a)))
+    .slice(0, SPLITS_MAX)
+    .map((it) => ({ value: it[field], labels: { service: it.service, version: it.version } }));
 }
 
 type ServiceCount = Pick<InstanceCount, 'service' | 'count'>;

@@ -20,6 +20,7 @@ import { lastPathSegment, ROOT } from '../../../common/model/path.js';
 import { getUnconfirmedMs, type RegionLink } from '../../../common/model/regions.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { ServiceHealth } from '../../../common/model/service-health.js';
+import type { ServiceSplit } from '../../../common/model/split.js';
 import type { StorageStatus } from '../../../common/model/storage-quota.js';
 import type { CallerCounts } from '../../../common/model/subscribers.js';
 import type { NodePage } from '../../state/node-listing.js';
@@ -63,6 +64,8 @@ export interface ScrapeSnapshot {
   readonly health: readonly NamedHealth[];
   /** The rollouts in progress in the default namespace. */
   readonly rollouts: readonly ServiceRollout[];
+  /** The traffic splits in the default namespace. */
+  readonly splits: readonly ServiceSplit[];
   /** The region links of all namespaces. `ageMs` is 0 while confirmations arrive. */
   readonly links: readonly (RegionLink & { readonly namespace: string; readonly ageMs: number })[];
   readonly departures: readonly DepartureCount[];
@@ -194,6 +197,7 @@ export function createSnapshotReader(
       nodes: tree.nodeCount,
       ...counts,
       rollouts: core.parts.versions.listRollouts(ROOT),
+      splits: core.parts.versions.listSplits(ROOT),
       departures: core.parts.recentEvents.departures.list(
         counts.instances.map(({ service }) => service),
       ),

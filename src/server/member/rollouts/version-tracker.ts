@@ -10,7 +10,7 @@ import { extractNamespaceRoot, qualifyName } from '../../../common/model/namespa
 import { lastPathSegment, parentPath, validateName } from '../../../common/model/path.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import { NO_SETTINGS } from '../../../common/model/settings.js';
-import type { VersionSummary } from '../../../common/model/split.js';
+import type { ServiceSplit, VersionSummary } from '../../../common/model/split.js';
 import type { State } from '../../state/state-machine.js';
 import { VersionedService } from './versioned-service.js';
 
@@ -51,7 +51,7 @@ export class VersionTracker {
     }
   }
 
-  /** Reports the idle and unapproved instances of the service with this namespace-qualified name. */
+  /** Summarizes the versions of the service with this namespace-qualified name. */
   summarize(service: string): VersionSummary | undefined {
     return this.services.get(servicePath(service))?.summarize();
   }
@@ -61,6 +61,14 @@ export class VersionTracker {
     return [...this.services].flatMap(([path, { rollout }]) => {
       const summary = extractNamespaceRoot(path) === root && summarizeRollout(rollout);
       return summary ? { service: lastPathSegment(path), ...summary } : [];
+    });
+  }
+
+  /** Lists the splits in the namespace with this root. */
+  listSplits(root: string): ServiceSplit[] {
+    return [...this.services].flatMap(([path, service]) => {
+      const split = extractNamespaceRoot(path) === root && service.summarize()?.split;
+      return split ? { service: lastPathSegment(path), ...split } : [];
     });
   }
 

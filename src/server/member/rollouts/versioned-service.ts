@@ -243,10 +243,10 @@ export class VersionedService {
     return Math.min(...this.#usedAtMs.values()) < sinceMs || this.#getCensus().isSplitOverruled;
   }
 
-  /** Returns undefined if no instance is idle or serves without approval. */
+  /** Returns undefined if there is no split, and no instance is idle or serves without approval. */
   summarize(): VersionSummary | undefined {
     const { summary } = this.#getCensus();
-    return summary.idle > 0 || summary.unapproved.length > 0 ? summary : undefined;
+    return summary.split || summary.idle > 0 || summary.unapproved.length > 0 ? summary : undefined;
   }
 
   #listCounted(side: Side): ObservedInstance[] {

@@ -4,7 +4,6 @@ import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { getRolloutPhase, isRolloutFinished } from '../../../common/catalog/rollout.js';
 import { clientErrorShare } from '../../../common/catalog/rollout-baseline.js';
-import { formatVersionTag } from '../../../common/catalog/traffic-split.js';
 import { describeLatency } from '../../../common/format/units.js';
 import type { CallSummary, Rollout, RolloutPhase } from '../../../common/model/rollout.js';
 import type { RolloutView, SplitSideView, SplitView } from '../../../common/model/ui-split-view.js';
@@ -44,7 +43,7 @@ const TITLES: Readonly<Record<RolloutPhase, string>> = {
 };
 
 export function SplitPanel({ view, splitView }: PanelProps) {
-  const { split, rollout, notice, isInForce } = splitView;
+  const { text, rollout, notice, isInForce } = splitView;
   const phase = rollout && getRolloutPhase(rollout.stored);
   const latest = useRef(splitView);
   latest.current = splitView;
@@ -63,9 +62,7 @@ export function SplitPanel({ view, splitView }: PanelProps) {
       </div>
       <p role="status" class={phase === 'held' ? 'error' : undefined}>
         {phase === 'held' && <Icon name="risk" />}
-        <span>
-          {rollout?.text ?? `${formatVersionTag(split)} gets ${split.weight} % of the users`}
-        </span>
+        <span>{text}</span>
       </p>
       {rollout && isInForce && phase !== 'rolled_back' && <Steps rollout={rollout.stored} />}
       <Warning text={notice} />

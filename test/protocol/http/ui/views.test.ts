@@ -91,18 +91,17 @@ test('the service view reports the progress of a rollout', async () => {
   });
   await send('PUT', 'services/rolled/settings', { fields });
   const view = (await fetchView('service', 'name=rolled')).split!;
-  const { rollout } = view;
   expect(view).toMatchObject({
     old: { versions: 'version=7', instances: 0, up: 0 },
     new: { versions: 'version=8', up: 1, calls: { requests: 0 } },
-    notice: mentioning('version=8', 'all users'),
+    notice: mentioning('version=8', 'all users', 'start an instance of the old version'),
     rollout: { stored: { since: 4_711 }, hasRollbackTarget: false },
   });
   expect((await fetchView('services', 'find=rolled')).rows).toMatchObject([
-    { split: mentioning('version=8', '5 %') },
+    { split: 'rolling out: version=8 at 100 % instead of 5 %' },
   ]);
-  expect(rollout!.text).toMatchInlineSnapshot(
-    `"version=8 receives 5 % of the traffic; then 100 %"`,
+  expect(view.text).toMatchInlineSnapshot(
+    `"version=8 receives 100 % of the traffic instead of 5 %; then 100 %"`,
   );
 });
 
@@ -116,7 +115,7 @@ test('an old rollout leaves no label and no panel once its split has expired', a
     instances: [{ traffic: [mentioning('receives traffic, although', 'not available')] }],
   });
   expect((await fetchView('services', 'find=undone')).rows[0]!.split).toBe(
-    'split: version=8 at 0 %',
+    'split: version=8 at 100 % instead of 0 %',
   );
   expect((await fetchView('services', 'find=settled')).rows[0]!.split).toBeUndefined();
   expect((await fetchView('service', 'name=settled')).split).toBeUndefined();
