@@ -6,7 +6,7 @@
 
 import { FAIL_OPEN_FIELD, ON } from '../codec/balancing-fields.js';
 import type { Instance, RememberedSuspect } from '../model/instance.js';
-import { type Condition, getCondition, hasReason, hasTimeout } from '../model/instance-status.js';
+import { type Condition, getCondition, hasTimeout } from '../model/instance-status.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { ServiceSettings } from '../model/settings.js';
 import type { VersionPolicy } from '../model/split.js';
@@ -55,7 +55,6 @@ export interface Fallback<T> {
  *    timed-out and, with `failOpen`, the failing ones together.
  * 2. Timed-out ones are served if they are short, or if none is healthy and they are in `burst`.
  * 3. With `failOpen`, failing ones are served if they are short or none is healthy.
- * 4. With `failOpen`, unresponsive ones are served if no version has a healthy or failing one.
  */
 export function selectFallback<T extends Candidate>(
   candidates: readonly T[],
@@ -81,16 +80,7 @@ export function selectFallback<T extends Candidate>(
   const timedOut = withCondition(selectBeside(withCondition(local, 'healthy')), 'timed_out');
   if (!failOpen) return { timedOut, failOpen: [] };
   const passing = withCondition(local, 'healthy', 'unconfirmed');
-  if (passing.length + failing.length > 0)
-    return { timedOut, failOpen: withCondition(selectBeside(passing), 'failing') };
-  const unresponsive = withCondition(local, 'unresponsive');
-  // An instance that timed out while failing needs a `minimumHealthy` setting or a burst (rule 2).
-  const listed = unresponsive.filter(
-    (it) => hasTimeout(it) && (minimumHealthy > 0 || burst.has(it)),
-  );
-  // A check that timed out has had no response, so rule 4 serves it even outside a burst.
-  const timedOutChecks = unhealthy.filter((it) => hasReason(it, 'check_timeout'));
-  return { timedOut: [...timedOut, ...listed], failOpen: [...unresponsive, ...timedOutChecks] };
+  return { timedOut, failOpen: withCondition(selectBeside(passing), 'failing') };
 }
 
 /** Calls `select` for the versions that should have the traffic, and then for their substitutes. */
@@ -151,10 +141,7 @@ export function predictInstances(
   const suspects = service.suspects.map((it) => ({ ...it.instance, timedOutAt: it.timedOutAt }));
   const all = [...new Map([...service.instances, ...suspects].map((it) => [it.id, it])).values()];
   const { timedOut, failOpen } = selectFallback(all, policy, findBurstSuspects(suspects));
-  const served = new Set([
-    ...timedOut,
-    ...failOpen.filter((it) => !hasReason(it, 'session_timeout')),
-  ]);
+  const served = new Set([...timedOut, ...failOpen]);
   return all.flatMap((it): Instance | [] => {
     if (served.has(it)) return { ...it, state: 'UP', suspect: true };
     if (hasTimeout(it) && !it.region) return [];

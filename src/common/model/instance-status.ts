@@ -22,8 +22,8 @@ const CONDITION_BY_REASON = {
   session_timeout: 'timed_out',
   check_timeout: 'timed_out',
   remote_suspect: 'timed_out',
-  no_response: 'unresponsive',
-  no_result: 'unresponsive',
+  no_response: 'excluded',
+  no_result: 'excluded',
   check_failed: 'failing',
   host_check_failed: 'failing',
   restored: 'unconfirmed',
@@ -128,7 +128,7 @@ function toState(
 export function getCondition(status: Reasons): Condition {
   const first = status.reasons?.[0];
   const condition = first === undefined ? 'healthy' : CONDITION_BY_REASON[first];
-  return condition === 'timed_out' && hasFailure(status) ? 'unresponsive' : condition;
+  return condition === 'timed_out' && hasFailure(status) ? 'excluded' : condition;
 }
 
 export function hasReason({ reasons }: Reasons, reason: StatusReason): boolean {
@@ -140,9 +140,16 @@ export function hasTimeout({ reasons }: Reasons): boolean {
   return reasons?.some((reason) => CONDITION_BY_REASON[reason] === 'timed_out') === true;
 }
 
+const FAILURE_REASONS: readonly StatusReason[] = [
+  'no_response',
+  'no_result',
+  'check_failed',
+  'host_check_failed',
+];
+
+/** Returns whether a critical check makes the instance DOWN, unless its service fails open. */
 function hasFailure({ reasons = [] }: Reasons): boolean {
-  const conditions = reasons.map((reason) => CONDITION_BY_REASON[reason]);
-  return conditions.includes('unresponsive') || conditions.includes('failing');
+  return reasons.some((reason) => FAILURE_REASONS.includes(reason));
 }
 
 /** Returns the known reasons among the values, in order and without duplicates. */

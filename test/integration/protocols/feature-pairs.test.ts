@@ -50,7 +50,7 @@ const SAMPLES_MAX = 500;
 
 interface Explained extends InstanceTraffic {
   readonly traits: Traits;
-  /** Whether it is listed as timed out. A timed-out check that only fails open is not. */
+  /** Whether it is listed as timed out. */
   readonly isTimedOut: boolean;
 }
 

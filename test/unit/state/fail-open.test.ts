@@ -62,18 +62,14 @@ function listExpected(driver: Driver): string[] {
   const eligible = IDS.flatMap((id) => readInstance(driver, id) ?? []).filter(
     ({ overridden, maintenance }) => !overridden && maintenance === undefined,
   );
-  const select = (status: string, connectFailed?: true) =>
+  const select = (status: string) =>
     eligible
-      .filter(
-        ({ checks }) =>
-          checks![0]!.status === status && checks![0]!.connectFailed === connectFailed,
-      )
+      .filter(({ checks }) => checks![0]!.status === status && !checks![0]!.connectFailed)
       .map(({ id }) => id);
   const [healthy, failing] = [select('passing'), select('critical')];
   if (fields.failOpen !== 'on') return healthy;
-  if (healthy.length + failing.length === 0) return select('critical', true);
   const share = (100 * healthy.length) / (healthy.length + failing.length);
-  return share === 0 || share < minimumHealthy ? [...healthy, ...failing].sort() : healthy;
+  return healthy.length === 0 || share < minimumHealthy ? [...healthy, ...failing].sort() : healthy;
 }
 
 test('the served instances follow the rule, with one event each, also on a member that restarts', () => {
@@ -108,4 +104,14 @@ test('an instance that fails open is a suspect, and is not deregistered for its 
   driver.execute(expireCheck(driver, 'c', 'deregister'));
   expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true });
   expect(driver.tree.extensions.timedChecksAt(A)).toMatchObject([{ deregisterAfterMs: 0 }]);
+});
+
+test.each<[string, CommandBody[]]>([
+  ['refuses its check', [join('a'), report('c', 'critical', { connectFailed: true })]],
+  ['has no result yet', [managed('a', { checks: [{ ...ttlCheck('c'), status: 'critical' }] })]],
+])('the only instance of a service that fails open is not served if it %s', (_, commands) => {
+  const driver = new Driver();
+  for (const body of [setFailOpen('on'), ...commands]) driver.execute(body);
+  expect(readInstance(driver)).toMatchObject({ state: 'DOWN' });
+  expect(driver.tree.extensions.timedChecksAt(A)).toMatchObject([{ deregisterAfterMs: 60_000 }]);
 });
