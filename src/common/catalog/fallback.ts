@@ -39,7 +39,10 @@ export function parseFallbackPolicy(settings: ServiceSettings | undefined): Fall
 }
 
 /** One instance, or `multiplicity` equivalent ones as grouped by `ServiceCounts`. */
-type Candidate = Pick<Routable, 'id' | 'tags' | 'reasons' | 'region' | 'multiplicity'>;
+type Candidate = Pick<
+  Routable,
+  'id' | 'tags' | 'reasons' | 'region' | 'annotations' | 'multiplicity'
+>;
 
 export interface Fallback<T> {
   /** The timed-out instances that the leader should list. */
@@ -55,6 +58,8 @@ export interface Fallback<T> {
  *    timed-out and, with `failOpen`, the failing ones together.
  * 2. Timed-out ones are served if they are short, or if none is healthy and they are in `burst`.
  * 3. With `failOpen`, failing ones are served if they are short or none is healthy.
+ *
+ * Failing ones that have never passed are left out while any other instance is healthy or failing.
  */
 export function selectFallback<T extends Candidate>(
   candidates: readonly T[],
@@ -64,7 +69,10 @@ export function selectFallback<T extends Candidate>(
   const withCondition = (instances: readonly T[], ...conditions: Condition[]) =>
     instances.filter((it) => conditions.includes(getCondition(it)));
   const local = candidates.filter(({ region }) => region === undefined);
-  const failing = failOpen ? withCondition(local, 'failing') : [];
+  const passing = withCondition(local, 'healthy', 'unconfirmed');
+  const allFailing = failOpen ? withCondition(local, 'failing') : [];
+  const regressed = allFailing.filter(({ annotations }) => !annotations?.neverPassed);
+  const failing = passing.length + regressed.length > 0 ? regressed : allFailing;
   const unhealthy = [...withCondition(local, 'timed_out'), ...failing];
   const selectBeside = (healthy: readonly T[]) =>
     selectInPools(healthy, versions, (isInPool) => {
@@ -79,7 +87,6 @@ export function selectFallback<T extends Candidate>(
   // Restored instances count as healthy for fail-open, but not when selecting timed-out ones.
   const timedOut = withCondition(selectBeside(withCondition(local, 'healthy')), 'timed_out');
   if (!failOpen) return { timedOut, failOpen: [] };
-  const passing = withCondition(local, 'healthy', 'unconfirmed');
   return { timedOut, failOpen: withCondition(selectBeside(passing), 'failing') };
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { groupBy } from '../lib/collections/group-by.js';
+import { toAnnotations } from '../model/annotations.js';
 import type { VersionPolicy } from '../model/split.js';
 import type { Routable } from './routing.js';
 import { getVersionKey } from './version-policy.js';
@@ -22,8 +23,6 @@ interface Group {
   readonly sample: Routable;
   readonly instances: Map<string, Routable>;
 }
-
-const FAILS_OPEN = { annotations: { failOpen: 'true' } } as const;
 
 export class ServiceCounts {
   #versions: VersionPolicy | undefined;
@@ -91,20 +90,21 @@ export class ServiceCounts {
 function toKey(instance: Routable, versions: VersionPolicy | undefined): string {
   const { region = '', weight, state, reasons, annotations } = instance;
   const version = versions && getVersionKey(instance, versions);
-  return `${region} ${weight > 0} ${state} ${reasons} ${annotations?.failOpen} ${version}`;
+  return `${region} ${weight > 0} ${state} ${reasons} ${annotations?.failOpen} ${annotations?.neverPassed} ${version}`;
 }
 
 /** Copies the fields that routing reads, except `failover`, which is derived from the counts. */
 export function toRoutable(instance: Routable): Routable {
   const { id, port, state, weight, tags } = instance;
-  const { region, reasons, suspect, annotations } = instance;
+  const { region, reasons, suspect } = instance;
+  const { failOpen, neverPassed } = instance.annotations ?? {};
   const fields = { id, port, state, weight, tags };
-  if (region === undefined && reasons === undefined && !annotations?.failOpen) return fields;
+  if (region === undefined && reasons === undefined && !failOpen) return fields;
   return Object.assign(
     fields,
     region && { region },
     reasons && { reasons },
     suspect && { suspect },
-    annotations?.failOpen && FAILS_OPEN,
+    (failOpen || neverPassed) && { annotations: toAnnotations({ failOpen, neverPassed }) },
   );
 }

@@ -45,7 +45,10 @@ const TEXT_BY_REASON: Readonly<Record<TrafficReason, (subject: Subject) => Text>
   remote_suspect: (it) => describeReport(it, 'SUSPECT'),
   no_response: () => ['a check gets no response', 'start its server, or make it reachable'],
   no_result: () => ['a check has no result yet', 'wait for the first probe, or send a heartbeat'],
-  check_failed: () => ['a check fails', 'fix what the check reports'],
+  check_failed: ({ annotations }) => [
+    annotations?.neverPassed ? 'it has never passed its checks' : 'a check fails',
+    'fix what the check reports',
+  ],
   host_check_failed: (it) => [
     'a check of its host fails',
     `${run(it, 'instances', HOSTS_SERVICE)} and fix what the check reports`,

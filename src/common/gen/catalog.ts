@@ -213,6 +213,7 @@ export interface Instance {
   /**
    * What the cluster has decided about the instance. No client can set these:
    * - failOpen: "true" while the instance is served in spite of its critical checks.
+   * - neverPassed: "true" while a check of the instance has been critical since it first registered.
    * - host: the name of the host whose agent advertises the instance's `host` or address.
    * - hostAddress: the address of that host's agent, if the instance has another or has Consul data.
    * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
@@ -236,9 +237,8 @@ export interface Instance {
   /**
    * Why the instance is not healthy, the most significant reason first. Empty if it is healthy.
    * - Excluded: drained, host_drained, invalid_address, reported_starting, reported_draining,
-   * reported_down, maintenance, no_port.
+   * reported_down, maintenance, no_port, no_response, no_result.
    * - Timed out: session_timeout, check_timeout, remote_suspect.
-   * - Unresponsive: no_response, no_result.
    * - Failing: check_failed, host_check_failed.
    * - Unconfirmed: restored, stale_copy.
    * Later versions can add reasons. Route by `state` and `weight`, which reflect them.

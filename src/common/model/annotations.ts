@@ -25,6 +25,8 @@ export type InstanceAnnotations = {
    * It then counts as a suspect.
    */
   readonly failOpen?: 'true';
+  /** Set while one of the instance's own checks has been critical ever since it first registered. */
+  readonly neverPassed?: 'true';
   /**
    * Set on every instance that has the tag `role=primary`. Only the instance with `current` has the
    * role `primary`.

@@ -32,6 +32,7 @@ import { qualifyPath, stripNamespaceRoot, toClientPath } from '../../common/mode
 import { ROOT } from '../../common/model/path.js';
 import type { Configuration } from '../../common/model/raft-log.js';
 import { getMemoryBudget } from '../../common/model/storage-quota.js';
+import { annotateNeverPassed } from './annotations/never-passed.js';
 import { clearRecordedPrimaries } from './annotations/primary.js';
 import { updateAnnotations } from './annotations/update-annotations.js';
 import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
@@ -278,6 +279,7 @@ export class Tree extends TreeView {
       body.kind === 'openSession' && body.registration !== undefined
         ? applyFirstRegistration(body.registration, bodyHash, applyContext)
         : undefined;
+    annotateNeverPassed(applyContext);
     if (body.kind !== 'updateSuspect') endObsoleteSuspects(applyContext);
     updateAnnotations(applyContext);
     endDependentSessions(applyContext);

@@ -24,6 +24,13 @@ function setFailOpen(failOpen: string, minimumHealthy = 0): CommandBody {
 
 const join = (id: string) =>
   managed(id, { checks: [ttlCheck('c')] }, { port: 1 + IDS.indexOf(id) });
+/** A registration from another host replaces the results, as that of a new process does. */
+const joinCritical = (id: string) =>
+  managed(
+    id,
+    { checks: [{ ...ttlCheck('c'), status: 'critical' }], host: 'other' },
+    { port: 1 + IDS.indexOf(id) },
+  );
 const override = (id: string, action: 'drain' | 'lift') =>
   ({ kind: 'setOverride', ...INSTANCE_A, id, action, until: 0, force: true }) as CommandBody;
 
@@ -45,6 +52,7 @@ const anyCommand: fc.Arbitrary<CommandBody> = fc.oneof(
     arbitrary: anyId.chain((id) =>
       fc.constantFrom<CommandBody>(
         join(id),
+        joinCritical(id),
         override(id, 'drain'),
         override(id, 'lift'),
         { ...setMaintenance('disk'), id },
@@ -57,7 +65,7 @@ const anyCommand: fc.Arbitrary<CommandBody> = fc.oneof(
 );
 
 /** Applies the documented rule to the instances' checks, without their state or annotations. */
-function listExpected(driver: Driver): string[] {
+function listExpected(driver: Driver, passed: ReadonlySet<string>): string[] {
   const { minimumHealthy, fields } = driver.tree.settings('web')!.settings;
   const eligible = IDS.flatMap((id) => readInstance(driver, id) ?? []).filter(
     ({ overridden, maintenance }) => !overridden && maintenance === undefined,
@@ -65,8 +73,11 @@ function listExpected(driver: Driver): string[] {
   const select = (status: string) =>
     eligible
       .filter(({ checks }) => checks![0]!.status === status && !checks![0]!.connectFailed)
+      .filter(({ checks }) => status === 'passing' || !checks![0]!.pending)
       .map(({ id }) => id);
-  const [healthy, failing] = [select('passing'), select('critical')];
+  const [healthy, critical] = [select('passing'), select('critical')];
+  const isAnyProven = [...healthy, ...critical].some((id) => passed.has(id));
+  const failing = critical.filter((id) => passed.has(id) || !isAnyProven);
   if (fields.failOpen !== 'on') return healthy;
   const share = (100 * healthy.length) / (healthy.length + failing.length);
   return healthy.length === 0 || share < minimumHealthy ? [...healthy, ...failing].sort() : healthy;
@@ -77,10 +88,13 @@ test('the served instances follow the rule, with one event each, also on a membe
     fc.property(
       fc.array(anyCommand, { maxLength: 30, size: 'max' }),
       fc.nat(30),
-      (commands, restartAt) => {
+      fc.nat(IDS.length),
+      (commands, restartAt, warmCount) => {
         const [driver, other] = [new Driver(), new Driver()];
         for (const member of [driver, other]) member.apply(setFailOpen('on'));
-        for (const [i, body] of [...IDS.map(join), ...commands].entries()) {
+        const passed = new Set<string>();
+        const joins = IDS.map((id, i) => (i < warmCount ? join(id) : joinCritical(id)));
+        for (const [i, body] of [...joins, ...commands].entries()) {
           if (i === restartAt) other.tree = reload(other.tree);
           const [paths, otherPaths] = [driver, other].map((member) =>
             member.apply(body).events.map(({ path }) => path),
@@ -89,8 +103,13 @@ test('the served instances follow the rule, with one event each, also on a membe
             [...new Set(paths)],
             driver.tree.digest(),
           ]);
+          for (const id of IDS) {
+            const status = readInstance(driver, id)?.checks?.[0]?.status;
+            if (status === undefined) passed.delete(id);
+            else if (status === 'passing') passed.add(id);
+          }
           const served = IDS.filter((id) => readInstance(driver, id)?.state === 'UP');
-          expect(served).toEqual(listExpected(driver));
+          expect(served).toEqual(listExpected(driver, passed));
         }
       },
     ),

@@ -30,11 +30,14 @@ class Service extends HostDriver {
     this.run({ kind: 'setSettings', service: 'web', data, version: -1, ...AUDIT_INFO });
   }
 
-  join(id: string): void {
+  /** Registers in a new session, with a check if `status` is given. */
+  join(id: string, status?: CheckStatus): void {
     const tags = { version: NEW_VERSION_IDS.includes(id) ? '8' : '7' };
     this.run(openBody({ secret: this.tree.revision }));
     const session = sid(this.tree.revision);
-    this.run(registration(`web/${id}`, { tags, host: id }, false), undefined, { session });
+    const checks = status && { extension: { checks: [customCheck('c', status)] } };
+    const body = { ...registration(`web/${id}`, { tags, host: id }, false), ...checks };
+    this.run(body, undefined, { session });
   }
 
   report(id: string, status: CheckStatus, timedOut?: true): void {
@@ -43,9 +46,9 @@ class Service extends HostDriver {
     if (session) this.run({ kind: 'putCheck', ...TARGET, id, check }, undefined, { session });
   }
 
-  timeOut(id: string): void {
+  timeOut(id: string, suspects?: 'listed'): void {
     const session = this.#findSession(id);
-    if (session) this.expire(session);
+    if (session) this.expire(session, suspects);
   }
 
   updateSuspect(id: string, action: UpdateSuspect['action']): void {
@@ -101,7 +104,57 @@ test('an instance that recovers while it fails open loses its annotation', () =>
   expect(readInstance(service, 'a')!.annotations?.failOpen).toBeUndefined();
 });
 
+/** Returns a service with two servers that have passed, and three that are starting. */
+function scaleOut(failOpen = 'on'): Service {
+  const service = new Service();
+  service.configure(50, undefined, failOpen);
+  for (const id of 'ab') service.join(id, 'passing');
+  for (const id of 'cde') service.join(id, 'critical');
+  return service;
+}
+
+test('servers that have never passed are neither counted nor served beside those that have', () => {
+  const service = scaleOut();
+  expect(service.endpoints).toBe('ab');
+  service.report('a', 'critical');
+  expect(service.endpoints).toBe('b');
+  service.report('b', 'critical');
+  expect(service.endpoints).toBe('ab');
+  for (const id of 'ab') service.run({ ...override(`web/${id}`, 'drain'), force: true });
+  expect(service.endpoints).toBe('cde');
+});
+
+test('fail-open that is turned on during an outage knows which servers have passed', () => {
+  const service = scaleOut('off');
+  for (const id of 'ab') service.report(id, 'critical');
+  service.configure(50);
+  expect(service.endpoints).toBe('ab');
+});
+
+test.each<[string, (service: Service, id: string) => void]>([
+  ['in another session', () => {}],
+  ['after its session expired', (service, id) => service.timeOut(id)],
+  ['while it is a listed suspect', (service, id) => service.timeOut(id, 'listed')],
+])('an instance that registers again %s keeps whether it has passed', (_, interrupt) => {
+  const service = scaleOut();
+  for (const id of 'ab') service.report(id, 'critical');
+  for (const id of 'ac') interrupt(service, id);
+  service.tree = reload(service.tree);
+  for (const id of 'ac') service.join(id, 'critical');
+  expect(service.endpoints).toBe('ab');
+});
+
+test('an ID that is used again after its suspect has ended counts as a new server', () => {
+  const service = scaleOut();
+  service.report('b', 'critical');
+  service.timeOut('a');
+  service.updateSuspect('a', 'end');
+  service.join('a', 'critical');
+  expect(service.endpoints).toBe('b');
+});
+
 const STEPS = {
+  joinCritical: (service, id) => service.join(id, 'critical'),
   join: (service, id) => service.join(id),
   pass: (service, id) => service.report(id, 'passing'),
   fail: (service, id) => service.report(id, 'critical'),

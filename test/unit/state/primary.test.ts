@@ -195,6 +195,7 @@ test('a primary that is served only because its service fails open is replaceabl
   const data = bytes('{"fields":{"failOpen":"on"}}');
   db.execute({ kind: 'setSettings', ...AUTHOR, data, version: -1 });
   db.execute(registerManaged('a', PRIMARY, 'critical'));
+  db.execute({ ...report('ttl', 'critical'), service: 'db' });
   expect(db.instances).toMatchObject([{ state: 'UP', annotations: { primary: 'current' } }]);
   db.execute(registerManaged('b', PRIMARY));
   expect(db.claims).toBe('a standby, b current');
