@@ -100,15 +100,23 @@ async function openEventStream(address, service) {
   });
 }
 
-function openXdsStream(address, names) {
+/**
+ * Reconnects as real clients do. A member closes its xDS connections after 3 s without a leader,
+ * which happens on a saturated machine. The first stream must deliver a response.
+ */
+function openXdsStream(address, names, hasResponded = false) {
   const send = (acknowledged) => {
     const message = { ...acknowledged, node: { id: 'churn' }, names, type: EDS_TYPE };
     stream.send(XDS.lookupType('Request').encode(message).finish());
   };
   const stream = new GrpcStream(address, ADS_PATH, {
-    onMessage: (bytes) => send(XDS.lookupType('Response').decode(bytes)),
+    onMessage: (bytes) => {
+      hasResponded = true;
+      send(XDS.lookupType('Response').decode(bytes));
+    },
     onClose: () => {
-      throw new Error(`the xDS stream to ${address} has ended`);
+      if (!hasResponded) throw new Error(`the xDS stream to ${address} ended without a response`);
+      setTimeout(openXdsStream, POLL_INTERVAL_MS, address, names, true);
     },
   });
   send({});
