@@ -28,9 +28,10 @@ let root: string;
 let testCount = 0;
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1, zookeeper: true });
-  zkClient = await connectZooKeeper();
 });
 beforeEach(async () => {
+  // The client sends no pings, so a shared session could expire during one slow test.
+  zkClient = await connectZooKeeper();
   root = `/test${++testCount}`;
   await zkClient.do(...create(root));
 });
