@@ -16,6 +16,11 @@ const GENERATOR = fileURLToPath(new URL('../generators/churn.mjs', import.meta.u
 const PROBE = new URL('../memory-probe.mjs', import.meta.url).href;
 const MIB = 1024 * 1024;
 const GROWTH_PERCENT_MAX = 5;
+/**
+ * Call statistics and service histories grow by the minute, and reach their budgets after about
+ * 20 minutes. At this pace, the first half of a million changes takes that long on any machine.
+ */
+const DEPLOYS_PER_MINUTE_MAX = 9;
 const DEPLOYS_PER_PROGRESS_LINE = 20;
 const PROCESSES = ['r1', 'r2', 'r3', 'agent', 'caller'];
 const FIGURES = { heapUsed: 'live heap', arrayBuffers: 'buffers', rss: 'RSS' };
@@ -73,8 +78,10 @@ async function measure({ system, settings, progress }) {
     await readers.request({ step: 'startReaders', servers: addresses, services });
     const halves = [];
     for (let version = 1; halves.length < 2; version++) {
+      const interval = sleep((1_000 * settings.minuteSeconds) / DEPLOYS_PER_MINUTE_MAX);
       await deploy(version);
       await Promise.all([
+        interval,
         caller.request({ step: 'call', version }),
         readers.request({ step: 'waitForStreams', version }),
       ]);
