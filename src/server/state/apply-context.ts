@@ -5,6 +5,7 @@
  */
 
 import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../../common/codec/author.js';
+import type { SuspectRow } from '../../common/codec/auxiliary-table-rows.js';
 import { isInServicesTree, isServicesRoot } from '../../common/codec/instance.js';
 import type { KeyRow } from '../../common/codec/key-locks.js';
 import type { MutableNodeStat } from '../../common/codec/node-row.js';
@@ -483,6 +484,15 @@ export class ApplyContext {
   setKeyRow(row: KeyRow): void {
     const undo = this.state.keys.set(row);
     this.#undo?.push(undo);
+  }
+
+  /** Replaces or removes the row of a suspect. The caller then writes the node. */
+  setSuspect(path: string, row: SuspectRow | undefined): void {
+    const { suspects } = this.state;
+    const store = (it: SuspectRow | undefined) => (it ? suspects.add(it) : suspects.remove(path));
+    const previous = suspects.get(path);
+    this.#undo?.push(() => store(previous));
+    store(row);
   }
 
   #clearKeyRow({ path }: NodeRecord): void {

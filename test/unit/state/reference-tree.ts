@@ -339,14 +339,12 @@ export class ReferenceTree {
     }
   }
 
-  /** Advances a node's counters. Raising the version counts as a write to the instance. */
+  /** Advances a node's counters. A new version is a write, which keeps the node's own suspect. */
   #advanceCounters(node: ReferenceNode, op: Extract<TransactOperation, { kind: 'raise' }>): string {
     const { version } = node;
     const hasPermission = (bit: number) => this.#hasPermission(node, bit);
     const result = advanceCounters(node, op, { revision: this.#revision, hasPermission });
-    const isListed = node.address !== '' && parseData(node.data).suspect !== undefined;
-    if (node.version > version && !isListed && !this.#isHeldByPlaceholder(op.path))
-      this.#clearSuspectsFor(op.path);
+    if (node.version > version && !this.suspects.has(op.path)) this.#clearSuspectsFor(op.path);
     return result;
   }
 

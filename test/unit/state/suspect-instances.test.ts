@@ -43,6 +43,7 @@ const REPORT = {
   incarnation: rev(0),
   check: CHECK,
 } as const;
+const TAGS = { role: 'replica' };
 const DROP = { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO } as const;
 
 type Suspects = ExpireSession['suspects'];
@@ -491,6 +492,71 @@ describe('a probe timeout', () => {
     expect(write(CHECK)).toEqual([true, ['listed']]);
     expect(write({ id: 'c', kind: 'tcp', status: 'passing', output: '' })).toEqual([undefined, []]);
     expect(write(CHECK)).toEqual([true, ['listed']]);
+  });
+
+  describe('and a write to the instance', () => {
+    const extension = { checks: [CHECK] };
+    const encode = (port: number) =>
+      encodeInstance(spec({ service: 'web', id: 'a', address: '10.0.0.1', port, tags: TAGS }));
+    const set = (data: Uint8Array) => ({ kind: 'set', path: A, data, version: -1 }) as const;
+    const buildUpdate = (data: Uint8Array, { tree }: Driver) => {
+      const { incarnation } = tree.get(A)!.stat;
+      return { kind: 'updateInstance', service: 'web', id: 'a', incarnation, data } as const;
+    };
+    const writes: [string, (data: Uint8Array, driver: Driver) => CommandBody][] = [
+      ['an update', buildUpdate],
+      ['an update with checks', (data, driver) => ({ ...buildUpdate(data, driver), extension })],
+      ['a node write', set],
+      ['a transaction', (data) => ({ kind: 'transact', guards: [], operations: [set(data)] })],
+      ['a re-registration', (data) => ({ ...register('web', 'a', { port: 1 }), data, extension })],
+    ];
+
+    describe.each(writes)('%s', (_, buildWrite) => {
+      it.each(['list', 'unlist'] as const)('keeps the suspect after "%s"', (action) => {
+        const { driver, sender } = reportProbeTimeout();
+        update(driver, action);
+        const { revision, time } = driver.tree.members.suspects(WEB)[0]!.row;
+        const { events } = driver.apply(buildWrite(encode(1), driver), sender);
+        const isListed = action === 'list';
+        expect(events.map((event) => decodeInstance(event))).toMatchObject([
+          { state: isListed ? 'UP' : 'DOWN', tags: TAGS },
+        ]);
+        expect(driver.tree.members.suspects(WEB)).toMatchObject([
+          { isListed, tags: TAGS, row: { revision, time } },
+        ]);
+        update(driver, 'list');
+        expect(readInstance(driver)).toMatchObject({ suspect: true, tags: TAGS });
+        update(driver, 'end');
+        expect(readInstance(driver)).toMatchObject({ state: 'DOWN', tags: TAGS });
+      });
+
+      it('ends the suspect if it changes the port', () => {
+        const { driver, sender } = reportProbeTimeout();
+        driver.apply(buildWrite(encode(2), driver), sender);
+        expect([readInstance(driver).state, suspectStates(driver)]).toEqual(['DOWN', []]);
+      });
+    });
+
+    it('an update that changes a tag and reports the first timeout creates a suspect', () => {
+      const { driver, sender } = registerInstance();
+      driver.apply({ ...buildUpdate(encode(1), driver), extension }, sender);
+      expect(readInstance(driver)).toMatchObject({ suspect: true, tags: TAGS });
+    });
+
+    it('an update that changes a tag and reports a response ends the suspect', () => {
+      const { driver, sender } = reportProbeTimeout();
+      const checks = [{ id: 'c', kind: 'tcp', status: 'critical', output: '' }] as const;
+      driver.apply({ ...buildUpdate(encode(1), driver), extension: { checks } }, sender);
+      expect([readInstance(driver).state, suspectStates(driver)]).toEqual(['DOWN', []]);
+    });
+
+    it('a failed transaction leaves the suspect unchanged', () => {
+      const { driver, sender } = reportProbeTimeout();
+      const { row } = driver.tree.members.suspects(WEB)[0]!;
+      const operations = [set(encode(1)), { ...set(encode(1)), path: '/missing' }];
+      driver.apply({ kind: 'transact', guards: [], operations }, sender);
+      expect(driver.tree.members.suspects(WEB)).toMatchObject([{ isListed: true, row }]);
+    });
   });
 
   it('closing the session removes an instance that was marked suspect after a health probe timeout', () => {

@@ -42,7 +42,7 @@ import {
   isReregistration,
 } from './managed-instances.js';
 import { checkCreatePath, checkCreateUnder, ensureService } from './service-nodes.js';
-import { changeHealth, getOwnData } from './suspect-instances.js';
+import { changeHealth, getOwnData, prepareInstanceWrite } from './suspect-instances.js';
 
 export function applyRegister(body: Register, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
@@ -70,7 +70,7 @@ export function applyRegister(body: Register, context: ApplyContext): Outcome {
           kind: body.isStatic ? 'persistent' : 'ephemeral',
         })
       : context.takeOver(existing, {
-          data,
+          data: isReplacement ? data : prepareInstanceWrite(existing, { data, extension }, context),
           owner,
           extension,
           isReplacement,
@@ -128,10 +128,12 @@ export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcom
   const hasSameData = isSameData(getOwnData(node, context.state), body.data);
   // A change of health alone leaves the node's version, so that it does not wake ZooKeeper clients.
   if (extension !== undefined && hasSameData) changeHealth(node, extension, context);
-  // A write that changes nothing must not end a suspect.
+  // A write that changes nothing emits no event for a suspect.
   else if (!hasSameData || context.state.suspects.get(path) === undefined) {
+    const write = { data: body.data, extension: extension ?? context.state.extensions.get(path) };
+    const data = prepareInstanceWrite(node, write, context);
     if (extension !== undefined) context.setExtension(node, extension);
-    context.setData(node, body.data);
+    context.setData(node, data);
   }
   return { type: 'set', stat: node.stat };
 }

@@ -38,6 +38,7 @@ import {
 import { countSubtree } from '../quotas.js';
 import { checkNotCopy } from '../regions/client-writes.js';
 import { checkManagedData, isCriticalManaged } from './managed-instances.js';
+import { prepareInstanceWrite } from './suspect-instances.js';
 
 const SUFFIX_DIGITS = 10;
 
@@ -117,7 +118,9 @@ export function applySet(body: SetData, context: ApplyContext): SetDataOutcome |
     checkManagedData(body.path, body.data, context) ??
     checkUpdateQuota(context, node, body.data);
   if (rejection !== undefined) return rejection;
-  return { type: 'set', stat: context.visibleStat(node, context.setData(node, body.data)) };
+  const extension = context.state.extensions.get(node.path);
+  const data = prepareInstanceWrite(node, { data: body.data, extension }, context);
+  return { type: 'set', stat: context.visibleStat(node, context.setData(node, data)) };
 }
 
 /**

@@ -32,13 +32,14 @@ import { comparePaths, parentPath } from '../../../common/model/path.js';
 import { getMemoryBudget } from '../../../common/model/storage-quota.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { isBlocked } from '../instance-overrides.js';
+import { isSameData } from '../node-row-allocator.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import { createPlaceholderSession, endSessionKeepingInstances } from '../placeholder-sessions.js';
 import { checkSubtreeQuota } from '../quota-checks.js';
 import { canKeepInstance, hasInvalidToken } from '../rbac/revocation.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
-import { isListed } from '../suspect-instances.js';
+import { addressKey, isListed } from '../suspect-instances.js';
 
 /**
  * Ends a session that timed out. Its service instances are tracked as suspects, because they may
@@ -52,7 +53,7 @@ export function timeOutSession(
   const listedData = new Map<NodeRecord, Uint8Array>();
   for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
     const timeout = { source: 'session', timeoutMs: session.timeoutMs } as const;
-    const data = beginSuspect(node, timeout, context);
+    const data = beginSuspect(node, { ...timeout, data: getOwnData(node, context.state) }, context);
     if (data !== undefined && body.suspects === 'listed') listedData.set(node, data);
   }
   const id = asSessionId(context.revision);
@@ -87,7 +88,7 @@ export function changeHealth(
   const timeoutMs = getExceededTimeoutMs(extension, context.state.ownerOf(node));
   context.setExtension(node, extension);
   if (row?.source === 'probe' && timeoutMs === undefined) {
-    // This write ends the suspect, as any write of a client does (`endObsoleteSuspects`).
+    // This write ends the suspect (`endObsoleteSuspects`).
     context.setData(node, row.data);
     return;
   }
@@ -98,10 +99,38 @@ export function changeHealth(
   }
   const isNewSuspect = row === undefined && timeoutMs !== undefined && wasHealthy(node, previous);
   const data = isNewSuspect
-    ? beginSuspect(node, { source: 'probe', timeoutMs }, context)
+    ? beginSuspect(node, { source: 'probe', timeoutMs, data: node.data }, context)
     : undefined;
   if (data === undefined) context.emit('healthChanged', node, 'client');
   else context.setData(node, data, 'loss');
+}
+
+/**
+ * Prepares a client's write of an instance's data, and returns the data to store. `extension` is the
+ * one that the instance has after the write. A write does not show that callers can reach the
+ * endpoint, so only the checks decide whether it is a suspect, as in `changeHealth`.
+ */
+export function prepareInstanceWrite(
+  node: NodeRecord,
+  { data, extension }: { data: Uint8Array; extension: InstanceExtension | undefined },
+  context: ApplyContext,
+): Uint8Array {
+  const { state } = context;
+  const { path } = node;
+  const timeoutMs = extension && getExceededTimeoutMs(extension, state.ownerOf(node));
+  if (extension === undefined || timeoutMs === undefined) return data;
+  const [row, previous] = [state.suspects.get(path), state.extensions.get(path)];
+  if (isListed({ data }) || addressKey({ path, data }) !== addressKey(row ?? node)) return data;
+  if (row === undefined) {
+    if (!wasHealthy(node, previous)) return data;
+    return beginSuspect(node, { source: 'probe', timeoutMs, data }, context) ?? data;
+  }
+  const markedData = markAsSuspect(data, row.source);
+  context.setSuspect(path, undefined);
+  if (markedData === undefined || hasFailingCheckTimedOut(previous, extension)) return data;
+  if (!state.suspects.hasCapacity({ path, data }, getMemoryBudget(state.storage))) return data;
+  context.setSuspect(path, { ...row, data });
+  return isListed(node) ? markedData : data;
 }
 
 /**
@@ -149,12 +178,11 @@ function wasHealthy({ path, data, stat }: NodeRecord, extension?: InstanceExtens
  */
 function beginSuspect(
   node: NodeRecord,
-  { source, timeoutMs }: Pick<SuspectRow, 'source' | 'timeoutMs'>,
+  { source, timeoutMs, data }: Pick<SuspectRow, 'source' | 'timeoutMs' | 'data'>,
   context: ApplyContext,
 ): Uint8Array | undefined {
   const { state, revision, time } = context;
   const { path, access } = node;
-  const data = getOwnData(node, state);
   const extension = state.extensions.get(path);
   const { identities = [] } = extension?.owner ?? state.ownerOf(node) ?? {};
   // The node of an instance whose probe timed out stays, and so does its extension.
@@ -270,11 +298,19 @@ function endByInstanceEvent(event: TreeEvent, context: ApplyContext): void {
   const row = suspects.get(path);
   if (row?.revision === context.revision) return;
   if (type !== 'deleted' && sessions.get(stat.owner)?.placeholderKind === 'loss') return;
-  // Advancing a node's version leaves the marker in its data, and only the row can remove that.
-  if (row?.source === 'probe' && type === 'changed' && isListed(event)) return;
+  if (row?.source === 'probe' && type === 'changed' && isStillSuspect(row, context)) return;
   suspects.remove(path);
   if (type === 'deleted' || event.cause === 'loss') return;
   for (const other of suspects.findByAddress(event)) endSuspect(other, context);
+}
+
+/** Returns whether a write has left the marker, or the data and a timed-out check, in the node. */
+function isStillSuspect(row: SuspectRow, { state }: ApplyContext): boolean {
+  const node = state.nodes.get(row.path);
+  if (node === undefined) return false;
+  if (isListed(node)) return true;
+  const checks = state.extensions.get(row.path)?.health.checks ?? [];
+  return checks.some(({ timedOut }) => timedOut) && isSameData(row.data, node.data);
 }
 
 function isServiceDeleted({ type, cause, path }: TreeEvent): boolean {
