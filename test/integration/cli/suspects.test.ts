@@ -8,6 +8,9 @@ import { commandDepsStorage, getCommandDeps } from '../../../src/cli/command-dep
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { startRollout } from '../../../src/cli/commands/rollout/actions.js';
 import { createProgram } from '../../../src/cli/program.js';
+import { readServiceSnapshot } from '../../../src/cli/service-settings.js';
+import { route } from '../../../src/common/catalog/routing.js';
+import { parseVersionPolicy } from '../../../src/common/catalog/version-policy.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
 import { CONTAINER_IDLE_MS } from '../../../src/server/member/limits.js';
 import { mentioning } from '../../support/assertions/errors.js';
@@ -202,15 +205,38 @@ describe('split, when the old version has only unlisted suspects', () => {
   });
 });
 
-it('`rollcall rollout undo` needs --force, and then keeps the healthy version, if all instances of the old version have timed out', async () => {
-  await addHealthy('old');
-  await addHealthy('new', '8');
-  await using client = connect([harness.address]);
-  await startRollout(client, service, { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
-  await addSuspects('abc', 'unserved');
-  await harness.call(Catalog.Deregister, { service, id: 'old' });
-  await expect(rollcall('rollout undo web')).rejects.toMatchObject({ code: 1 });
-  await rollcall('rollout undo web --force');
-  const { instances } = await harness.call(Catalog.Instances, { service });
-  expect(instances.map(({ id }) => id)).toEqual(['new']);
+describe('`rollcall rollout undo`, if all instances of the old version have timed out', () => {
+  async function forceUndo(suspectIds: string): Promise<void> {
+    await addHealthy('old');
+    await addHealthy('new', '8');
+    await using client = connect([harness.address]);
+    const plan = { version: 'version=8', steps: [5, 100], everyMs: 60_000 };
+    await startRollout(client, service, plan);
+    await addSuspects(suspectIds, 'unserved');
+    await harness.call(Catalog.Deregister, { service, id: 'old' });
+    await expect(rollcall('rollout undo web')).rejects.toMatchObject({ code: 1 });
+    await rollcall('rollout undo web --force');
+    // The leader lists suspects on a later tick, so an immediate read could see either list.
+    await harness.time.advance(5_000);
+  }
+
+  async function listRouted(): Promise<string[]> {
+    await using client = connect([harness.address]);
+    const { instances, settings } = await readServiceSnapshot(client, service);
+    const { endpoints } = route(instances, parseVersionPolicy(settings));
+    return endpoints.map(({ id }) => id).sort();
+  }
+
+  it('needs --force, and then keeps the healthy version', async () => {
+    await forceUndo('ab');
+    const { instances } = await harness.call(Catalog.Instances, { service });
+    expect(instances.map(({ id }) => id)).toEqual(['new']);
+    expect(await listRouted()).toEqual(['new']);
+  });
+
+  it('needs --force, and then serves them as suspects if they timed out in a burst', async () => {
+    await forceUndo('abc');
+    await harness.advanceUntil(async () => (await suspects()).every(({ served }) => served));
+    expect(await listRouted()).toEqual(['a', 'b', 'c']);
+  });
 });

@@ -263,7 +263,7 @@ async function waitForUndo(client: Client, service: string, requested: Rollout):
 function createUndoRefusal(service: string, split: Split): Failure {
   return new Failure(
     `cannot roll back ${service}: no instance of ${listOldVersions(split).map(formatVersionTag).join(' or ')} is healthy`,
-    `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until the old version is healthy`,
+    `start one first; with --force, ${formatVersionTag(split)} keeps the traffic until the old version is healthy or served as a suspect`,
   );
 }
 

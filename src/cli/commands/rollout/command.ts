@@ -255,7 +255,7 @@ async function runUndo(client: Client, service: string, options: UndoOptions): P
   await printRollout(client, service, rollout);
   if (!hasTarget)
     printText(
-      `${formatVersionTag(rollout.split)} keeps the traffic until the old version is healthy`,
+      `${formatVersionTag(rollout.split)} keeps the traffic until the old version is healthy or served as a suspect`,
     );
 }
 

@@ -100,7 +100,7 @@ export function confirmRollBack(
   const { old } = latest.current;
   const version = formatVersionTag(stored.split);
   const args = ['rollout', 'undo', name, ...(hasRollbackTarget ? [] : ['--force'])];
-  const risk = `No instance with ${old.versions} is healthy: start one first. After a forced rollback, ${version} keeps the traffic until the old version is healthy`;
+  const risk = `No instance with ${old.versions} is healthy: start one first. After a forced rollback, ${version} keeps the traffic until the old version is healthy or served as a suspect`;
   showConfirmDialog({
     title: `Roll back ${version} of ${name} in ${view.frame.cluster}?`,
     body: (
