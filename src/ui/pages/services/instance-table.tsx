@@ -27,6 +27,7 @@ import { Icon } from '../../components/status-icons.js';
 import { Age, Moment } from '../../components/time-display.js';
 import type { Listing } from '../../data/view-feed.js';
 import { formatInteger, formatPercent } from '../../format/number-format.js';
+import { renderInlineCode } from '../../layout/error-banners.js';
 import { buildHref, currentRoute, updateQuery } from '../../router.js';
 import './instance-table.css';
 
@@ -402,17 +403,16 @@ function DetailItem({ name, text, canCopy = false }: DetailItemProps) {
 
 /** Renders the parts in backticks as code. */
 export function TrafficText({ text }: { readonly text: string }) {
-  const parts = text.split('`').map((part, i) => (i % 2 ? <code key={part}>{part}</code> : part));
-  return <p class="traffic">{parts}</p>;
+  return <p class="traffic">{renderInlineCode(text)}</p>;
 }
 
 function StatusNotes({ row: { primary, traffic, health } }: { readonly row: InstanceRow }) {
   return (
     <>
       <p class="health-note">
-        <bdi>{traffic[0]}</bdi>
+        <bdi>{renderInlineCode(traffic[0] ?? '')}</bdi>
       </p>
-      {primary && <p class="health-note">It {describePrimaryStatus(primary)}.</p>}
+      {primary && <p class="health-note">It {renderInlineCode(describePrimaryStatus(primary))}.</p>}
       {health && (
         <p class="health-note">
           <bdi>{health}</bdi>
