@@ -62,7 +62,9 @@ async function deploy({ sdk, endpoints, services, version }) {
 }
 
 async function discover({ sdk, endpoint, services }) {
-  const client = (await import(sdk)).connect(endpoint, { timeoutMs: TIMEOUT_MS });
+  // A move to another member would begin to fill that one's call statistics in the second half.
+  const options = { timeoutMs: TIMEOUT_MS, learnMembers: false };
+  const client = (await import(sdk)).connect(endpoint, options);
   views = await Promise.all(listServices(services).map((name) => client.discover(name).ready()));
 }
 
