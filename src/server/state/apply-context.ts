@@ -536,7 +536,8 @@ export class ApplyContext {
     this.setExtension(node, extension);
     const event = node.lastEventRevision === revision ? this.#findLastEvent(node.path) : undefined;
     if (event === undefined) return this.emit('healthChanged', node, 'client');
-    this.dataBytes += this.state.extensions.getBytes(extension);
+    const { getBytes } = state.extensions;
+    this.dataBytes += getBytes(extension) - (event.extension ? getBytes(event.extension) : 0);
     const override = state.getOverride(node.path);
     this.#events![event.ordinal] = new NodeEvent(event, node, event, { override, extension });
   }
