@@ -96,18 +96,21 @@ interface Rogue {
   readonly id: string;
   readonly history?: Partial<ClusterEpoch>;
   readonly messages: readonly PeerMessage[];
+  readonly expectsDisconnect?: boolean;
 }
 
 /**
- * Sends the rogue's messages to a member's peer port and waits briefly. Returns the reason for the
- * disconnect, or undefined if the connection stayed open.
+ * Sends the rogue's messages to a member's peer port and waits briefly, or until the disconnect if one
+ * is expected. Returns the reason for it, or undefined if the connection stayed open.
  */
 async function sendAsRogue(address: string, rogue: Rogue): Promise<CloseReason | undefined> {
   const link = new RawLink(address);
   const clusterEpoch = { ...members[0]!.service.status().clusterEpoch, ...rogue.history };
   link.send(helloFrame({ clusterEpoch, memberId: asMemberId(rogue.id), name: 'rogue' }));
   link.send(...messageFrames(rogue.messages));
-  const closeReason = await Promise.race([link.ended, pause(150)]);
+  const closeReason = await (rogue.expectsDisconnect
+    ? link.ended
+    : Promise.race([link.ended, pause(150)]));
   link.close();
   return closeReason;
 }
@@ -222,11 +225,13 @@ it('a peer that impersonates another member, uses the receiver’s ID or has a w
       const selfImpersonationResult = await sendAsRogue(addresses[i]!, {
         id,
         messages: buildBogusMessages(id, id, term + 5),
+        expectsDisconnect: true,
       });
       expect(selfImpersonationResult).toMatchObject({ isRefused: true });
       for (const history of [{ clusterId: asClusterId('d'.repeat(32)) }, { generation: 99 }]) {
         const wrongEpochPeer = { id: otherId, history, messages: impersonatedMessages };
-        expect(await sendAsRogue(addresses[i]!, wrongEpochPeer)).toMatchObject({ isRefused: true });
+        const rogue = { ...wrongEpochPeer, expectsDisconnect: true };
+        expect(await sendAsRogue(addresses[i]!, rogue)).toMatchObject({ isRefused: true });
       }
     }
   });
