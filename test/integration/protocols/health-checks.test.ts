@@ -200,7 +200,9 @@ describe('REST', () => {
   test('a TTL registration carries checks, and only a renewal that changes them is written', async () => {
     const { instance, revision } = JSON.parse((await put([FAILING])).text);
     expect(instance).toMatchObject({ state: 'DOWN', checks: [{ ...FAILING, timedOut: false }] });
-    expect(JSON.parse((await fixture.request('http', PATH)).text).instances).toEqual([instance]);
+    // The response to a registration is built from its request, and so has no annotations.
+    const listed = { ...instance, annotations: { neverPassed: 'true' } };
+    expect(JSON.parse((await fixture.request('http', PATH)).text).instances).toEqual([listed]);
     await put([{ ...FAILING, output: 'another output' }]);
     expect(await readRevision()).toBe(revision);
     await put([PASSING]);
