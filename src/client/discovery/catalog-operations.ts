@@ -221,7 +221,8 @@ async function readPages<Page extends { readonly nextAfter: string }>(
 
 /**
  * Streams the instance events of a service. As with any watch the buffer is bounded: a slow
- * consumer gets the differences as resync events and then continues.
+ * consumer gets the differences as resync events and then continues. The first list is withheld
+ * while its member has had no leader since it started, because it may name a former primary.
  */
 export function streamInstanceEvents(
   deps: {
@@ -236,9 +237,21 @@ export function streamInstanceEvents(
     // A watch of an unknown region is merely empty, whereas a read fails.
     if (filter?.region) await deps.read(abortSignal);
     const view = new ServiceView(toPreselectedFilter(filter));
-    for await (const event of deps.watch(servicePath(service), abortSignal)) {
+    const watch = deps.watch(servicePath(service), abortSignal);
+    let hasList = false;
+    for await (const event of watch) {
+      const time = deps.time.wallMs();
+      let events = toInstanceEvents(view, event, time);
+      if (!hasList && event.type !== 'stale') {
+        hasList =
+          event.type === 'live' || (event.type === 'snapshot' && !watch.isMemberUnconfirmed);
+        if (!hasList) continue;
+        const { revision, instances, clusterEpoch } = view;
+        yield { type: 'snapshot', time, revision, instances, resync: false, clusterEpoch };
+        if (event.type === 'snapshot') events = [];
+      }
       // `yield*` would wrap the array in an async iterator, at the cost of several promises.
-      for (const item of toInstanceEvents(view, event, deps.time.wallMs())) yield item;
+      for (const item of events) yield item;
     }
   }, signal);
 }

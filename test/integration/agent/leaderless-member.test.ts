@@ -2,6 +2,7 @@
 import { createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { FixedPorts } from '../../../src/agent/proxy/fixed-ports.js';
+import type { InstanceEvent } from '../../../src/client/index.js';
 import { startAgentApis } from '../../support/agent/apis.js';
 import { connectRaw, listen } from '../../support/agent/proxy.js';
 import { errorWith } from '../../support/assertions/errors.js';
@@ -90,13 +91,26 @@ test('the list of a member that has restarted without a leader names no primary 
     { service: 'db', listen: primaryPort, protocol: 'tcp', select: 'primary' },
   ]);
   await prepared.commit();
+  const events: InstanceEvent[] = [];
+  const watching = (async () => {
+    for await (const event of agent.context.client.watchInstances('db')) {
+      events.push(event);
+      if (event.type === 'live') break;
+    }
+  })();
   const view = await agent.context.client.discover('db').ready();
   expect(view.pick().id).toBe('a');
   expect(() => view.pick({ role: 'primary' })).toThrow(errorWith('NO_INSTANCE'));
   expect(await connectRaw(anyPort).closed).toBe('db');
   expect(await connectRaw(primaryPort).closed).toBe('');
+  expect(events.filter(({ type }) => type !== 'stale')).toEqual([]);
 
   await cluster.restart('r2');
+  await watching;
+  expect(events.filter(({ type }) => type !== 'stale')).toMatchObject([
+    { type: 'snapshot', resync: false, instances: [{ id: 'a' }] },
+    { type: 'live' },
+  ]);
   await expect.poll(() => view.state, { timeout: WAIT_TIMEOUT_MS }).toBe('LIVE');
   expect(view.pick({ role: 'primary' }).id).toBe('a');
   await expect.poll(() => connectRaw(primaryPort).closed, { timeout: WAIT_TIMEOUT_MS }).toBe('db');
