@@ -148,7 +148,11 @@ test('the CLI shows a second claim and a missing primary, and `promote` resolves
   );
 
   expect(await rollcall('promote db/b --reason failover')).toEqual(
-    mentioning('db/b promoted', 'db/b is the primary', 'db/a has the primary tag, but the record'),
+    mentioning(
+      'db/b promoted',
+      'db/b is the primary',
+      'db/a has the primary tag, but the primary record',
+    ),
   );
   expect(await findPrimaries('db')).toEqual([address]);
   expect(await rollcall('events audit')).toMatch(/promote +db\/b .* failover/);

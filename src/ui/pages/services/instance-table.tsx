@@ -412,7 +412,7 @@ function StatusNotes({ row: { primary, traffic, health } }: { readonly row: Inst
       <p class="health-note">
         <bdi>{renderInlineCode(traffic[0] ?? '')}</bdi>
       </p>
-      {primary && <p class="health-note">It {renderInlineCode(describePrimaryStatus(primary))}.</p>}
+      {primary && <p class="health-note">It {describePrimaryStatus(primary)}.</p>}
       {health && (
         <p class="health-note">
           <bdi>{health}</bdi>
