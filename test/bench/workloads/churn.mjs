@@ -8,7 +8,7 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describeMissingCgroupSupport } from '../../support/fault-injection/cgroup.mjs';
-import { startGenerator } from '../generators/generator.mjs';
+import { quantile, startGenerator } from '../generators/generator.mjs';
 import { end, freePorts, makeTempDir, start, until } from '../processes.mjs';
 import { sharedCases } from '../shared-cases.mjs';
 
@@ -22,6 +22,11 @@ const GROWTH_PERCENT_MAX = 5;
  */
 const DEPLOYS_PER_MINUTE_MAX = 9;
 const DEPLOYS_PER_PROGRESS_LINE = 20;
+/**
+ * The log and the generational caches fill and empty in cycles, which moves a member's heap by 3 %.
+ * A half's figure is therefore the median after each deploy in this last part of it.
+ */
+const SAMPLED_SHARE = 0.08;
 const PROCESSES = ['r1', 'r2', 'r3', 'agent', 'caller'];
 const FIGURES = { heapUsed: 'live heap', arrayBuffers: 'buffers', rss: 'RSS' };
 
@@ -51,11 +56,21 @@ export const churn = {
 };
 
 function computeGrowth(before, after) {
-  const format = (bytes) => (bytes / MIB).toFixed(1);
   const figures = Object.entries(FIGURES).map(
-    ([key, name]) => `${name} ${format(before[key])} → ${format(after[key])} MiB`,
+    ([key, name]) =>
+      `${name} ${formatMib(median(before, key))} → ${formatMib(median(after, key))} MiB`,
   );
-  return { value: 100 * (after.heapUsed / before.heapUsed - 1), notes: [figures.join(', ')] };
+  const value = 100 * (median(after, 'heapUsed') / median(before, 'heapUsed') - 1);
+  return { value, notes: [figures.join(', ')] };
+}
+
+function median(samples, key) {
+  const values = samples.map((sample) => sample[key]).sort((a, b) => a - b);
+  return quantile(values, 0.5);
+}
+
+function formatMib(bytes) {
+  return (bytes / MIB).toFixed(1);
 }
 
 async function measure({ system, settings, progress }) {
@@ -76,8 +91,8 @@ async function measure({ system, settings, progress }) {
     await caller.request({ step: 'discover', sdk, endpoint: endpoints[0], services });
     const addresses = servers.map(({ child: _, ...server }) => server);
     await readers.request({ step: 'startReaders', servers: addresses, services });
-    const halves = [];
-    for (let version = 1; halves.length < 2; version++) {
+    const halves = [0, 1].map(() => PROCESSES.map(() => []));
+    for (let version = 1; version <= 2 * deploysPerHalf; version++) {
       const interval = sleep((1_000 * settings.minuteSeconds) / DEPLOYS_PER_MINUTE_MAX);
       await deploy(version);
       await Promise.all([
@@ -85,12 +100,13 @@ async function measure({ system, settings, progress }) {
         caller.request({ step: 'call', version }),
         readers.request({ step: 'waitForStreams', version }),
       ]);
-      if (version % DEPLOYS_PER_PROGRESS_LINE === 0)
-        progress(`  ${2 * services * version} changes`);
-      if (version % deploysPerHalf !== 0) continue;
-      // Call reports and checkpoints that are pending would count as live.
-      await sleep(2_000 * settings.settleSeconds);
-      halves.push(await Promise.all([...servers, caller].map(readMemory)));
+      const half = Math.ceil(version / deploysPerHalf);
+      const isSampled = half * deploysPerHalf - version < SAMPLED_SHARE * deploysPerHalf;
+      if (!isSampled && version % DEPLOYS_PER_PROGRESS_LINE !== 0) continue;
+      const samples = await Promise.all([...servers, caller].map(readMemory));
+      const heaps = samples.map(({ heapUsed }) => formatMib(heapUsed)).join(', ');
+      progress(`  ${2 * services * version} changes, live heaps ${heaps} MiB`);
+      if (isSampled) for (const [i, sample] of samples.entries()) halves[half - 1][i].push(sample);
     }
     return { halves };
   };
