@@ -272,7 +272,7 @@ groups:
         annotations:
           summary: "A second instance of {{ $labels.service }} claims to be the primary"
           description: >-
-            A second healthy instance of {{ $labels.service }} has the primary tag. Callers
+            A second instance of {{ $labels.service }} has the primary tag. Callers
             that ask for the primary are not sent to it.
           hurts_users: "Soon: it may accept writes from callers that filter by tag."
           act_now: "No: callers that select by role reach only one primary."

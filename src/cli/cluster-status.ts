@@ -5,7 +5,7 @@
  */
 
 import type * as api from '../client/index.js';
-import { isSuperseded } from '../common/catalog/roles.js';
+import { findPinnedPrimary, isSuperseded } from '../common/catalog/roles.js';
 import { annotateSurvivors, mergeEvents } from '../common/format/cluster-events.js';
 import {
   type ClusterStatus,
@@ -306,6 +306,8 @@ export interface ServicesStatus {
   readonly registeredIntoDrain?: readonly DrainedRegistration[] | undefined;
   /** The healthy claimants that a record excludes while their service has no primary. */
   readonly superseded?: readonly InstanceName[] | undefined;
+  /** The primaries that have gained the tag, and that a standby therefore cannot succeed. */
+  readonly pinned?: readonly InstanceName[] | undefined;
   /** The unhealthy services, worst first. */
   readonly unhealthy?: readonly api.ServiceSummary[] | undefined;
   /** The rollouts in progress, the held ones first. */
@@ -323,16 +325,16 @@ export interface DrainedRegistration extends Pick<api.Instance, 'service' | 'id'
 /** Maximum number of services whose instances are read in parallel. */
 const PARALLEL_READS_MAX = 16;
 
-async function* readInstances(
+async function* readLists(
   client: api.Client,
   services: readonly api.ServiceSummary[],
-  state: api.InstanceState,
-): AsyncIterable<api.Instance> {
-  const filter = { ...LOCAL_ONLY.filter, states: [state] };
+  states?: readonly api.InstanceState[],
+): AsyncIterable<readonly api.Instance[]> {
+  const filter = { ...LOCAL_ONLY.filter, states };
   for (let i = 0; i < services.length; i += PARALLEL_READS_MAX) {
     const batch = services.slice(i, i + PARALLEL_READS_MAX);
     const lists = await Promise.all(batch.map((it) => client.instances(it.service, { filter })));
-    yield* lists.flatMap((it) => it.instances);
+    yield* lists.map((it) => it.instances);
   }
 }
 
@@ -341,24 +343,29 @@ async function readRegisteredIntoDrain(
   services: readonly api.ServiceSummary[],
 ): Promise<DrainedRegistration[]> {
   const affected = services.filter(({ draining }) => draining > 0);
-  const instances = readInstances(client, affected, 'DRAINING');
   const found: DrainedRegistration[] = [];
-  for await (const { service, id, override, ...instance } of instances)
-    if (override && Math.max(instance.createRevision, instance.incarnation) > override.revision)
-      found.push({ service, id, host: override.host ?? null });
+  for await (const instances of readLists(client, affected, ['DRAINING']))
+    for (const { service, id, override, ...instance } of instances)
+      if (override && Math.max(instance.createRevision, instance.incarnation) > override.revision)
+        found.push({ service, id, host: override.host ?? null });
   return found;
 }
 
-async function readSuperseded(
-  client: api.Client,
-  services: readonly api.ServiceSummary[],
-): Promise<InstanceName[]> {
-  const affected = services.filter(({ reason }) => reason === 'no_primary');
-  const found: InstanceName[] = [];
-  for await (const instance of readInstances(client, affected, 'UP'))
-    if (isHealthy(instance) && isSuperseded(instance) && hasPrimaryTag(instance.tags))
-      found.push({ service: instance.service, id: instance.id });
-  return found;
+async function readClaims(client: api.Client, services: readonly api.ServiceSummary[]) {
+  const toName = ({ service, id }: api.Instance): InstanceName => ({ service, id });
+  const claims = { superseded: [] as InstanceName[], pinned: [] as InstanceName[] };
+  for (const reason of ['no_primary', 'primary_conflict']) {
+    const affected = services.filter((it) => it.reason === reason);
+    for await (const instances of readLists(client, affected)) {
+      const pinned = findPinnedPrimary(instances);
+      if (pinned !== undefined) claims.pinned.push(toName(pinned));
+      if (reason !== 'no_primary') continue;
+      for (const it of instances)
+        if (isHealthy(it) && isSuperseded(it) && hasPrimaryTag(it.tags))
+          claims.superseded.push(toName(it));
+    }
+  }
+  return claims;
 }
 
 export async function readServicesStatus(
@@ -374,7 +381,7 @@ export async function readServicesStatus(
     regions,
     registeredIntoDrain:
       services && (await readRegisteredIntoDrain(client, services).catch(() => undefined)),
-    superseded: services && (await readSuperseded(client, services).catch(() => undefined)),
+    ...(services && (await readClaims(client, services).catch(() => undefined))),
     unhealthy: services?.filter(({ health }) => health !== 'healthy').sort(compareHealth),
     rollouts: services
       ?.flatMap(({ service, rollout }) => (rollout ? { service, ...rollout } : []))

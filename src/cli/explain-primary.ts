@@ -1,6 +1,11 @@
 /** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
 import type { Client, Instance } from '../client/index.js';
-import { describeClaimHint, describePrimaryStatus } from '../common/format/primary-status.js';
+import { findPinnedPrimary } from '../common/catalog/roles.js';
+import {
+  describeClaimHint,
+  describePinnedPrimary,
+  describePrimaryStatus,
+} from '../common/format/primary-status.js';
 import { asSentence } from '../common/format/sentence-case.js';
 import { count } from '../common/format/units.js';
 import { describeInstanceName } from './option-parsers.js';
@@ -9,12 +14,18 @@ import { describeInstanceName } from './option-parsers.js';
 const LISTED_MAX = 10;
 
 /** Returns the sentences about an instance's claim, or none if it has no claim. */
-export function explainPrimary(instance: Instance): string[] {
+export function explainPrimary(instance: Instance, instances: readonly Instance[] = []): string[] {
   const status = instance.annotations?.primary;
   if (status === undefined) return [];
   const sentence = `It ${describePrimaryStatus(status)}.`;
-  if (status === 'current') return [sentence];
+  const pinned = explainPinnedPrimary(instances);
+  if (status === 'current' || pinned.length > 0) return [sentence, ...pinned];
   return [sentence, asSentence(describeClaimHint(instance, status))];
+}
+
+function explainPinnedPrimary(instances: readonly Instance[]): string[] {
+  const primary = findPinnedPrimary(instances);
+  return primary === undefined ? [] : [`${describePinnedPrimary(primary)}.`];
 }
 
 /** Lists the claims of a service, the primary first. */
@@ -28,9 +39,10 @@ export function explainServicePrimary(instances: readonly Instance[]): string[] 
     .map(
       (row) => `${describeInstanceName(row)} ${describePrimaryStatus(row.annotations!.primary!)}.`,
     );
-  if (claimants.length <= LISTED_MAX) return lines;
   const others = count(claimants.length - LISTED_MAX, 'other claim');
-  return [...lines, `For ${others}, see \`rollcall instances ${claimants[0]!.service}\`.`];
+  if (claimants.length > LISTED_MAX)
+    lines.push(`For ${others}, see \`rollcall instances ${claimants[0]!.service}\`.`);
+  return [...lines, ...explainPinnedPrimary(instances)];
 }
 
 /**
@@ -50,6 +62,6 @@ export async function explainMissingPrimary(
   }
   return [
     `${service} has no primary that is UP. To choose one, give a replica the tag role=primary, or run \`rollcall promote ${service}/ID\` for an instance that has it.`,
-    `If a check decides the primary, do neither, and remove any record with \`rollcall promote ${service} --reset\`.`,
+    `If a check decides the primary, do neither, and run \`rollcall promote ${service} --reset\`.`,
   ];
 }

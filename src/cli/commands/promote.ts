@@ -29,7 +29,10 @@ export function addPromote(program: Command): void {
     .argument('<service/id>', 'the instance; with --reset, the service', (text: string) =>
       text.includes('/') ? parseInstanceName(text) : parseName(text),
     )
-    .option('--reset', "remove the service's record, so that the tags alone decide")
+    .option(
+      '--reset',
+      "remove the service's record and the precedence of a gained tag, so that health decides",
+    )
     .option('--reason <text>', REASON_HELP)
     .dryRun()
     .quickAction((client, target: InstanceName | string, options: PromoteOptions) => {
@@ -92,16 +95,18 @@ async function reset(client: Client, service: string, options: PromoteOptions): 
     const { instances } = await client.instances(service, LOCAL_ONLY);
     const names = instances.filter(({ tags }) => hasPrimaryTag(tags)).map(describeInstanceName);
     const claims = `instances with the tag: ${names.join(', ') || 'none'}`;
-    return printText(`any primary record of ${service} would be removed; ${claims}`);
+    return printText(
+      `any primary record of ${service} and the precedence of a gained tag would be removed; ${claims}`,
+    );
   }
   const revision = await client.admin
     .resetPrimary(service, { reason: options.reason })
     .catch((error: unknown) => {
       if (!isRollcallError(error, 'NO_NODE')) throw error;
-      const message = `${service} has no primary record: nothing to reset`;
+      const message = `${service} has no primary record, and no instance has gained the tag: nothing to reset`;
       throw new Failure(message, 'see `rollcall services`');
     });
-  printText(`the primary record of ${service} was removed, revision ${revision}`);
+  printText(`health now decides the primary of ${service}, revision ${revision}`);
   await printClaims(client, service);
 }
 

@@ -272,7 +272,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...explainShare(details.service, current?.versionSummary),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current && isUnchecked(current.instance, current.session) ? [describeUnchecked('it')] : []),
-    ...(current === undefined ? [] : explainPrimary(current.instance)),
+    ...(current === undefined ? [] : explainPrimary(current.instance, current.serviceInstances)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeAddressError(current.instance)),
     ...explainXdsExclusion(current?.serviceInstances ?? [], current?.versions, details.id),

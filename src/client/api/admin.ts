@@ -208,8 +208,8 @@ export interface Admin {
    */
   promote(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /**
-   * Removes the primary record of a service, so that the tags of its instances alone
-   * decide. Fails with NO_NODE if there is no record.
+   * Removes the primary record of a service and the precedence of gained tags, so that the health of
+   * the claimants decides. Fails with NO_NODE if there is neither.
    */
   resetPrimary(service: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** Lists the operator overrides of all services, or only those of `options.service`. */

@@ -48,6 +48,17 @@ export function withoutExcludedClaimants<T extends RoleFields>(
   );
 }
 
+/** Returns whether an instance is the primary and has gained the tag, so that no standby succeeds it. */
+export function isPinnedPrimary(instance: RoleFields): boolean {
+  return isCurrentPrimary(instance) && instance.annotations?.primaryGained !== undefined;
+}
+
+/** Returns the primary that has gained the tag, if a standby has the tag too. */
+export function findPinnedPrimary<T extends RoleFields>(instances: readonly T[]): T | undefined {
+  const hasStandby = instances.some(({ annotations }) => annotations?.primary === 'standby');
+  return hasStandby ? instances.find(isPinnedPrimary) : undefined;
+}
+
 /**
  * Returns a list that no leader has confirmed, with every claim to the primary role superseded
  * unless the confirmed list has the same one. The list may predate any number of failovers. Returns

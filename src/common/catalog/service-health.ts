@@ -46,7 +46,10 @@ export interface HealthInput {
   readonly lacksPrimary: boolean;
   /** True if the primary is served as a suspect. */
   readonly hasSuspectPrimary?: boolean;
-  /** The number of healthy instances that have the primary tag without being the primary. */
+  /**
+   * The number of instances that have the primary tag without being the primary: the healthy ones,
+   * and every standby beside a primary that has gained the tag.
+   */
   readonly conflictingClaims: number;
   /** True if the leader has recorded that most active instances are gone beside idle ones. */
   readonly hasVersionShortage: boolean;

@@ -24,3 +24,8 @@ export function describeClaimHint(
   const action = status === 'standby' ? 'leave it' : `run \`rollcall promote ${service} --reset\``;
   return `if a check decides the primary, ${action}; otherwise run \`rollcall promote ${service}/${id}\` if it has the latest data, or remove its tag`;
 }
+
+/** Says why no standby succeeds a primary that has gained the tag, and what to do about it. */
+export function describePinnedPrimary({ service, id }: Pick<Instance, 'service' | 'id'>): string {
+  return `${service}/${id} gained the primary tag last, and keeps the role even while it is DOWN: if a check decides the primary, run \`rollcall promote ${service} --reset\`; otherwise remove the tag from the others`;
+}

@@ -100,8 +100,8 @@ export type Catalog = {
    */
   readonly Promote: Method<PromoteRequest, PromoteResponse>;
   /**
-   * Removes the primary record of a service, so that the tags of its instances alone decide. It
-   * fails with NO_NODE if there is no record.
+   * Removes the primary record of a service and the precedence of gained tags, so that the health of
+   * the claimants decides. It fails with NO_NODE if there is neither.
    */
   readonly ResetPrimary: Method<ResetPrimaryRequest, ResetPrimaryResponse>;
   /**
@@ -222,7 +222,7 @@ export interface Instance {
    * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
    * otherwise "standby", or "superseded" if the record of Promote does not name it.
    * - primarySince: the revision since which this registration has that tag.
-   * - primaryGained: "true" if it gained that tag while it was registered and running.
+   * - primaryGained: "true" if it gained that tag while it was registered and running, until a reset.
    * - failover: the region to which the service has failed over. Only its copies receive traffic.
    * - staleSince: when a stale copy was last confirmed, in Unix milliseconds.
    */

@@ -30,7 +30,7 @@ class Model {
   readonly servers = new Map<string, Server>();
   record: string | undefined;
   /** The instances with the tag, by how long their registration has had it. */
-  readonly #claims = new Map<string, { readonly hasGained: boolean }>();
+  readonly #claims = new Map<string, { hasGained: boolean }>();
   #primary: string | undefined;
 
   write(id: string, server: Server, isUpdate: boolean): void {
@@ -44,6 +44,15 @@ class Model {
       previous !== undefined && ![previous.state, server.state].includes('STARTING');
     this.#claims.set(id, { hasGained });
     if (hasGained) this.record &&= id;
+  }
+
+  /** Returns false if there was nothing to reset. */
+  reset(): boolean {
+    const gains = [...this.#claims].filter(([id, it]) => it.hasGained && this.servers.has(id));
+    const hasEffect = this.record !== undefined || gains.length > 0;
+    this.record = undefined;
+    for (const [, claim] of gains) claim.hasGained = false;
+    return hasEffect;
   }
 
   /** Decides the primary after an operation, and returns the status of each claim. */
@@ -80,10 +89,7 @@ function applyToBoth({ kind, id, hasTag, state }: Operation, db: PrimaryDriver, 
   } else if (kind === 'promote' && server?.hasTag) {
     db.promote(id);
     model.record = id;
-  } else if (kind === 'reset' && model.record !== undefined) {
-    db.reset();
-    model.record = undefined;
-  }
+  } else if (kind === 'reset' && model.reset()) db.reset();
 }
 
 test('the annotations follow the rules after every operation', () => {

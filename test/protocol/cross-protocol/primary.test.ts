@@ -167,6 +167,31 @@ test('the CLI shows a second claim and a missing primary, and `promote` resolves
   expect(await rollcall('promote db/a')).toEqual(mentioning('no primary while db/a is DOWN'));
 });
 
+test('adding the tag to running servers is reported until a reset lets their health decide', async () => {
+  const a = await register('adopted', 'a', 'replica');
+  const b = await register('adopted', 'b', 'replica');
+  await a.setState('DOWN');
+  for (const server of [a, b]) await server.set({ tags: { role: 'primary' } });
+  const remedy = /adopted\/b gained the primary tag last.*`rollcall promote adopted --reset`/;
+  const expectRemedy = async () => {
+    for (const command of ['status', 'why adopted', 'why adopted/a', 'why adopted/b'])
+      expect(await rollcall(command), command).toMatch(remedy);
+  };
+  expect(await getHealth('adopted')).toBe('primary_conflict');
+  await expectRemedy();
+  await b.setState('DOWN');
+  await a.setState('UP');
+  expect([await findPrimaries('adopted'), await getHealth('adopted')]).toEqual([[], 'no_primary']);
+  await expectRemedy();
+
+  expect(await rollcall('promote adopted --reset')).toContain('adopted/a is the primary');
+  expect(await findPrimaries('adopted')).toEqual(['10.0.0.1']);
+  expect(await getHealth('adopted')).toBe('instances_down');
+  await b.setState('UP');
+  expect(await findPrimaries('adopted')).toEqual(['10.0.0.1']);
+  expect(await rollcall('status')).not.toMatch(remedy);
+});
+
 test.each([
   ['if a check decides', 'checked', 0, ['10.0.0.1']],
   ['otherwise', 'manual', 1, []],

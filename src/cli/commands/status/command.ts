@@ -54,9 +54,9 @@ import {
   printTable,
 } from '../../output.js';
 import {
+  describeClaims,
   describeRegisteredIntoDrain,
   describeRollouts,
-  describeSuperseded,
   describeUnhealthy,
   describeVersions,
   getMemberColumns,
@@ -126,7 +126,15 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 /** Returns the JSON output of `status`. */
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
-  { unhealthy, rollouts, versions, regions, registeredIntoDrain, superseded }: ServicesStatus,
+  {
+    unhealthy,
+    rollouts,
+    versions,
+    regions,
+    registeredIntoDrain,
+    superseded,
+    pinned,
+  }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -144,6 +152,7 @@ export function toStatusJson(
     unhealthy: rows,
     registeredIntoDrain: registeredIntoDrain ?? null,
     superseded: superseded ?? null,
+    pinned: pinned ?? null,
     rollouts: rollouts ?? null,
     versions: versions ?? null,
     regions: regions ? toRegionsJson(regions) : null,
@@ -159,6 +168,7 @@ function printStatus(
     regions,
     registeredIntoDrain = [],
     superseded,
+    pinned,
   }: ServicesStatus,
   isWide: boolean,
 ): void {
@@ -166,7 +176,7 @@ function printStatus(
   printLine(`failures    ${describeFailures(reference, members)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
-  for (const [i, line] of describeSuperseded(superseded).entries())
+  for (const [i, line] of describeClaims({ superseded, pinned }).entries())
     printLine(`${i === 0 ? 'primaries' : '         '}   ${paint('yellow', line)}`);
   for (const [i, line] of describeRegisteredIntoDrain(registeredIntoDrain).entries())
     printLine(`${i === 0 ? 'drained' : '       '}     ${paint('yellow', line)}`);

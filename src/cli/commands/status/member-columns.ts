@@ -9,7 +9,11 @@ import {
   isDiskHealthy,
   type MemberView,
 } from '../../../common/format/member-health.js';
-import { describeClaimHint, describePrimaryStatus } from '../../../common/format/primary-status.js';
+import {
+  describeClaimHint,
+  describePinnedPrimary,
+  describePrimaryStatus,
+} from '../../../common/format/primary-status.js';
 import { describeServiceHealth } from '../../../common/format/service-health.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
 import { describeVersionSummary } from '../../../common/format/version-policy.js';
@@ -91,13 +95,13 @@ export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[
   return limitLines(lines, 'service', UNHEALTHY_SHOWN_MAX);
 }
 
-/** Returns one line for each claimant that a record excludes, with the commands that change that. */
-export function describeSuperseded(instances: ServicesStatus['superseded'] = []): string[] {
-  const lines = instances.map(
+/** Returns one line for each superseded claimant and each pinned primary, with the remedies. */
+export function describeClaims({ superseded = [], pinned = [] }: ServicesStatus): string[] {
+  const lines = superseded.map(
     (it) =>
       `${it.service}/${it.id} ${describePrimaryStatus('superseded')}: ${describeClaimHint(it, 'superseded')}`,
   );
-  return limitLines(lines, 'instance');
+  return limitLines([...lines, ...pinned.map(describePinnedPrimary)], 'instance');
 }
 
 /** Returns one line for each instance that registered into a drain, with the command that ends it. */

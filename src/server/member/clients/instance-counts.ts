@@ -4,6 +4,7 @@
  * that are returned always match the current tree.
  */
 
+import { isPinnedPrimary } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
 import type { HealthInput } from '../../../common/catalog/service-health.js';
 import { getStateSince } from '../../../common/catalog/state-since.js';
@@ -175,17 +176,20 @@ class HealthCounters implements StateCounts {
     suspect: 0,
     unrouted: 0,
     conflicting: 0,
+    unhealthyStandby: 0,
   };
+  /** 1 if the primary has gained the tag. No standby can then succeed it, whatever their health. */
+  #pinnedCount = 0;
   #losses: InstanceLosses | undefined;
 
   primaryInput(
     hasRecord: boolean,
   ): Pick<HealthInput, 'lacksPrimary' | 'hasSuspectPrimary' | 'conflictingClaims'> {
-    const { served, suspect, unrouted, conflicting } = this.#claims;
+    const { served, suspect, unrouted, conflicting, unhealthyStandby } = this.#claims;
     return {
       lacksPrimary: (hasRecord || unrouted > 0) && served + suspect === 0,
       hasSuspectPrimary: suspect > 0,
-      conflictingClaims: conflicting,
+      conflictingClaims: conflicting + (this.#pinnedCount > 0 ? unhealthyStandby : 0),
     };
   }
 
@@ -239,6 +243,7 @@ class HealthCounters implements StateCounts {
     if (previousEntry !== undefined) this[COUNTER_BY_STATE[previousEntry.state]]--;
     if (previousEntry?.claim) this.#claims[previousEntry.claim]--;
     if (entry?.claim) this.#claims[entry.claim]++;
+    this.#pinnedCount += Number(entry?.isPinned ?? 0) - Number(previousEntry?.isPinned ?? 0);
     for (const { status } of previousEntry?.checks ?? []) this.checks[status]--;
     for (const { status } of entry?.checks ?? []) this.checks[status]++;
     if (entry === undefined) this.#entries.delete(id);
@@ -248,17 +253,18 @@ class HealthCounters implements StateCounts {
         entry.since = Math.min(entry.since, previousEntry.since);
       this.#entries.set(id, entry);
     }
-    return (['state', 'claim', 'failover'] as const).some(
+    return (['state', 'claim', 'isPinned', 'failover'] as const).some(
       (name) => previousEntry?.[name] !== entry?.[name],
     );
   }
 }
 
 /** The claims to the primary role that affect a service's health. */
-type ClaimKind = 'served' | 'suspect' | 'unrouted' | 'conflicting';
+type ClaimKind = 'served' | 'suspect' | 'unrouted' | 'conflicting' | 'unhealthyStandby';
 
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
+  readonly isPinned: boolean;
   readonly state: DisplayState;
   readonly checks: InstanceHealth['checks'] | undefined;
   /** When the instance entered its state, or 0 if that is unknown. */
@@ -292,12 +298,14 @@ function toInstanceEntry(
     createRevision,
     checks: node.extension?.health.checks,
     claim: getClaimKind(instance),
+    isPinned: isPinnedPrimary(instance),
     failover: instance.annotations?.failover,
   };
 }
 
 function getClaimKind(instance: Instance): ClaimKind | undefined {
   const status = instance.annotations?.primary;
+  if (status === 'standby' && !isHealthy(instance)) return 'unhealthyStandby';
   if (status !== 'current') return status && isHealthy(instance) ? 'conflicting' : undefined;
   if (!isRoutable(instance)) return 'unrouted';
   return instance.suspect ? 'suspect' : 'served';

@@ -7,6 +7,7 @@ import { WRITE } from '../../../common/model/node.js';
 import { electPrimary, readClaimant } from '../annotations/primary.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { PRIMARY_RECORDS_MAX } from '../limits.js';
+import { iterateInstances } from '../node-table.js';
 
 /**
  * Records an instance as the primary. It must have the tag, because only its owner can say that it
@@ -36,7 +37,7 @@ export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome 
   return DONE;
 }
 
-/** Removes a service's record, so that its present claims decide. */
+/** Removes a service's record and the precedence of gained tags, so that health decides. */
 export function applyResetPrimary(
   body: ResetPrimary,
   context: ApplyContext,
@@ -45,8 +46,12 @@ export function applyResetPrimary(
   const service = context.state.nodes.get(path);
   if (service !== undefined && !context.hasPermission(WRITE, service))
     return rejected('DENIED', path);
-  if (!context.state.primaries.removeAt(path))
+  const gainers = [...iterateInstances(service)].filter(
+    (node) => context.state.extensions.get(node.path)?.health.annotations?.primaryGained,
+  );
+  if (!context.state.primaries.removeAt(path) && gainers.length === 0)
     return rejected('NO_NODE', `the primary record of ${path}`);
+  for (const node of gainers) context.annotate(node, 'primaryGained', undefined);
   electPrimary(path, context);
   context.audit('resetPrimary', body.service, body);
   return DONE;
