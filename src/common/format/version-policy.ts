@@ -50,17 +50,13 @@ export function describeInactiveCause(
     : `the split gives ${formatVersionTag(split!)} ${split!.weight} %`;
 }
 
-/** Returns the command that approves a version, which is given as TAG=VALUE. */
-export function formatApproval(service: string, version: string): string {
-  return `rollcall services set ${shellQuote(service)} --require-rollout ${shellQuote(version)}`;
-}
-
 /**
  * Returns the command that approves a version of the operator's choice. It names none, because the
  * cluster remembers only the last rollback, and any version that is still running may have had one.
  */
 export function formatOpenApproval(service: string, tag: string): string {
-  return formatApproval(service, formatVersionTag({ tag, value: 'VERSION' }));
+  const version = formatVersionTag({ tag, value: 'VERSION' });
+  return `rollcall services set ${shellQuote(service)} --require-rollout ${shellQuote(version)}`;
 }
 
 /** Says which versions serve for lack of an approved one. There must be at least one. */

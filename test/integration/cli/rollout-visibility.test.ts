@@ -131,11 +131,12 @@ test('`status` and `rollout start` give the command that approves a hotfix', asy
   const approval = 'services set web --require-rollout version=8';
   await rollcall('services set web --require-rollout version=7');
   await rollcall('drain web/a --force --reason broken');
-  expect(await rollcall('status')).toContain(`\`rollcall ${approval.replace('8', 'VERSION')}\``);
-  await expect(rollcall(START)).rejects.toMatchObject({ hint: expect.stringContaining(approval) });
+  const advice = `\`rollcall ${approval.replace('8', 'VERSION')}\``;
+  expect(await rollcall('status')).toContain(advice);
+  await expect(rollcall(START)).rejects.toMatchObject({ hint: expect.stringContaining(advice) });
   await register('c', 9);
   await expect(rollcall(START.replace('=8', '=9'))).rejects.toMatchObject({
-    hint: expect.stringMatching(/require-rollout version=VERSION.*require-rollout version=9/),
+    hint: expect.stringContaining(advice),
   });
   await rollcall(approval);
   await rollcall('undrain web/a');
@@ -165,13 +166,16 @@ test.each([
   expect(outputs.join()).not.toContain('--require-rollout version=8');
 });
 
-test('`rollout start` does not offer an approval to retry the version that was rolled back', async () => {
+test('`rollout start` does not offer to approve a version that an earlier rollout has rolled back', async () => {
   await rollcall('services set web --require-rollout version=7');
-  await rollcall(START);
-  await rollcall('rollout undo web');
+  await register('c', 9);
+  for (const start of [START, START.replace('=8', '=9')]) {
+    await rollcall(start);
+    await rollcall('rollout undo web');
+  }
   await harness.call(Catalog.Deregister, { service: 'web', id: 'a' });
   await expect(rollcall(START)).rejects.toMatchObject({
-    hint: 'to roll out in steps, first start an instance of the approved version',
+    hint: expect.stringMatching(/^first start an instance of the approved .* version=VERSION`$/),
   });
 });
 

@@ -25,11 +25,7 @@ import {
 } from '../../../common/catalog/traffic-split.js';
 import { parseVersionPolicy } from '../../../common/catalog/version-policy.js';
 import { summarizeVersions } from '../../../common/catalog/version-summary.js';
-import {
-  describeUnapproved,
-  formatApproval,
-  formatOpenApproval,
-} from '../../../common/format/version-policy.js';
+import { describeUnapproved, formatOpenApproval } from '../../../common/format/version-policy.js';
 import { sleep } from '../../../common/lib/time/timeout.js';
 import type { Baseline, Rollout, RolloutLimits } from '../../../common/model/rollout.js';
 import type { Split } from '../../../common/model/split.js';
@@ -144,7 +140,7 @@ function createInitialSplit(
   { version, steps, isForced }: RolloutPlan,
 ): Split {
   const { settings } = snapshot;
-  checkApproved(snapshot, version);
+  checkApproved(snapshot);
   const previous = parseFinishedSplit(settings) ? undefined : parseSplit(settings);
   const split = setVersionWeight(version, steps[0]!, isForced)(snapshot, previous)!;
   checkVersionIsUp(snapshot, split);
@@ -161,22 +157,13 @@ function createInitialSplit(
 }
 
 /** Throws while unapproved versions serve, because a rollback would have no version to return to. */
-function checkApproved({ service, instances, settings }: ServiceSnapshot, requested: string): void {
+function checkApproved({ service, instances, settings }: ServiceSnapshot): void {
   const summary = summarizeVersions(instances, settings);
   if (summary.unapproved.length === 0) return;
-  const last = parseRollout(settings);
-  const wasRolledBack = last?.state === 'rolled_back' && formatVersionTag(last.split) === requested;
-  const openApproval = formatOpenApproval(service, parseVersionPolicy(settings)!.approved!.tag);
-  const hints = [
-    'to roll out in steps, first start an instance of the approved version',
-    summary.unapproved.some((version) => version !== requested) &&
-      `, or approve another one that you have verified with \`${openApproval}\``,
-    !wasRolledBack &&
-      `; to give ${requested} all traffic at once, run \`${formatApproval(service, requested)}\``,
-  ];
+  const approval = formatOpenApproval(service, parseVersionPolicy(settings)!.approved!.tag);
   throw new Failure(
     `cannot start a rollout of ${service}: ${describeUnapproved(summary)}`,
-    hints.filter(Boolean).join(''),
+    `first start an instance of the approved version, or approve one that you have verified with \`${approval}\``,
   );
 }
 
