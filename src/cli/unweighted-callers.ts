@@ -1,6 +1,7 @@
-/** Warns about the xDS clients that cannot be relied on to follow a traffic split. */
+/** Warns about the callers that do not follow a traffic split: some xDS clients, and other regions. */
 import type { Client } from '../client/index.js';
 import { isRollcallError } from '../common/model/errors.js';
+import { LINK_LABEL } from '../common/model/regions.js';
 import { classifyXdsClient } from '../common/model/xds.js';
 import { callEachMember } from './cluster-status.js';
 import { note, printable } from './output.js';
@@ -9,15 +10,19 @@ const NAMED_CALLERS_MAX = 10;
 
 /** A failed request is only a warning too, because the split has already been written. */
 export async function warnOfUnweightedCallers(client: Client, service: string): Promise<void> {
-  const warnOfGap = (reason: string) =>
-    note(printable(`could not check whether all xDS callers follow the split: ${reason}`));
+  // Callers cannot be listed in a namespace, which is not worth a warning at every split without xDS.
+  let hasXds = true;
+  const warnOfGap = (reason: string) => {
+    if (hasXds) note(printable(`could not check whether all callers follow the split: ${reason}`));
+  };
   try {
-    if ((await client.status()).xdsPort === 0) return;
+    hasXds = (await client.status()).xdsPort !== 0;
     const { responses, unreachableMembers } = await callEachMember(client, (options) =>
       client.admin.diagnosis.callers({ ...options, service }),
     );
-    const names = responses
-      .flatMap(({ callers }) => callers)
+    const allCallers = responses.flatMap(({ callers }) => callers);
+    if (allCallers.some(({ label }) => label === LINK_LABEL)) note(describeImport(service));
+    const names = allCallers
       .filter(
         ({ protocol, userAgent }) => protocol === 'xds' && classifyXdsClient(userAgent) === 'other',
       )
@@ -32,6 +37,10 @@ export async function warnOfUnweightedCallers(client: Client, service: string): 
     if (!isRollcallError(error)) throw error;
     warnOfGap(error.message);
   }
+}
+
+function describeImport(service: string): string {
+  return `another region imports ${service}. While it is failed over to this one, all of its callers move to the new version at once above 50 %, and no rollout sees their failures: check \`rollcall regions\` there, and wait for its return or test its requests with --verify COMMAND`;
 }
 
 function describeCallers(names: readonly string[]): string {

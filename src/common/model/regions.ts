@@ -21,6 +21,8 @@ export const ALL_REGIONS = '*';
 export const REGION_STALE_MS = 10_000;
 /** Copies are removed after this long without confirmation. */
 export const REGION_EXPIRY_MS = 3_600_000;
+/** The label under which a link is listed among the callers of the remote cluster. */
+export const LINK_LABEL = 'region link';
 /** The limit for all namespaces together. */
 export const REGION_LINKS_MAX = 64;
 export const LINK_ENDPOINTS_MAX = 16;

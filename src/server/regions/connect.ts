@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { connectInternal } from '../../client/connect.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
+import { LINK_LABEL } from '../../common/model/regions.js';
 import type { RemoteTarget } from './importer.js';
 import type { RemoteClient } from './remote-region.js';
 
@@ -24,7 +25,7 @@ export async function connectToRegion(
   const token = tokenBytes?.toString().trim() ?? '';
   // Every option is set for which the SDK would otherwise use the member's own environment.
   const client = connectInternal(endpoints, {
-    label: 'region link',
+    label: LINK_LABEL,
     token: () => token,
     tls: ca || certificate || key ? { ca, certificate, key } : false,
     insecure: token === '',

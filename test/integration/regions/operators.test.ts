@@ -57,6 +57,18 @@ test('a failover and a stale link show everywhere, and copies are no local capac
     expect(await get(east, `/ui/views/${view}`)).toContain('import of web is stale');
 });
 
+test('a split and a rollout warn that the callers of an importing region do not take part', async () => {
+  const { west } = await startPair();
+  const warning = 'another region imports web';
+  for (const service of ['web', 'api'])
+    for (const version of ['7', '8']) await west.add(service, `v${version}`, { tags: { version } });
+  await west.remove('web', 'w1');
+  expect(await west.run('split web version=8 --weight 5')).toContain(warning);
+  expect(await west.run('split web version=8 --weight 0')).not.toContain(warning);
+  expect(await west.run('rollout start web version=8 --detach')).toContain(warning);
+  expect(await west.run('split api version=8 --weight 5')).not.toContain('another region');
+});
+
 test('a copy is routed although a local instance has its address and port', async () => {
   const { east, west } = await startPair([], []);
   await east.add('db', 'e1', { port: 80 });
