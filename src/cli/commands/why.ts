@@ -44,7 +44,10 @@ import {
   describeTime,
   describeUntil,
 } from '../../common/format/units.js';
-import { describeShareDeviation } from '../../common/format/version-policy.js';
+import {
+  describeLocalRouting,
+  describeShareDeviation,
+} from '../../common/format/version-policy.js';
 import { groupBy } from '../../common/lib/collections/group-by.js';
 import { isLoss } from '../../common/model/cluster-events.js';
 import { getHostName } from '../../common/model/hosts.js';
@@ -154,9 +157,10 @@ async function explainService(client: Client, service: string, output: Output): 
   }
   if (isDataFormat(output)) return printList(listDeparted(serviceState).map(withIsoTime), output);
   const settings = await readSettings(client, service);
+  const traffic = await client.admin.explain(service);
   const lines = [
-    ...describeServiceTraffic(service, await client.admin.explain(service)),
-    ...explainShare(service, summarizeVersions(instances, settings)),
+    ...describeServiceTraffic(service, traffic),
+    ...explainShare(service, summarizeVersions(instances, settings), traffic),
     ...describeDeparted(serviceState, wallMs()),
     ...regionLines,
     ...agentLines,
@@ -169,9 +173,16 @@ async function explainService(client: Client, service: string, output: Output): 
   for (const line of lines) printText(line);
 }
 
-function explainShare(service: string, summary: VersionSummary | undefined): string[] {
+function explainShare(
+  service: string,
+  summary: VersionSummary | undefined,
+  traffic: readonly InstanceTraffic[],
+): string[] {
   const deviation = summary && describeShareDeviation(service, summary);
-  return deviation === undefined ? [] : [`${deviation}.`];
+  const isFailedOver = traffic.some(
+    ({ id, reasons }) => getCopyRegion(id) === undefined && reasons.includes('standby_region'),
+  );
+  return deviation === undefined ? [] : [`${describeLocalRouting(deviation, isFailedOver)}.`];
 }
 
 /** Counts the instances that receive traffic, and explains the others once for each cause. */
@@ -269,7 +280,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
   return [
     ...(traffic === undefined ? [] : toTrafficSentences(describeInstanceName(details), traffic)),
     describePresence(details, now),
-    ...explainShare(details.service, current?.versionSummary),
+    ...explainShare(details.service, current?.versionSummary, traffic ? [traffic] : []),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current && isUnchecked(current.instance, current.session) ? [describeUnchecked('it')] : []),
     ...(current === undefined ? [] : explainPrimary(current.instance, current.serviceInstances)),

@@ -2,7 +2,7 @@
 
 import { isRolloutFinished } from '../catalog/rollout.js';
 import type { InstanceTraffic, TrafficExplanation, TrafficReason } from '../catalog/routing.js';
-import { formatVersionTag, getTagValue } from '../catalog/traffic-split.js';
+import { formatVersionTag, getTagValue, hasVersion } from '../catalog/traffic-split.js';
 import { hasActiveVersion, isShared } from '../catalog/version-policy.js';
 import { shellQuote } from '../lib/shell-quote.js';
 import { HOSTS_SERVICE } from '../model/host-checks.js';
@@ -119,6 +119,27 @@ function describeStandby(subject: Subject): Text {
   const cause = region
     ? `its region ${region} is on standby`
     : `the service has failed over to region ${annotations?.failover}`;
+  const { approved } = subject.versions ?? {};
+  // An unapproved version is a last resort, whatever the order of the regions.
+  const isUnapproved =
+    !region &&
+    approved &&
+    !hasActiveVersion(subject, subject.versions) &&
+    !hasVersion(subject, approved);
+  if (isUnapproved) {
+    const approval = run(
+      subject,
+      'services',
+      'set',
+      service,
+      '--require-rollout',
+      `${approved.tag}=VERSION`,
+    );
+    return [
+      cause,
+      `start an instance of the approved version, or ${approval} with a version that you have verified`,
+    ];
+  }
   return [cause, `${run(subject, ...args)} to prefer its region`];
 }
 

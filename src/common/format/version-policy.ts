@@ -155,3 +155,8 @@ export function getPoolShares(all: readonly Instance[], policy: VersionPolicy): 
     };
   });
 }
+
+/** Qualifies a statement about local routing, which has no effect during a failover. */
+export function describeLocalRouting(text: string, isFailedOver: boolean): string {
+  return isFailedOver ? `if the calls return to this region, ${text}` : text;
+}

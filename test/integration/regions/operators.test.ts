@@ -69,6 +69,22 @@ test('a split and a rollout warn that the callers of an importing region do not 
   expect(await west.run('split api version=8 --weight 5')).not.toContain('another region');
 });
 
+test('while an unapproved version causes a failover, no command says that it has traffic', async () => {
+  const { east } = await startPair();
+  await east.run('services set web --require-rollout version=7');
+  await east.add('web', 'e7', { tags: { version: '7' } });
+  await east.add('web', 'e8', { tags: { version: '8' } });
+  await east.run('split web version=8 --weight 0');
+  await east.remove('web', 'e7');
+  await east.remove('web', 'e1');
+  await poll(() => east.run('regions')).toMatch(/web +web/);
+  for (const command of ['status', 'why web', 'why web/e8']) {
+    const output = await east.run(command);
+    expect(output, command).toMatch(/if the calls return to this region, version=8 receives 100/i);
+    expect(output, command).not.toContain('--region-minimum');
+  }
+});
+
 test('a copy is routed although a local instance has its address and port', async () => {
   const { east, west } = await startPair([], []);
   await east.add('db', 'e1', { port: 80 });

@@ -184,7 +184,7 @@ function printStatus(
     const text = rollouts[i]?.phase === 'held' ? paint('yellow', line) : line;
     printLine(`${i === 0 ? 'rollouts' : '        '}    ${text}`);
   }
-  for (const [i, line] of describeVersions(versions).entries())
+  for (const [i, line] of describeVersions({ versions, regions }).entries())
     printLine(`${i === 0 ? 'deploys' : '       '}     ${paint('yellow', line)}`);
   if (regions !== undefined) printRegions(regions);
   printLine(`version     ${describeVersion(reference, members)}`);

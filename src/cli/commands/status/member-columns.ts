@@ -14,9 +14,13 @@ import {
   describePinnedPrimary,
   describePrimaryStatus,
 } from '../../../common/format/primary-status.js';
+import { listFailedOver } from '../../../common/format/regions.js';
 import { describeServiceHealth } from '../../../common/format/service-health.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
-import { describeVersionSummary } from '../../../common/format/version-policy.js';
+import {
+  describeLocalRouting,
+  describeVersionSummary,
+} from '../../../common/format/version-policy.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { DrainedRegistration, ServicesStatus } from '../../cluster-status.js';
 import { type Column, paint, paintRole, printable } from '../../output.js';
@@ -120,7 +124,11 @@ export function describeRollouts(rollouts: readonly ServiceRollout[]): string[] 
 }
 
 /** Returns one line for each service whose versions need attention. */
-export function describeVersions(services: ServicesStatus['versions'] = []): string[] {
-  const lines = services.map((it) => `${it.service}: ${describeVersionSummary(it.service, it)}`);
+export function describeVersions({ versions = [], regions }: ServicesStatus): string[] {
+  const failedOver = new Set(regions?.links.flatMap(listFailedOver).map((it) => it.service));
+  const lines = versions.map(
+    ({ service, ...summary }) =>
+      `${service}: ${describeLocalRouting(describeVersionSummary(service, summary), failedOver.has(service))}`,
+  );
   return limitLines(lines, 'service');
 }
