@@ -16,6 +16,7 @@ import {
   describeThreshold,
   getMemoryBudget,
   STORAGE_THRESHOLDS,
+  STORAGE_WARNING_THRESHOLD,
   type WriteClass,
 } from '../../common/model/storage-quota.js';
 import { type ApplyContext, rejected } from './apply-context.js';
@@ -28,16 +29,12 @@ const RESERVED_DATA_BYTES_MAX = 4 * 1024;
 const SEMAPHORE_FLAGS = String(0xe0f6_9a2b_aa41_4de0n);
 
 /**
- * Above a share of the quota, a client's account may be `factor` times the space that is left to
- * its class. Sessions share their space with registrations, so one client gets at most half of it.
+ * A client's account may be `factor` times the space that is left to its class. Sessions share their
+ * space with registrations, so one client gets at most half of it.
  */
 const FAIR_SHARES = {
-  lock: {
-    above: STORAGE_THRESHOLDS.value,
-    factor: FAIR_SHARE_FACTOR,
-    name: 'locks and lock sessions',
-  },
-  session: { above: STORAGE_THRESHOLDS.lock, factor: 1, name: 'sessions without instances' },
+  lock: { factor: FAIR_SHARE_FACTOR, name: 'locks and lock sessions' },
+  session: { factor: 1, name: 'sessions without instances' },
 } as const;
 
 /**
@@ -55,10 +52,10 @@ export function checkStorage(
   const limitBytes = writeClass === 'update' ? getMemoryBudget(storage) : storage.limitBytes;
   const bytesMax = limitBytes * STORAGE_THRESHOLDS[writeClass];
   if (bytesMax === 0) return undefined;
-  const totalBytes = (usedBytes ?? storage.usedBytes) + addedBytes;
-  if (totalBytes <= bytesMax)
+  const startBytes = usedBytes ?? storage.usedBytes;
+  if (startBytes + addedBytes <= bytesMax)
     return writeClass === 'lock' || writeClass === 'session'
-      ? checkFairShare(context, writeClass, totalBytes)
+      ? checkFairShare(context, writeClass, startBytes)
       : undefined;
   const quota = `the cluster's storage quota of ${Number((limitBytes / 2 ** 20).toPrecision(4))} MiB, counting this write`;
   const hint =
@@ -66,15 +63,18 @@ export function checkStorage(
   return rejected('QUOTA_EXCEEDED', `${describeThreshold(writeClass)} of ${quota}: ${hint}`);
 }
 
-/** Returns a rejection if the sender has used up its fair share of the reserve. */
+/**
+ * Returns a rejection if the sender has used up its fair share. That applies once operators are
+ * warned, which is early enough to leave room for the values of others.
+ */
 function checkFairShare(
   { state, session, envelope }: ApplyContext,
   writeClass: ClientAccount['writeClass'],
-  totalBytes: number,
+  startBytes: number,
 ): RejectedOutcome | undefined {
   const { limitBytes, usedBytes } = state.storage;
-  const { above, factor, name } = FAIR_SHARES[writeClass];
-  if (totalBytes <= limitBytes * above) return undefined;
+  const { factor, name } = FAIR_SHARES[writeClass];
+  if (startBytes < limitBytes * STORAGE_WARNING_THRESHOLD) return undefined;
   const key = session?.quotaKey ?? quotaKey(envelope.identities);
   const bytes = state.tracker.usage.getClientBytes({ writeClass, quotaKey: key });
   const freeBytes = limitBytes * STORAGE_THRESHOLDS[writeClass] - usedBytes;

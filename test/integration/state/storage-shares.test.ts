@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { CommandBody } from '../../../src/common/model/command.js';
 import { asRevision, asTerm } from '../../../src/common/model/id-types.js';
+import { STORAGE_WARNING_THRESHOLD } from '../../../src/common/model/storage-quota.js';
 import { bytes, create, Driver, openBody, register } from '../../support/state/driver.js';
 import { announce } from '../../support/state/hosts.js';
 import { checkTree } from '../../support/state/invariants.js';
@@ -83,6 +84,18 @@ describe.each([0, 0.85])('with values in %d of the quota', (valueShare) => {
     expect(driver.tree.storageUsage.findLargestClient()?.name).toBe(HEAVY.identities[0]);
   });
 });
+
+test.each(Object.entries({ ...OWNED_LEAKS, sessions: LEAKS.sessions! }))(
+  'a leak of %s alone is reported, and leaves room for the values and locks of others',
+  (_, leak) => {
+    const driver = leakAll(createState(0), leak);
+    const { usedBytes } = driver.tree.stats.storage;
+    expect(usedBytes / LIMIT_BYTES).toBeGreaterThanOrEqual(STORAGE_WARNING_THRESHOLD);
+    const value = create('/value', { data: new Uint8Array(LIMIT_BYTES / 50) });
+    expect(driver.executeForCode(value, open(driver, LIGHT))).toBe('created');
+    expect(driver.executeForCode(openLockSession('other'), LIGHT)).toBe('done');
+  },
+);
 
 test.each<[string, Leak]>([
   ['servers', (port) => register('web', `${port}`, { port })],
