@@ -239,8 +239,8 @@ export class ReadScheduler {
 
   /**
    * Fails requests past their deadline and drops those of closed connections. Returns immediately
-   * if there are none. A unary read that is ready but waits for its client to consume earlier
-   * responses is exempt: the client's own deadline applies, and the protocol adapter enforces it.
+   * if there are none. A read that is ready but waits for its client to consume earlier responses
+   * is exempt: its failure would arrive no sooner, and would disconnect a ZooKeeper client.
    */
   sweep(nowMs: number): void {
     if (nowMs < this.#nextDeadlineMs && !this.#hasClosedConnections) return;
@@ -249,7 +249,7 @@ export class ReadScheduler {
     const appliedIndex = this.#deps.state.tree.revision;
     for (const slot of this.#pending) {
       if (slot.connection.isClosed) this.#pending.delete(slot);
-      else if (slot.index <= appliedIndex && !slot.connection.ordered) continue;
+      else if (slot.index <= appliedIndex) continue;
       else if (slot.deadlineMs <= nowMs) this.fail(slot, toTimeoutFailure(slot));
       else this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
     }
