@@ -77,7 +77,7 @@ export class SlowClientMonitor {
       const isReading = bytesWritten - state.lastBytesWritten >= READ_BYTES_MIN;
       state.lastBytesWritten = bytesWritten;
       const { share, queuedCount } = this.#memberBudget;
-      if (!isReading && (queuedCount > 0 || state.bytes > share)) socket.destroy();
+      if (!isReading && (queuedCount > 0 || state.bytes >= share)) socket.destroy();
     }
   }
 }

@@ -22,8 +22,8 @@ import type { ConnectionFence } from '../../common/model/command.js';
 import { READ_BYTES_MIN, UNAUTHORIZED_CALLS_MAX } from '../../common/model/limits.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { RequestScheduler } from '../request-scheduler.js';
+import { getSendBudget } from '../send-budget.js';
 import { UNFINISHED_REQUESTS_BYTES_MAX } from './limits.js';
-import { getSendBudget } from './send-budget.js';
 import {
   type CallConnection,
   type CallOptions,

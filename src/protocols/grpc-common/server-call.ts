@@ -15,8 +15,8 @@ import { status } from '@grpc/grpc-js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { ConnectionFence } from '../../common/model/command.js';
 import type { Method } from '../../common/rpc/message-types.js';
+import { getSendBudget, type SendBudget } from '../send-budget.js';
 import { UNAUTHORIZED_REQUEST_MS_MAX } from './limits.js';
-import { getSendBudget, type SendBudget } from './send-budget.js';
 
 /** The parts of a service definition's method that the wire layer uses. */
 export type WireMethod = Pick<

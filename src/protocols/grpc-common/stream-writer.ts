@@ -5,8 +5,8 @@
  */
 import type { RollcallError } from '../../common/model/errors.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../../common/model/limits.js';
+import { getSendBudget, type SendBudget } from '../send-budget.js';
 import { type CallStatus, toCallStatus } from './error-status.js';
-import { getSendBudget, type SendBudget } from './send-budget.js';
 
 export interface WritableCall {
   readonly connection: object;

@@ -27,8 +27,8 @@ import { resolveClientAddress } from '../api/registration.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPeerAddress, getPrincipal, type IncomingCall } from '../grpc-common/principal.js';
 import type { AnyCall, AnyReply } from '../grpc-common/recovery-interceptor.js';
-import { getSendBudget, type SendBudget } from '../grpc-common/send-budget.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
+import { getSendBudget, type SendBudget } from '../send-budget.js';
 import { CALLERS_PER_CONNECTION_MAX } from './limits.js';
 
 /** An operation together with its method name for metrics. */

@@ -44,8 +44,11 @@ export interface ZooKeeperTransport {
   readonly peer: string;
   readonly localPort: number;
   write(bytes: Uint8Array): void;
-  /** Returns the number of bytes written but not yet accepted by the kernel. */
-  unsentBytes(): number;
+  /**
+   * Returns the number of bytes written but not yet accepted by the kernel, or Infinity if the next
+   * message, whose size `measureNext` returns, must wait. `drained` is called when that changes.
+   */
+  unsentBytes(measureNext?: () => number): number;
   /** Stops receiving data until `resume` is called. */
   pause(): void;
   resume(): void;
@@ -176,10 +179,10 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     else this.#handleDeliveries(batch);
   }
 
-  unsentBytes(): number {
+  unsentBytes(measureNext?: () => number): number {
     return this.#deferredDeliveries.length > 0
       ? Number.POSITIVE_INFINITY
-      : this.#transport.unsentBytes();
+      : this.#transport.unsentBytes(measureNext);
   }
 
   #handleDeliveries(batch: readonly Delivery[]): void {

@@ -220,7 +220,7 @@ function writeReadRecord(
   switch (result.type) {
     case 'node':
       if (result.node!.data === NULL_DATA) writer.null();
-      else writer.bytes(result.node!.data);
+      else writer.sharedBytes(result.node!.data);
       return writer.stat(result.node!.stat);
     case 'stat':
       return writer.stat(result.stat!);

@@ -4,6 +4,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { quotaKey } from '../../common/admission/fair-share.js';
 import { formatHostPort, unmapIpv4 } from '../../common/lib/net/address.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { type Client, listenForClients } from '../client-listener.js';
@@ -11,6 +12,7 @@ import { createEnvironment } from '../environment.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import type { ZooKeeperTransport } from './connection.js';
 import { ZooKeeperConnectionFactory } from './connection-factory.js';
+import { SocketWriter, type SocketWriterDeps } from './socket-writer.js';
 
 /** How long a closing socket stays open, so that written data can reach the client. */
 const LINGER_MS = 1_000;
@@ -20,16 +22,15 @@ export async function startZooKeeperServer(context: ProtocolContext): Promise<Pr
     ...context,
     deps: createEnvironment(context.time),
   });
-  const slowClients = new SlowClientMonitor(
-    context.service.connections.sendBufferBudget,
-    context.time,
-  );
+  const { time } = context;
+  const memberBudget = context.service.connections.sendBufferBudget;
+  const writerDeps = { memberBudget, time, slowClients: new SlowClientMonitor(memberBudget, time) };
   const listener = await listenForClients(context, {
     name: 'zookeeper',
     // Close a rejected connection without a response, because ZooKeeper clients cannot parse an
     // error before they have a session.
     onConnection: (client) => {
-      if (client.error === undefined) attachSocket(factory, client, slowClients);
+      if (client.error === undefined) attachSocket(factory, client, writerDeps);
       else client.socket.destroy();
     },
   });
@@ -46,49 +47,44 @@ export async function startZooKeeperServer(context: ProtocolContext): Promise<Pr
 function attachSocket(
   factory: ZooKeeperConnectionFactory,
   { socket, authenticatedIdentities, keep }: Client,
-  slowClients: SlowClientMonitor,
+  writerDeps: SocketWriterDeps,
 ): void {
+  const writer = new SocketWriter(socket, writerDeps, () => connection.drained());
   const connection = factory.open({
-    ...createTransport(socket, slowClients),
+    ...createTransport(socket, writer),
     authenticatedIdentities,
-    keep,
+    keep: (identities) => {
+      writer.budget.assignQuotaKey(quotaKey(identities));
+      return keep(identities);
+    },
   });
   // Monitoring tools half-close after sending a four-letter word and then read the response, as in
   // `echo mntr | nc HOST 2181`.
   socket.allowHalfOpen = true;
   socket.on('end', () => {
-    if (!connection.hasPendingFourLetterResponse) socket.end();
+    if (!connection.hasPendingFourLetterResponse) writer.end();
   });
   socket.on('data', (chunk) => connection.receive(chunk));
-  socket.on('drain', () => {
-    slowClients.untrack(socket);
-    connection.drained();
-  });
   // Ignore socket errors, because the 'close' event that follows cleans up the connection.
   socket.on('error', () => {});
-  socket.once('close', () => {
-    slowClients.untrack(socket);
-    connection.closed();
-  });
+  socket.once('close', () => connection.closed());
   socket.resume();
 }
 
 function createTransport(
   socket: Socket,
-  slowClients: SlowClientMonitor,
+  writer: SocketWriter,
 ): Omit<ZooKeeperTransport, 'authenticatedIdentities' | 'keep'> {
   const address = unmapIpv4(socket.remoteAddress ?? '');
   return {
     address,
     peer: formatHostPort(address, socket.remotePort ?? 0),
     localPort: socket.localPort ?? 0,
-    write: (bytes) => {
-      if (!socket.write(bytes) && !socket.destroyed) slowClients.track(socket);
-    },
-    unsentBytes: () => slowClients.getUnsentBytes(socket),
+    write: (bytes) => writer.write(bytes),
+    unsentBytes: (measureNext) => writer.unsentBytes(measureNext),
     pause: () => void socket.pause(),
     resume: () => void socket.resume(),
-    end: () => closeGracefully(socket),
+    end: () => closeGracefully(socket, writer),
   };
 }
 
@@ -96,8 +92,8 @@ function createTransport(
  * Closes the socket, discarding any further input. Unread input would cause a TCP reset that cuts
  * off the last response.
  */
-function closeGracefully(socket: Socket): void {
-  socket.end();
+function closeGracefully(socket: Socket, writer: SocketWriter): void {
+  writer.end();
   socket.removeAllListeners('data');
   socket.resume();
   const timer = setTimeout(() => socket.destroy(), LINGER_MS);

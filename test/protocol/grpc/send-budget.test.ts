@@ -10,8 +10,8 @@ import {
   ATTACHMENT_UNSENT_BYTES_MAX,
   CONNECTION_UNSENT_BYTES_MAX,
 } from '../../../src/common/model/limits.js';
-import { getSendBudget } from '../../../src/protocols/grpc-common/send-budget.js';
 import { StreamWriter } from '../../../src/protocols/grpc-common/stream-writer.js';
+import { getSendBudget } from '../../../src/protocols/send-budget.js';
 
 class BlockedCall extends EventEmitter {
   readonly connection: object;

@@ -113,6 +113,12 @@ export class JuteWriter {
     this.#bytes.set(bytes, offset);
   }
 
+  /** Like `bytes`, but a large array is referenced as by `appendShared`. */
+  sharedBytes(bytes: Uint8Array): void {
+    this.int(bytes.length);
+    this.appendShared(bytes);
+  }
+
   /**
    * Appends raw bytes without a length prefix. Large chunks are referenced instead of copied, so
    * they must not be modified.

@@ -7,7 +7,7 @@ import type { Metadata } from '@grpc/grpc-js';
 import type { ConnectionFence } from '../../../../src/common/model/command.js';
 import type { Method } from '../../../../src/common/rpc/message-types.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
-import { getSendBudget } from '../../../../src/protocols/grpc-common/send-budget.js';
+import { getSendBudget } from '../../../../src/protocols/send-budget.js';
 import { COSTS } from '../../cpu.js';
 import type { Link, LinkEnd } from '../net/link.js';
 import type { MemberSide } from '../net/listener.js';

@@ -4,9 +4,9 @@
  * pause first, then reads, then all other requests. They resume in FIFO order.
  */
 
-import { SharedBudget } from '../../common/admission/fair-share.js';
-import { CONNECTION_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../../common/model/limits.js';
-import { MAX_MEMORY_BUDGETS } from '../../common/model/memory-budgets.js';
+import { SharedBudget } from '../common/admission/fair-share.js';
+import { CONNECTION_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../common/model/limits.js';
+import { MAX_MEMORY_BUDGETS } from '../common/model/memory-budgets.js';
 
 /** For each large message that streams are sending, their number and the client that is charged. */
 const sharedCharges = new WeakMap<Uint8Array, { holderCount: number; readonly quotaKey: string }>();
