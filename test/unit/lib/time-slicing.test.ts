@@ -15,8 +15,9 @@ function setUp() {
     return () => {};
   };
   const time = { nowMs: () => nowMs, after };
-  const start = (sliceCount: number, hasClient = true) => {
+  const start = (sliceCount: number, hasClient = true, quotaKey = 'heavy') => {
     const task = {
+      quotaKey,
       slices: 0,
       isAbandoned: false,
       throwIfAbandoned: () => {
@@ -56,6 +57,13 @@ test.each([
   const task = start(sliceCount, hasClient);
   runSlices(sliceCount * (LONG_TASKS_MAX + 2));
   expect(task.slices).toBe(sliceCount);
+});
+
+test('a long computation does not wait for the backlog of another client', () => {
+  const { start, runSlices } = setUp();
+  const task = start(100, true, 'light');
+  runSlices(100 * (LONG_TASKS_MAX + 1));
+  expect(task.slices).toBe(100);
 });
 
 test('computations whose clients have left are dropped', () => {

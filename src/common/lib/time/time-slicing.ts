@@ -24,6 +24,8 @@ export type Steps<Result = void> = Generator<unknown, Result, undefined>;
 
 /** The request, or the requests, for which a computation runs. */
 export interface Requester {
+  /** The client to which it is charged. */
+  readonly quotaKey: string;
   readonly isAbandoned: boolean;
   throwIfAbandoned(): void;
 }
@@ -55,17 +57,24 @@ class Scheduler {
     });
   }
 
-  /** Selects the process's own tasks, the oldest ones of clients, and the newest short one. */
+  /**
+   * Selects the process's own tasks, the oldest ones of clients, and the newest short one. A second
+   * client comes before the first one's backlog.
+   */
   #planRound(): Task[] {
-    const round: Task[] = [];
-    let requestedCount = 0;
-    let newestShort: Task | undefined;
+    const own: Task[] = [];
+    const requested: Task[] = [];
     for (const task of this.#tasks) {
       if (task.requester?.isAbandoned && task.run()) this.#tasks.delete(task);
-      else if (task.requester === undefined || requestedCount++ < LONG_TASKS_MAX) round.push(task);
-      else if (task.sliceCount < SHORT_TASK_SLICES) newestShort = task;
+      else (task.requester === undefined ? own : requested).push(task);
     }
-    return newestShort === undefined ? round : [...round, newestShort];
+    const other = requested.findIndex(
+      ({ requester }) => requester!.quotaKey !== requested[0]!.requester!.quotaKey,
+    );
+    if (other > 1) requested.splice(1, 0, ...requested.splice(other, 1));
+    const long = requested.splice(0, LONG_TASKS_MAX);
+    const newestShort = requested.findLast(({ sliceCount }) => sliceCount < SHORT_TASK_SLICES);
+    return newestShort === undefined ? [...own, ...long] : [...own, ...long, newestShort];
   }
 }
 
