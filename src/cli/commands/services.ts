@@ -7,7 +7,11 @@ import { InvalidArgumentError } from 'commander';
 import type * as api from '../../client/index.js';
 import { listOldVersions, parseRollout } from '../../common/catalog/rollout.js';
 import { listManagedChanges } from '../../common/catalog/settings-changes.js';
-import { formatVersionTag, parseVersionTag } from '../../common/catalog/traffic-split.js';
+import {
+  formatVersionTag,
+  hasVersion,
+  parseVersionTag,
+} from '../../common/catalog/traffic-split.js';
 import { parseVersionPolicy, releaseVersion } from '../../common/catalog/version-policy.js';
 import { summarizeVersions } from '../../common/catalog/version-summary.js';
 import {
@@ -272,11 +276,30 @@ async function runSet(client: api.Client, service: string, given: SetOptions): P
     if (options.regions || options.regionMinimum)
       for (const line of await explainRegions(client, service)) printText(line);
   }
+  if (!isUnnamed) await warnIfApprovedIsAbsent(client, service, options.requireRollout);
   if (options.expect) warnIfNamespaceUnmonitored();
   const undoCommand =
     currentService.exists || options.dryRun ? undefined : formatUndoCommand(service, options);
   if (undoCommand !== undefined)
     note(printable(`if the service name was a typo, undo this with: ${undoCommand}`));
+}
+
+/** A mistyped version approves nothing, so that all versions serve, even one that was rolled back. */
+async function warnIfApprovedIsAbsent(
+  client: api.Client,
+  service: string,
+  flag: SetOptions['requireRollout'],
+): Promise<void> {
+  if (typeof flag !== 'string' || flag === OFF) return;
+  // The settings are already written, so a failed read must not fail the command.
+  const list = await client.instances(service, LOCAL_ONLY).catch(() => undefined);
+  const version = parseVersionTag(flag);
+  if (!list?.instances.length || list.instances.some((it) => hasVersion(it, version))) return;
+  note(
+    printable(
+      `no instance of ${service} has the tag ${flag}, so unapproved versions can serve until one does: see \`rollcall instances ${service} -o wide\``,
+    ),
+  );
 }
 
 /**

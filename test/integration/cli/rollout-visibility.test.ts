@@ -127,6 +127,13 @@ async function listServing(): Promise<string[]> {
   return rows.filter(({ receivesTraffic = true }) => receivesTraffic).map(({ id }) => id);
 }
 
+test('approving a version that no instance has is reported', async () => {
+  const approve = (value: string) =>
+    rollcall(`services set web --require-rollout version=${value}`);
+  expect(await approve('VERSION')).toContain('no instance of web has the tag version=VERSION');
+  expect(await approve('7')).not.toContain('no instance');
+});
+
 test('`status` and `rollout start` give the command that approves a hotfix', async () => {
   const approval = 'services set web --require-rollout version=8';
   await rollcall('services set web --require-rollout version=7');
