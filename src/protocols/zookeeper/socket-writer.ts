@@ -1,7 +1,8 @@
 /**
- * Writes a ZooKeeper connection's output with backpressure. Large chunks, such as a node's data that
- * all its watchers read, wait in a queue by reference and count once for the member. They are written
- * in pieces, because TLS copies each write, and a slow client is told from a stalled one by its progress.
+ * Writes a ZooKeeper connection's output with backpressure. Large chunks, such as a node's data
+ * that all its watchers read, wait in a queue by reference and count once for the member. They are
+ * written in pieces, because TLS copies each write, and only progress distinguishes a slow client
+ * from a stalled one.
  */
 
 import type { Socket } from 'node:net';

@@ -172,24 +172,24 @@ test('adding the tag to running servers is reported until a reset lets their hea
   const b = await register('adopted', 'b', 'replica');
   await a.setState('DOWN');
   for (const server of [a, b]) await server.set({ tags: { role: 'primary' } });
-  const remedy = /adopted\/b gained the primary tag last.*`rollcall promote adopted --reset`/;
-  const expectRemedy = async () => {
+  const hint = /adopted\/b gained the primary tag last.*`rollcall promote adopted --reset`/;
+  const expectHint = async () => {
     for (const command of ['status', 'why adopted', 'why adopted/a', 'why adopted/b'])
-      expect(await rollcall(command), command).toMatch(remedy);
+      expect(await rollcall(command), command).toMatch(hint);
   };
   expect(await getHealth('adopted')).toBe('primary_conflict');
-  await expectRemedy();
+  await expectHint();
   await b.setState('DOWN');
   await a.setState('UP');
   expect([await findPrimaries('adopted'), await getHealth('adopted')]).toEqual([[], 'no_primary']);
-  await expectRemedy();
+  await expectHint();
 
   expect(await rollcall('promote adopted --reset')).toContain('adopted/a is the primary');
   expect(await findPrimaries('adopted')).toEqual(['10.0.0.1']);
   expect(await getHealth('adopted')).toBe('instances_down');
   await b.setState('UP');
   expect(await findPrimaries('adopted')).toEqual(['10.0.0.1']);
-  expect(await rollcall('status')).not.toMatch(remedy);
+  expect(await rollcall('status')).not.toMatch(hint);
 });
 
 test.each([

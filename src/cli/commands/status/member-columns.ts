@@ -99,7 +99,7 @@ export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[
   return limitLines(lines, 'service', UNHEALTHY_SHOWN_MAX);
 }
 
-/** Returns one line for each superseded claimant and each pinned primary, with the remedies. */
+/** Returns one line for each superseded claimant and each pinned primary, with their hints. */
 export function describeClaims({ superseded = [], pinned = [] }: ServicesStatus): string[] {
   const lines = superseded.map(
     (it) =>
