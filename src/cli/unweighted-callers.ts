@@ -10,7 +10,7 @@ const NAMED_CALLERS_MAX = 10;
 
 /** A failed request is only a warning too, because the split has already been written. */
 export async function warnOfUnweightedCallers(client: Client, service: string): Promise<void> {
-  // Callers cannot be listed in a namespace, which is not worth a warning at every split without xDS.
+  // Listing callers always fails outside the default namespace. Report that only if xDS is enabled.
   let hasXds = true;
   const warnOfGap = (reason: string) => {
     if (hasXds) note(printable(`could not check whether all callers follow the split: ${reason}`));

@@ -284,7 +284,7 @@ async function runSet(client: api.Client, service: string, given: SetOptions): P
     note(printable(`if the service name was a typo, undo this with: ${undoCommand}`));
 }
 
-/** A mistyped version approves nothing, so that all versions serve, even one that was rolled back. */
+/** Warns if no instance has the approved version, because unapproved versions can then serve. */
 async function warnIfApprovedIsAbsent(
   client: api.Client,
   service: string,

@@ -156,7 +156,7 @@ export function getPoolShares(all: readonly Instance[], policy: VersionPolicy): 
   });
 }
 
-/** Qualifies a statement about local routing, which has no effect during a failover. */
+/** Prefixes the text with a condition during a region failover, when local instances get no calls. */
 export function describeLocalRouting(text: string, isFailedOver: boolean): string {
   return isFailedOver ? `if the calls return to this region, ${text}` : text;
 }

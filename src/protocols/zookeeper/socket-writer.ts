@@ -15,7 +15,7 @@ import type { MonitoredConnection, SlowClientMonitor } from '../slow-clients.js'
 
 /** Size of a write without TLS, which references its chunk instead of copying it. */
 const PLAINTEXT_PIECE_BYTES = 64 * 1024;
-/** Interval at which a connection that waits for its share retries, since not every release notifies. */
+/** Retry interval under backpressure. Other protocols free send buffers without a notification. */
 const RETRY_MS = 1_000;
 
 export interface SocketWriterDeps {
@@ -73,8 +73,9 @@ export class SocketWriter implements MonitoredConnection {
   }
 
   /**
-   * Returns the unsent bytes, or Infinity if the connection is over its share or the next message,
-   * whose size `measureNext` returns, must wait for the client's.
+   * Returns the number of unsent bytes, or Infinity to apply backpressure. That happens if this
+   * connection exceeds its share of the send buffers, or if its client does and the next message is
+   * large. `measureNext` returns the size of that message.
    */
   unsentBytes(measureNext?: () => number): number {
     if (measureNext !== undefined && this.budget.waitIfTooLarge(measureNext, this.#wake)) {

@@ -64,8 +64,8 @@ export function checkStorage(
 }
 
 /**
- * Returns a rejection if the sender has used up its fair share. That applies once operators are
- * warned, which is early enough to leave room for the values of others.
+ * Returns a rejection if the sender has used up its fair share. Shares apply from the warning
+ * threshold, which is below the threshold for values, so that other clients can still write.
  */
 function checkFairShare(
   { state, session, envelope }: ApplyContext,

@@ -58,8 +58,8 @@ class Scheduler {
   }
 
   /**
-   * Selects the process's own tasks, the oldest ones of clients, and the newest short one. A second
-   * client comes before the first one's backlog.
+   * Selects the process's own tasks, the oldest ones of clients, and the newest short one. The oldest
+   * tasks are taken from different clients if possible, so that one client cannot starve another.
    */
   #planRound(): Task[] {
     const own: Task[] = [];

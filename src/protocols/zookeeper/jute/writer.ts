@@ -113,7 +113,7 @@ export class JuteWriter {
     this.#bytes.set(bytes, offset);
   }
 
-  /** Like `bytes`, but a large array is referenced as by `appendShared`. */
+  /** Writes a length-prefixed byte array. A large one is not copied, so it must not be modified. */
   sharedBytes(bytes: Uint8Array): void {
     this.int(bytes.length);
     this.appendShared(bytes);
