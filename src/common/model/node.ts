@@ -43,6 +43,8 @@ export interface AclEntry {
  * Node metadata: ZooKeeper's stat followed by Rollcall's own fields. Revisions correspond to zxids.
  */
 export interface NodeStat {
+  /** ZooKeeper's `cversion`, if it does not follow from the counts. Never stored. */
+  readonly childrenVersion?: number;
   /** The revision that created the node. */
   readonly createRevision: Revision;
   /** The revision of the last change to the node's data. */

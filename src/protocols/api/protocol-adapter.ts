@@ -126,6 +126,10 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     memberForwarder: service.memberForwarder,
     access: scopeAccess(service.access, root),
     readers: service.readers,
+    omissions: {
+      get: (_, path) => service.omissions.get(root, path),
+      observe: (_, observer) => service.omissions.observe(root, observer),
+    },
     attach: (options, sink) => service.attach({ ...options, namespace }, sink),
     get regions() {
       return service.regions;

@@ -1,12 +1,10 @@
 /** State shared by all connections of the ZooKeeper adapter. */
 
 import type { Cancel } from '../../common/lib/environment.js';
-import type { Revision } from '../../common/model/id-types.js';
-import type { MemberApi } from '../../server/member/member-api.js';
+import type { MemberApi, OmissionObserver } from '../../server/member/member-api.js';
 import type { CallContext } from '../api/fault-isolation.js';
 import type { ProtocolMetrics } from '../api/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
-import type { CuratorEnabledFlag } from './curator-enabled-flag.js';
 import type { ConnectionStats, LastResponse, Latency, WatcherStats } from './four-letter/stats.js';
 import type { PasswordThrottle } from './identity.js';
 import type { ReplyWriter } from './jute/reply-writer.js';
@@ -17,11 +15,8 @@ export interface OpenConnection {
   readonly watchCount: number;
   readonly watcher: WatcherStats;
   resetCounts(): void;
-  /**
-   * Fires the client's data watches on these paths. Used when the adapter changes the data that it
-   * presents for a node (such as the `enabled` flag) without any change in the tree.
-   */
-  notifyDataChanged(paths: readonly string[], revision: Revision): void;
+  /** Fires the client's watches for the instances that have left its child lists or returned. */
+  onOmissionsChanged(...change: Parameters<OmissionObserver>): void;
   end(): void;
 }
 
@@ -33,7 +28,6 @@ export interface ZooKeeperContext extends CallContext {
   readonly counts: TrafficStats;
   readonly staleConnections: StaleConnectionCloser;
   readonly passwords: PasswordThrottle;
-  readonly enabledFlag: Pick<CuratorEnabledFlag, 'adjustResult'>;
   readonly connections: Set<OpenConnection>;
   /**
    * The output buffer shared by all connections. Each connection takes what it has written before

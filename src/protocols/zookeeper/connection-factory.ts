@@ -11,6 +11,7 @@ import type { Create } from '../../common/model/command.js';
 import { NO_INDEX } from '../../common/model/id-types.js';
 import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import { READ } from '../../common/model/node.js';
+import { ROOT } from '../../common/model/path.js';
 import type { Request } from '../../server/member/member-api.js';
 import { createFaultHandler } from '../api/fault-isolation.js';
 import type { RequestWithoutId } from '../api/local-client.js';
@@ -24,7 +25,6 @@ import {
   type ZooKeeperContext,
 } from './adapter-context.js';
 import { ZooKeeperConnection, type ZooKeeperTransport } from './connection.js';
-import { CuratorEnabledFlag } from './curator-enabled-flag.js';
 import { submitAsMember } from './four-letter/collect-stats.js';
 import { PasswordThrottle } from './identity.js';
 import { ReplyWriter } from './jute/reply-writer.js';
@@ -39,18 +39,11 @@ type ConnectionFactoryOptions = Pick<
 
 export class ZooKeeperConnectionFactory {
   readonly #context: ZooKeeperContext;
-  readonly #enabledFlag: CuratorEnabledFlag;
   #stopEnsuring: Cancel = () => {};
+  #stopObserving: Cancel = () => {};
 
   constructor({ service, metrics, logger, deps, settings }: ConnectionFactoryOptions) {
     const maxTimeoutSetting = settings?.['max-session-timeout'];
-    const connections: ZooKeeperContext['connections'] = new Set();
-    this.#enabledFlag = new CuratorEnabledFlag(
-      { service, onFault: createFaultHandler(logger), deps },
-      (paths, revision) => {
-        for (const connection of connections) connection.notifyDataChanged(paths, revision);
-      },
-    );
     this.#context = {
       service,
       metrics,
@@ -60,8 +53,7 @@ export class ZooKeeperConnectionFactory {
       counts: new TrafficStats(),
       staleConnections: new StaleConnectionCloser(() => canServe(service), deps),
       passwords: new PasswordThrottle(),
-      connections,
-      enabledFlag: this.#enabledFlag,
+      connections: new Set(),
       writer: new ReplyWriter(),
       onFault: createFaultHandler(logger, 'a ZooKeeper connection was closed by an internal error'),
     };
@@ -71,7 +63,10 @@ export class ZooKeeperConnectionFactory {
   start(): void {
     this.#context.metrics.registerListener('zookeeper', () => countOpen(this.#context));
     this.#stopEnsuring = ensureReservedNodes(this.#context);
-    this.#enabledFlag.start();
+    const { service, connections } = this.#context;
+    this.#stopObserving = service.omissions.observe(ROOT, (...change) => {
+      for (const connection of connections) connection.onOmissionsChanged(...change);
+    });
   }
 
   open(transport: ZooKeeperTransport): ZooKeeperConnection {
@@ -85,7 +80,7 @@ export class ZooKeeperConnectionFactory {
 
   close(): void {
     this.#stopEnsuring();
-    this.#enabledFlag.close();
+    this.#stopObserving();
     this.endAll();
   }
 }

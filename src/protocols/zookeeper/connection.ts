@@ -10,10 +10,15 @@ import { quotaKey } from '../../common/admission/fair-share.js';
 import { encodeBody } from '../../common/codec/command.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
-import { NO_SESSION, type Revision } from '../../common/model/id-types.js';
+import { NO_SESSION } from '../../common/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../common/model/limits.js';
 import { ROOT } from '../../common/model/path.js';
-import type { Attachment, Delivery, Sink } from '../../server/member/member-api.js';
+import type {
+  Attachment,
+  Delivery,
+  OmissionObserver,
+  Sink,
+} from '../../server/member/member-api.js';
 import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './adapter-context.js';
 import { collectStats, FourLetterWriter } from './four-letter/collect-stats.js';
 import {
@@ -145,9 +150,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#counts.reset();
   }
 
-  notifyDataChanged(paths: readonly string[], revision: Revision): void {
-    this.#processor?.state.watches.notifyDataChanged(paths, revision);
-    this.deliver([]);
+  onOmissionsChanged(...change: Parameters<OmissionObserver>): void {
+    if (this.#processor?.state.watches.onOmissionsChanged(...change))
+      this.#context.deps.defer(() => this.deliver([]));
   }
 
   receive(chunk: Uint8Array): void {

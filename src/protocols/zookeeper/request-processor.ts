@@ -6,8 +6,10 @@
 
 import { assert } from '../../common/lib/assert.js';
 import { Fifo } from '../../common/lib/collections/queue.js';
-import { asRevision, NO_SESSION, type Revision } from '../../common/model/id-types.js';
+import { asRevision, type Revision } from '../../common/model/id-types.js';
 import { SLOW_REQUEST_MS } from '../../common/model/limits.js';
+import { ROOT } from '../../common/model/path.js';
+import { isOmittedFor } from '../../server/member/clients/omitted-instances.js';
 import type {
   Attachment,
   Delivery,
@@ -15,8 +17,9 @@ import type {
   Request,
   WriteRequest,
 } from '../../server/member/member-api.js';
-import type { Query, QueryResult } from '../../server/member/read-query-types.js';
+import type { Query } from '../../server/member/read-query-types.js';
 import type { TrafficStats, ZooKeeperContext } from './adapter-context.js';
+import { disableIfOmitted } from './disabled-data.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';
 import {
@@ -35,6 +38,7 @@ import type { RequestType, SetWatchesRequest, ZooKeeperRequest } from './jute/me
 import { PING_XID } from './jute/opcodes.js';
 import { decodeRequest } from './jute/request-decoder.js';
 import { ZOOKEEPER_REQUESTS_BYTES_MAX, ZOOKEEPER_REQUESTS_MAX } from './limits.js';
+import { type ExtendedRequest, RecursiveDeletes } from './recursive-deletes.js';
 import {
   createNoOpRead,
   createRead,
@@ -73,6 +77,8 @@ interface PendingRequest {
    */
   readonly code: number;
   readonly watch: PendingWatch | undefined;
+  /** What was submitted in place of the request, if that differs. */
+  readonly extended: ExtendedRequest | undefined;
 }
 
 /** Requests that must complete before any later request is read. */
@@ -135,7 +141,7 @@ export class RequestProcessor {
     this.#context = context;
     this.#attachment = attachment;
     this.#client = client;
-    this.state = new ClientState(context, client.identity);
+    this.state = new ClientState(context, client);
     this.#seq = client.lastSeq;
     this.#zxid = client.lastZxidSeen;
   }
@@ -185,14 +191,17 @@ export class RequestProcessor {
     }
     const id = ++this.#lastId;
     const position = { id, seq: this.#seq + 1, floor: this.#client.lastZxidSeen };
+    const extended = request && this.state.deletes.extend(request);
     const translatedRequest =
-      'request' in packet ? this.#translate(packet.request, position) : packet.code;
+      'request' in packet
+        ? this.#translate(extended?.multi ?? packet.request, position)
+        : packet.code;
     const isRefused = typeof translatedRequest === 'number';
     const watch = isRefused ? undefined : this.state.beginWatch(request!, this.#batch);
     this.#enqueue(isRefused ? createNoOpRead(position) : translatedRequest);
     const bytes = frame.length;
     const code = isRefused ? translatedRequest : OK;
-    this.#pending.push({ id, xid: packet.xid, request, bytes, startedMs, code, watch });
+    this.#pending.push({ id, xid: packet.xid, request, bytes, startedMs, code, watch, extended });
     this.#pendingBytes += bytes;
     this.#isExclusivePending = request !== undefined && EXCLUSIVE_REQUESTS.has(request.type);
   }
@@ -368,17 +377,17 @@ export class RequestProcessor {
     return true;
   }
 
-  #applyEnabledFlag(request: ZooKeeperRequest, delivery: RequestResult): RequestResult {
+  /** Converts the parts of a result that concern omitted instances. */
+  #toClientResult({ request, extended }: PendingRequest, delivery: RequestResult): RequestResult {
+    if (delivery.type === 'outcome' && extended !== undefined)
+      return { ...delivery, outcome: extended.toClientOutcome(delivery.outcome) };
     if (delivery.type !== 'queryResult') return delivery;
-    const { enabledFlag } = this.#context;
-    const adjust = (path: string, result: QueryResult) =>
-      enabledFlag.adjustResult(path, result, this.#client.session);
     const { result } = delivery;
-    if (request.type === 'exists' || request.type === 'getData')
-      return { ...delivery, result: adjust(request.path, result) };
-    if (request.type !== 'multiRead' || result.type !== 'batch') return delivery;
-    const results = result.results.map((item, i) => adjust(request.operations[i]!.path, item));
-    return { ...delivery, result: { ...result, results } };
+    if (request?.type === 'getChildren' && result.type === 'names' && !request.watch)
+      this.state.deletes.onListed(request.path, result.omitted);
+    if (result.type === 'batch')
+      return { ...delivery, result: { ...result, results: result.results.map(disableIfOmitted) } };
+    return { ...delivery, result: disableIfOmitted(result) };
   }
 
   #reply(pendingRequest: PendingRequest, delivery: RequestResult): number | undefined {
@@ -387,10 +396,9 @@ export class RequestProcessor {
     if (delivery.type === 'failure') return writeError(reply, toZooKeeperCode(delivery.code));
     if (pendingRequest.code !== OK || request === undefined)
       return writeError(reply, pendingRequest.code);
-    const adjustedResult = this.#applyEnabledFlag(request, delivery);
     const code =
       this.state.respondLocally(reply, request, watch) ??
-      writeResponse(reply, request, adjustedResult);
+      writeResponse(reply, request, this.#toClientResult(pendingRequest, delivery));
     if (watch !== undefined && code !== undefined)
       this.state.settleWatch(watch, request, code, this.#zxid);
     return code;
@@ -403,13 +411,20 @@ export class RequestProcessor {
  */
 class ClientState {
   readonly identity: Identity;
-  readonly watches = new Watches();
+  readonly watches: Watches;
+  readonly deletes: RecursiveDeletes;
   readonly #context: ZooKeeperContext;
   #restorer: WatchRestorer | undefined;
 
-  constructor(context: ZooKeeperContext, identity: Identity) {
+  constructor(context: ZooKeeperContext, { identity, session }: AcceptedClient) {
     this.#context = context;
     this.identity = identity;
+    const { omissions, access } = context.service;
+    const isOmitted = (path: string) => isOmittedFor(omissions.get(ROOT, path), session);
+    const canRead = (path: string) =>
+      access.allows(identity.names, 'read', path) && access.isVisibleByAcl(identity.names, path);
+    this.watches = new Watches({ session, isOmitted, canRead });
+    this.deletes = new RecursiveDeletes(isOmitted);
   }
 
   /** Starts the watch that a request would set, if any. */
@@ -439,6 +454,7 @@ class ClientState {
     const { persistent, recursive, relativeZxid } = request;
     const isInHistory = relativeZxid >= this.#context.service.status().compactRevision;
     const start = isInHistory ? asRevision(relativeZxid) : 'now';
+    this.watches.replayRevision = Number.POSITIVE_INFINITY;
     for (const path of persistent) this.watches.resume(path, PERSISTENT, start, requests);
     for (const path of recursive) this.watches.resume(path, RECURSIVE, start, requests);
     this.#restorer = new WatchRestorer(request, this.watches, start);
@@ -451,11 +467,10 @@ class ClientState {
    */
   continueRestore(delivery: RequestResult, requests: Request[]): Query | undefined {
     const restorer = this.#restorer!;
+    if (delivery.type !== 'failure') this.watches.replayRevision = delivery.revision;
     if (delivery.type !== 'queryResult' || delivery.result.type !== 'batch') return undefined;
     const { results } = delivery.result;
-    const events = restorer.evaluateChunk(results, delivery.revision, (path, result) => {
-      return this.#context.enabledFlag.adjustResult(path, result, NO_SESSION);
-    });
+    const events = restorer.evaluateChunk(results, delivery.revision);
     for (const event of events) this.#context.writer.event(event);
     if (!restorer.isDone) return restorer.next(requests);
     this.#restorer = undefined;

@@ -13,7 +13,7 @@ import { type AclEntry, PERMISSIONS_ALL } from '../../common/model/node.js';
 import { validatePath } from '../../common/model/path.js';
 import type { ReadRequest, WriteRequest } from '../../server/member/member-api.js';
 import type { PointRead, Query } from '../../server/member/read-query-types.js';
-import { toStoredVersion } from './disabled-version.js';
+import { toStoredVersion } from './disabled-data.js';
 import {
   BAD_ARGUMENTS,
   INVALID_ACL,

@@ -52,6 +52,8 @@ export interface MemberApi {
   readonly regions: RegionReader;
   /** Authorization checks for requests that protocol adapters serve themselves. */
   readonly access: AccessChecker;
+  /** The instances that the child lists of ZooKeeper clients omit. */
+  readonly omissions: OmissionReader;
   /** Attaches a new client connection. All its deliveries go to `sink` until it is closed. */
   attach(options: AttachOptions, sink: Sink): Attachment;
   /**
@@ -129,6 +131,35 @@ export interface ManagedInstanceObserver {
   replace(nodes: readonly TreeNode[]): void;
   /** `node` is undefined if the path no longer holds a managed instance. */
   update(path: string, node: TreeNode | undefined): void;
+}
+
+/**
+ * Undefined for a node that every session lists. For an omitted instance, the only session that still
+ * lists it: its owner, which may be NO_SESSION.
+ */
+export type Omission = SessionId | undefined;
+
+export interface OmissionChange {
+  readonly before: Omission;
+  readonly after: Omission;
+}
+
+/**
+ * Receives the changes of a service's instances by ID, except those that the same revision created
+ * or deleted. It is called while the member applies an entry, before the entry's events are
+ * delivered, so it must neither throw nor submit requests.
+ */
+export type OmissionObserver = (
+  servicePath: string,
+  changes: ReadonlyMap<string, OmissionChange>,
+  revision: Revision,
+) => void;
+
+/** Paths are in the namespace with the root `root`. */
+export interface OmissionReader {
+  get(root: string, path: string): Omission;
+  /** Covers at least the services that a connection with `hidesSuspects` has read or is watching. */
+  observe(root: string, observer: OmissionObserver): () => void;
 }
 
 /** Tracks clients that poll services, and therefore see changes only after a delay. */
@@ -262,16 +293,12 @@ export interface AttachOptions {
   readonly followsMembers?: boolean;
   /**
    * If true, instances whose session timed out but that are still listed (suspects) are treated as
-   * nonexistent in this connection's point reads, ACL reads, counts and node writes. Set for
-   * ZooKeeper clients, which expect ephemeral nodes to vanish with their session. The adapter must
-   * filter watch events itself, with `visibleEventType`.
+   * nonexistent in this connection's point reads, ACL reads, counts and node writes, because
+   * ZooKeeper clients expect ephemeral nodes to vanish with their session. Lists of names also omit
+   * the instances that receive no traffic. The adapter must filter watch events itself, with
+   * `visibleEventType` and `MemberApi.omissions`.
    */
   readonly hidesSuspects?: boolean;
-  /**
-   * True for a connection that the member opens for its own use. Its watches are not counted as
-   * subscribers of a service.
-   */
-  readonly isInternal?: boolean;
   /**
    * The only namespace whose nodes, services and sessions the client sees. If omitted or empty, it
    * is the token's namespace or the default one. Access to it is checked on each request. The

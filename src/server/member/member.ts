@@ -10,7 +10,7 @@ import { sleep, startTimer } from '../../common/lib/time/timeout.js';
 import { type ClusterEpoch, DEFAULT_CLUSTER_NAME } from '../../common/model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import type { MemberId } from '../../common/model/id-types.js';
-import { qualifyName, resolveNamespaceRoot } from '../../common/model/namespace.js';
+import { qualifyName, qualifyPath, resolveNamespaceRoot } from '../../common/model/namespace.js';
 import type { PeerMessage, RememberedProgress } from '../../common/model/peer-messages.js';
 import type { Configuration } from '../../common/model/raft-log.js';
 import type { CallerCounts } from '../../common/model/subscribers.js';
@@ -288,6 +288,11 @@ export class Member implements MemberApi, TransportHandler {
   get readers(): MemberApi['readers'] {
     return this.core.parts.readers;
   }
+
+  readonly omissions: MemberApi['omissions'] = {
+    get: (root, path) => this.core.parts.clients.omitted.getOmission(qualifyPath(root, path)),
+    observe: (root, observer) => this.core.parts.clients.omitted.observe(root, observer),
+  };
 
   serviceHistory: MemberApi['serviceHistory'] = (service, principal) => {
     const { recentEvents, clients, state } = this.core.parts;

@@ -176,9 +176,10 @@ export type PointRead =
 type PagedResult = { readonly more: boolean };
 
 export type QueryResult =
-  | { readonly type: 'node'; readonly node: TreeNode | undefined }
+  /** `isOmitted` is true for an instance that this client's lists of names omit. */
+  | { readonly type: 'node'; readonly node: TreeNode | undefined; readonly isOmitted?: true }
   /** `stat` is undefined if the node does not exist. */
-  | { readonly type: 'stat'; readonly stat: NodeStat | undefined }
+  | { readonly type: 'stat'; readonly stat: NodeStat | undefined; readonly isOmitted?: true }
   | {
       readonly type: 'nodes';
       /** Undefined if the parent does not exist. */
@@ -195,6 +196,8 @@ export type QueryResult =
       /** The parent's stat, or undefined if it does not exist. */
       readonly stat: NodeStat | undefined;
       readonly names: NameList;
+      /** The instances that `names` omits because they receive no traffic, if there are any. */
+      readonly omitted?: ReadonlySet<string>;
     }
   | {
       readonly type: 'count';

@@ -101,7 +101,7 @@ export class HiddenNodes {
  * Returns the name list without the omitted names. Unaffected chunks keep their object identity,
  * and thereby their cached encoding.
  */
-function omitNames(list: NameList, omittedNames: ReadonlySet<string>): NameList {
+export function omitNames(list: NameList, omittedNames: ReadonlySet<string>): NameList {
   if (omittedNames.size === 0) return list;
   const parts = list.parts.map((part) => {
     const chunkNames = Array.from({ length: part.size }, (_, index) => part.at(index));

@@ -18,7 +18,7 @@ import { ProcessCluster } from '../../support/clusters/processes.js';
 import { recordMeasurement, until } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
 import { createDnsClient } from '../../support/protocols/dns/query.js';
-import { get as read, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
+import { children, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { Processes } from '../../support/system/processes.js';
 
@@ -125,19 +125,15 @@ function createCallers(): Readonly<Record<string, FetchWeights>> {
       if (zkConnection === undefined)
         zkConnection = await ZooKeeperWireClient.begin(`127.0.0.1:${zookeeperPort}`);
       else await zkConnection.event();
-      return readEnabledInstances(zkConnection);
+      return listInstances(zkConnection);
     },
   };
 }
 
-/** Reads each instance's `enabled` flag as Curator does, and sets a watch on each node. */
-async function readEnabledInstances(zkConnection: ZooKeeperWireClient): Promise<Weights> {
-  const weights: Record<string, number> = {};
-  for (const address of Object.keys(VERSION_BY_ADDRESS)) {
-    const { body } = await zkConnection.do(...read(`/services/web/${address}`, true));
-    if (JSON.parse(Buffer.from(body.bytes()).toString()).enabled) weights[address] = 1;
-  }
-  return weights;
+/** Lists the instances, and sets a watch on the list. */
+async function listInstances(zkConnection: ZooKeeperWireClient): Promise<Weights> {
+  const { body } = await zkConnection.do(...children('/services/web', true));
+  return Object.fromEntries(Array.from({ length: body.int() }, () => [body.text()!, 1]));
 }
 
 function pickWeighted(weights: Weights): string {

@@ -4,7 +4,9 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../support/client/connect.js';
+import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
+import { FaultProxy } from '../../support/fault-injection/tcp-proxy.js';
 import { startPair } from '../../support/regions/region.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { Program } from '../../support/system/languages.js';
@@ -116,14 +118,75 @@ test(
       const before = curator.lines.length;
       await east.set('web', { regions: isLocal ? 'east,west' : 'west,east' });
       await curator.until(
-        new RegExp(`^\\{@west:w1=\\S+ ${!isLocal} \\S+, e1=\\S+ ${isLocal} `),
+        new RegExp(`^\\{${isLocal ? 'e1' : '@west:w1'}=\\S+ true \\S+\\}$`),
         before,
       );
     }
     await east.set('web', { regions: 'east' });
     const before = curator.lines.length;
     await east.client.admin.drain('web', 'e1', { force: true });
-    await curator.until(/ false .* false /, before);
+    await curator.until(/^\{\}$/, before);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "Curator's cache learns of a drain and an undrain that happened while its session had expired",
+  async (context) => {
+    skipIfMissing(context, skipReason);
+    const cluster = await startTestCluster({ zookeeper: true });
+    onTestFinished(() => cluster.close());
+    const client = cluster.connect();
+    for (const [i, id] of ['a', 'b'].entries())
+      await client.register('web', { address: '10.0.0.1', port: 80 + i }, { id, static: true });
+    const proxy = await FaultProxy.start({ target: cluster.members[0]!.zookeeper });
+    onTestFinished(() => proxy.close());
+    const command = [...java('CuratorDiscovery'), proxy.address, 'web', 'caller', '8801'];
+    const curator = new Program(command, process.cwd());
+    onTestFinished(() => curator.kill());
+    await curator.until(/^\{a=\S+ true \S+, b=\S+ true /);
+    await client.admin.drain('web', 'a', { force: true });
+    await curator.until(/^\{b=\S+ true /);
+
+    proxy.refuse();
+    proxy.closeConnections();
+    const hasExpired = async () => (await client.get('/services/web/caller')) === undefined;
+    await until(hasExpired, "Curator's session expires");
+    await client.admin.undrain('web', 'a');
+    await client.admin.drain('web', 'b', { force: true });
+    const before = curator.lines.length;
+    proxy.heal();
+    await curator.until(/^\{a=\S+ true \S+, (b=\S+ false \S+, )?caller=/, before);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "zkCli's and Curator's recursive deletions remove a service that has a drained instance",
+  async (context) => {
+    skipIfMissing(context, skipReason);
+    const cluster = await startTestCluster({ zookeeper: true });
+    onTestFinished(() => cluster.close());
+    const client = cluster.connect();
+    const services = ['by-cli', 'by-curator'];
+    for (const [port, service] of services.entries()) {
+      for (const [i, id] of ['a', 'b'].entries())
+        await client.register(
+          service,
+          { address: `10.0.0.${i + 1}`, port: 80 + port },
+          { id, static: true },
+        );
+      await client.admin.drain(service, 'a', { force: true });
+    }
+    const paths = services.map((service) => `/services/${service}`);
+    const command = [...java('RecursiveDelete'), cluster.members[0]!.zookeeper, ...paths];
+    const program = new Program(command, process.cwd());
+    onTestFinished(() => program.kill());
+    await program.until(/^done$/);
+    expect(await Promise.all(paths.map((path) => client.get(path)))).toEqual([
+      undefined,
+      undefined,
+    ]);
   },
   TIMEOUT_MS,
 );

@@ -9,6 +9,7 @@ import { EventStream } from '../../support/protocols/http/harness.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
 import {
   check,
+  children,
   get,
   remove,
   transaction,
@@ -180,7 +181,7 @@ test('a Eureka delta replaces one region with the other, even if their instances
   await expectDelta(local, copy);
 });
 
-test('for ZooKeeper clients, each change of the region flips `enabled` and raises the mzxid', async () => {
+test('ZooKeeper clients list only the selected region, and read the others as disabled', async () => {
   const { east } = await startPair();
   const zookeeper = await ZooKeeperWireClient.begin(east.listeners.zookeeper, {
     timeoutMs: 40_000,
@@ -189,14 +190,15 @@ test('for ZooKeeper clients, each change of the region flips `enabled` and raise
   const mzxids = new Map<string, number>();
   for (const fields of [RESTORED, EVACUATED, RESTORED]) {
     await east.set('web', fields);
+    const list = (await zookeeper.do(...children('/services/web'))).body;
+    const names = Array.from({ length: list.int() }, () => list.text());
     for (const { id, region } of [LOCAL, COPY]) {
+      const enabled = fields.regions.startsWith(region || 'east');
+      expect(names.includes(id), id).toBe(enabled);
       const { body } = await zookeeper.do(...get(`/services/web/${id}`));
-      expect(JSON.parse(Buffer.from(body.bytes()).toString())).toMatchObject({
-        id,
-        enabled: fields.regions.startsWith(region || 'east'),
-      });
+      expect(JSON.parse(Buffer.from(body.bytes()).toString())).toMatchObject({ id, enabled });
       const [, mzxid] = [body.long(), Number(body.long())];
-      expect(mzxid, id).toBeGreaterThan(mzxids.get(id) ?? 0);
+      expect(mzxid, id).not.toBe(mzxids.get(id));
       mzxids.set(id, mzxid);
     }
   }

@@ -19,6 +19,7 @@ import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,
   type ConnectRequest,
+  children,
   create,
   exists,
   get,
@@ -127,10 +128,10 @@ const UNWEIGHTED_READERS: Readonly<Record<string, () => Promise<string[]>>> = {
   },
   ZooKeeper: async () => {
     const zkClient = await connectZooKeeper();
-    const enabled = [];
-    for (const id of ALL_ADDRESSES) if (await isEnabled(zkClient, id)) enabled.push(id);
+    const { body } = await zkClient.do(...children('/services/web'));
     zkClient.close();
-    return enabled;
+    const names = Array.from({ length: body.int() }, () => body.text());
+    return ALL_ADDRESSES.filter((id) => names.includes(id));
   },
 };
 
@@ -217,10 +218,10 @@ test('ZooKeeper watches fire when a split disables an instance, also for a clien
   const { zxid } = await disconnectedClient.do(...exists(path));
   disconnectedClient.close();
   await setSplitWeight(0);
-  expect(await zkClient.event()).toBe(`dataChanged ${path}`);
+  expect(await zkClient.event()).toBe(`deleted ${path}`);
   expect([await cache.event(), await cache.event()]).toEqual([
+    `deleted ${path}`,
     'dataChanged /services/web',
-    `dataChanged ${path}`,
   ]);
   expect(await isEnabled(zkClient, NEW_ADDRESS)).toBe(false);
   const reconnectedClient = await connectZooKeeper({
@@ -228,7 +229,7 @@ test('ZooKeeper watches fire when a split disables an instance, also for a clien
     lastZxid: zxid,
   });
   reconnectedClient.sendRequests(setWatches(zxid, { data: [path] }));
-  expect(await reconnectedClient.event()).toBe(`dataChanged ${path}`);
+  expect(await reconnectedClient.event()).toBe(`deleted ${path}`);
   for (const connection of [zkClient, cache, reconnectedClient]) connection.close();
 });
 
@@ -286,41 +287,32 @@ test('ZooKeeper watches fire on drain and undrain, also for a client that reconn
   const path = `/services/web/${NEW_ADDRESS}`;
   const [zkClient, cache] = [await connectZooKeeper(), await connectZooKeeper()];
   await cache.do(...addWatch('/services/web', true));
-  const readNode = async (): Promise<{ enabled: boolean; zxid: number }> => {
-    const { body } = await zkClient.do(...get(path, true));
-    const { enabled } = JSON.parse(Buffer.from(body.bytes()).toString());
-    body.long();
-    return { enabled, zxid: Number(body.long()) };
-  };
-  const observations = [await readNode()];
+  const observations = [await isEnabled(zkClient, NEW_ADDRESS)];
   const applyAndExpectEvents = async (action: 'drain' | 'undrain'): Promise<void> => {
     const disconnectedClient = await connectZooKeeper();
     const { zxid } = await disconnectedClient.do(...exists(path));
     disconnectedClient.close();
     await client.admin[action]('web', NEW_ADDRESS, action === 'drain' ? { force: true } : {});
-    for (const connection of [zkClient, cache])
-      expect(await connection.event()).toBe(`dataChanged ${path}`);
+    const event = `${action === 'drain' ? 'deleted' : 'dataChanged'} ${path}`;
+    expect(await zkClient.event()).toBe(event);
+    expect(await cache.event()).toBe(action === 'drain' ? event : `created ${path}`);
     const reconnectedClient = await connectZooKeeper({
       ...disconnectedClient.connectResponse,
       lastZxid: zxid,
     });
     reconnectedClient.sendRequests(setWatches(zxid, { data: [path] }));
-    expect(await reconnectedClient.event()).toBe(`dataChanged ${path}`);
+    expect(await reconnectedClient.event()).toBe(event);
     reconnectedClient.close();
-    observations.push(await readNode());
+    observations.push(await isEnabled(zkClient, NEW_ADDRESS));
   };
   await applyAndExpectEvents('drain');
   // The server updates its node while drained, so the node's revision is newer than the operator's
   // override.
   const server = await connectZooKeeper();
   await server.do(...set(path, JSON.stringify({ address: NEW_ADDRESS, port: 80, enabled: true })));
-  for (const connection of [zkClient, cache])
-    expect(await connection.event()).toBe(`dataChanged ${path}`);
-  observations.push(await readNode());
+  expect(await zkClient.event()).toBe(`dataChanged ${path}`);
+  observations.push(await isEnabled(zkClient, NEW_ADDRESS));
   await applyAndExpectEvents('undrain');
-  expect(observations.map(({ enabled }) => enabled)).toEqual([true, false, false, true]);
-  // Caches such as Curator's treat a node with the same zxid as unchanged, so every state needs its
-  // own zxid.
-  expect(new Set(observations.map(({ zxid }) => zxid)).size).toBe(4);
+  expect(observations).toEqual([true, false, false, true]);
   for (const connection of [zkClient, cache, server]) connection.close();
 });

@@ -74,6 +74,7 @@ export function createFakeMemberContext(
       trends: [],
       incompleteUntil: 0,
     }),
+    omissions: { get: () => undefined, observe: () => () => {} },
     serviceHistory: () => ({ since: 0, instances: 0, up: 0, upCountedSince: 0, minutes: [] }),
     timeline: () => ({ since: 0, events: [] }),
     changeMembers: () => {},

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/common/model/id-types.js';
 import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import { OmittedInstances } from '../../../src/server/member/clients/omitted-instances.js';
 import {
   ReadIndexRounds,
   ReadScheduler,
@@ -34,6 +35,7 @@ class Fixture {
       state,
       readIndexRounds,
       routing,
+      omitted: new OmittedInstances(state),
       watches,
       counts,
       healthOf: () => makeServiceHealth(),

@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../src/common/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { InstanceCounts } from '../../../src/server/member/clients/instance-counts.js';
+import { OmittedInstances } from '../../../src/server/member/clients/omitted-instances.js';
 import {
   ReadIndexRounds,
   ReadScheduler,
@@ -148,6 +149,7 @@ describe('the order of responses and events', () => {
       watches,
       counts,
       routing,
+      omitted: new OmittedInstances(state),
       healthOf: () => makeServiceHealth(),
       versions: { summarize: () => undefined },
       authorizer: createAllowAllAuthorizer(),

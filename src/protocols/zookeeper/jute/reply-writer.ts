@@ -125,7 +125,7 @@ function writeStat(writer: JuteWriter, stat: NodeStat): void {
   writer.long(stat.createTime);
   writer.long(stat.modifyTime);
   writer.int(stat.version);
-  writer.int(2 * stat.createCount - stat.childCount);
+  writer.int(stat.childrenVersion ?? 2 * stat.createCount - stat.childCount);
   writer.int(stat.aclVersion);
   writer.long(stat.owner);
   writer.int(stat.dataLength);

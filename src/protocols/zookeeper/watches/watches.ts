@@ -7,15 +7,16 @@
  * Invariant: a feed is running for every ZooKeeper watch that is set or pending on a path.
  */
 import { isInstanceOrCopyPath } from '../../../common/codec/instance.js';
-import {
-  type EventBatch,
-  type TreeEvent,
-  type EventType as TreeEventType,
-  visibleEventType,
-} from '../../../common/model/event.js';
-import type { Revision } from '../../../common/model/id-types.js';
-import { parentPath } from '../../../common/model/path.js';
-import type { Request, WatchScope, WatchStart } from '../../../server/member/member-api.js';
+import { type EventBatch, type TreeEvent, visibleEventType } from '../../../common/model/event.js';
+import type { Revision, SessionId } from '../../../common/model/id-types.js';
+import { childPath, parentPath } from '../../../common/model/path.js';
+import { isOmittedFor } from '../../../server/member/clients/omitted-instances.js';
+import type {
+  OmissionChange,
+  Request,
+  WatchScope,
+  WatchStart,
+} from '../../../server/member/member-api.js';
 import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
 import type { EventType } from '../jute/opcodes.js';
@@ -43,22 +44,17 @@ const KINDS_BY_SCOPE: Readonly<Record<FeedScope, number>> = {
  * Returns a bit mask of the ZooKeeper watch kinds that an event from an internal watch with this
  * scope triggers, or 0 for none.
  */
-function getTriggeredKinds(scope: FeedScope, type: TreeEventType): number {
-  // An operator's override or a change of health changes only the instance's data as clients see
-  // it, so it does not fire child watches on the parent.
-  if ((type === 'overridden' || type === 'healthChanged') && scope === 'names') return 0;
+function getTriggeredKinds(scope: FeedScope, type: Change['type']): number {
   // Child watches fire for the node itself only when it is deleted, which removes its child list
   // too.
   if (scope === 'node' && type !== 'deleted') return DATA | PERSISTENT;
   return KINDS_BY_SCOPE[scope];
 }
 
-const ZOOKEEPER_EVENT_TYPE: Readonly<Record<TreeEventType, EventType>> = {
+const ZOOKEEPER_EVENT_TYPE: Readonly<Record<Change['type'], EventType>> = {
   created: 'created',
   deleted: 'deleted',
   changed: 'dataChanged',
-  overridden: 'dataChanged',
-  healthChanged: 'dataChanged',
 };
 
 /**
@@ -139,13 +135,20 @@ interface Feed {
   readonly scope: FeedScope;
 }
 
-type Change = Pick<TreeEvent, 'type' | 'path' | 'revision' | 'ordinal'>;
+interface Change extends Pick<TreeEvent, 'path' | 'revision' | 'ordinal'> {
+  readonly type: 'created' | 'changed' | 'deleted';
+}
 
-/**
- * The ordinal base for synthetic events, so that they sort after the tree's own events of the same
- * revision.
- */
-const SYNTHETIC_ORDINAL_BASE = 2 ** 32;
+/** The current state of the tree, for the client whose watches these are. */
+export interface ClientView {
+  readonly session: SessionId;
+  /** Returns whether the node is an instance that the client's child lists omit. */
+  isOmitted(path: string): boolean;
+  canRead(path: string): boolean;
+}
+
+/** The first ordinal of the changes of omissions, which sort before the revision's own events. */
+const OMISSION_ORDINAL_BASE = -(2 ** 32);
 
 export class Watches {
   readonly #byPath = new Map<string, WatchedPath>();
@@ -161,6 +164,13 @@ export class Watches {
    * set again.
    */
   readonly #dropped = new Map<string, number>();
+  readonly #view: ClientView;
+  /** Events up to this revision are from before the client's watches were restored. */
+  replayRevision = 0;
+
+  constructor(view: ClientView) {
+    this.#view = view;
+  }
 
   /**
    * Adds a ZooKeeper watch that becomes active when its read is answered, and starts the internal
@@ -208,10 +218,9 @@ export class Watches {
   settlePending(pendingWatch: PendingWatch, isSet: boolean, revision: Revision): void {
     const { watchedPath, kind, missed } = pendingWatch;
     watchedPath.pending.splice(watchedPath.pending.indexOf(pendingWatch), 1);
-    if (!isSet) this.#pathsToPrune.add(watchedPath);
-    else if (missed === undefined || missed.zxid <= revision)
-      this.#setKinds(watchedPath, watchedPath.kinds | kind);
-    else this.#fire(missed, watchedPath, kind);
+    if (!isSet) return void this.#pathsToPrune.add(watchedPath);
+    this.#setKinds(watchedPath, watchedPath.kinds | kind);
+    if (missed !== undefined && missed.zxid > revision) this.#fire(missed, watchedPath, kind);
   }
 
   /**
@@ -231,37 +240,67 @@ export class Watches {
     const feed = this.#feeds.get(id);
     if (feed === undefined) return;
     for (const event of events) {
-      const type = visibleEventType(event);
-      if (type !== undefined)
-        this.#handleChange(feed, type === event.type ? event : { ...event, type });
+      const type = this.#toChangeType(feed.scope, event);
+      const { path, revision, ordinal } = event;
+      if (type !== undefined) this.#handleChange(feed, { type, path, revision, ordinal });
     }
   }
 
   /**
-   * Fires the data watches on these paths. Used when the adapter changes the data that it presents
-   * for a node (such as the `enabled` flag) without any change in the tree.
+   * Returns what an event is to the client, or undefined if it gets none. A drain or a check matters
+   * only if it changes an omission, but a client that was disconnected has missed those changes.
    */
-  notifyDataChanged(paths: readonly string[], revision: Revision): void {
-    for (const [i, path] of paths.entries()) {
-      const change = {
-        type: 'changed',
-        path,
-        revision,
-        ordinal: SYNTHETIC_ORDINAL_BASE + i,
-      } as const;
-      const exactPath = this.#byPath.get(path);
-      if (exactPath !== undefined)
-        this.#handleChange({ watchedPath: exactPath, scope: 'node' }, change);
-      for (
-        let ancestor: string | undefined = path;
-        ancestor !== undefined;
-        ancestor = parentPath(ancestor)
-      ) {
-        const watchedPath = this.#byPath.get(ancestor);
-        if (watchedPath !== undefined)
-          this.#handleChange({ watchedPath, scope: 'subtree' }, change);
-      }
+  #toChangeType(scope: FeedScope, event: TreeEvent): Change['type'] | undefined {
+    const type = visibleEventType(event);
+    if (type === undefined || type === 'deleted') return type;
+    const isReplayed = event.revision <= this.replayRevision;
+    if (scope !== 'node' && this.#view.isOmitted(event.path))
+      return isReplayed && type !== 'created' ? 'deleted' : undefined;
+    if (type === 'created' || type === 'changed') return type;
+    return isReplayed ? 'changed' : undefined;
+  }
+
+  /**
+   * Fires the watches as if the instances that have left the client's child list were deleted, and
+   * those that have returned were created. Returns whether there are events to send.
+   */
+  onOmissionsChanged(
+    servicePath: string,
+    changes: ReadonlyMap<string, OmissionChange>,
+    revision: Revision,
+  ): boolean {
+    if (this.#byPath.size === 0) return false;
+    const { session, canRead } = this.#view;
+    const feeds = this.#listFeedsAbove(servicePath);
+    let ordinal = OMISSION_ORDINAL_BASE;
+    for (const [id, { before, after }] of changes) {
+      const hasLeft = isOmittedFor(after, session);
+      if (hasLeft === isOmittedFor(before, session)) continue;
+      const path = childPath(servicePath, id);
+      const watchedPath = this.#byPath.get(path);
+      const fire = (feed: Feed, type: Change['type']) => {
+        if (canRead(feed.scope === 'names' ? servicePath : path))
+          this.#handleChange(feed, { type, path, revision, ordinal });
+      };
+      // A watch of the node itself has read it by path, and Curator's TreeCache throws on `created`.
+      if (watchedPath) fire({ watchedPath, scope: 'node' }, hasLeft ? 'deleted' : 'changed');
+      if (!hasLeft) ordinal++;
+      if (watchedPath) fire({ watchedPath, scope: 'subtree' }, hasLeft ? 'deleted' : 'created');
+      for (const feed of feeds) fire(feed, hasLeft ? 'deleted' : 'created');
+      ordinal++;
     }
+    return this.#queuedEvents.length > 0;
+  }
+
+  /** Returns the feeds of a service's node and of its ancestors that concern its children. */
+  #listFeedsAbove(servicePath: string): Feed[] {
+    const feeds: Feed[] = [];
+    for (let path: string | undefined = servicePath; path !== undefined; path = parentPath(path)) {
+      const watchedPath = this.#byPath.get(path);
+      if (watchedPath?.subtree) feeds.push({ watchedPath, scope: 'subtree' });
+      if (watchedPath?.names && path === servicePath) feeds.push({ watchedPath, scope: 'names' });
+    }
+    return feeds;
   }
 
   /** Returns and clears the queued watch events, in order and without duplicates. */
@@ -347,7 +386,8 @@ export class Watches {
     if ((watchedPath.kinds & kinds) === 0 && watchedPath.pending.length === 0) return;
     const watchEvent = toWatchEvent(scope, event);
     for (const pendingWatch of watchedPath.pending)
-      if ((pendingWatch.kind & kinds) !== 0) pendingWatch.missed = watchEvent;
+      if ((pendingWatch.kind & kinds) !== 0 && event.revision > (pendingWatch.missed?.zxid ?? 0))
+        pendingWatch.missed = watchEvent;
     if ((watchedPath.kinds & kinds) !== 0) this.#fire(watchEvent, watchedPath, kinds);
   }
 
@@ -407,17 +447,14 @@ function isSameEvent(a: OrderedWatchEvent, b: OrderedWatchEvent): boolean {
  */
 const RESTORE_CHUNK_SIZE = 500;
 
-/** Adjusts a read result to what ZooKeeper clients see. */
-type ResultAdjuster = (path: string, result: QueryResult) => QueryResult;
-
 interface RestoredWatch {
   readonly path: string;
   readonly kind: number;
   /** Whether the watch is waiting for the node to be created. */
   readonly isAbsent: boolean;
   /**
-   * Whether the node is an instance. An operator's override or a change of health changes its
-   * visible data without changing the node's stat.
+   * Whether the node is an instance. The end of a drain or of a failed check changes its visible
+   * data without changing the node's stat.
    */
   readonly isInstance?: boolean;
 }
@@ -478,15 +515,11 @@ export class WatchRestorer {
    * Compares the current stats of the chunk's nodes with what the client has seen, and returns the
    * events to send.
    */
-  evaluateChunk(
-    results: readonly QueryResult[],
-    revision: Revision,
-    adjust: ResultAdjuster,
-  ): readonly WatchEvent[] {
+  evaluateChunk(results: readonly QueryResult[], revision: Revision): readonly WatchEvent[] {
     const events: WatchEvent[] = [];
     for (const [i, pendingWatch] of this.#pending.entries()) {
       const watch = this.#toRestore[this.#processedCount++]!;
-      const result = pendingWatch.isDenied ? undefined : adjust(watch.path, results[i]!);
+      const result = pendingWatch.isDenied ? undefined : results[i];
       const mayHaveChanged = watch.isInstance && this.#mayHaveChanged(pendingWatch, revision);
       const type =
         detectChange(watch, result, this.#lastSeenZxid) ??
@@ -520,5 +553,6 @@ function detectChange(
   if (stat === undefined) return 'deleted';
   if (kind === CHILDREN)
     return stat.childrenRevision > lastSeenZxid ? 'childrenChanged' : undefined;
-  return stat.modifyRevision > lastSeenZxid ? 'dataChanged' : undefined;
+  if (stat.modifyRevision <= lastSeenZxid) return undefined;
+  return result.isOmitted ? 'deleted' : 'dataChanged';
 }

@@ -31,6 +31,7 @@ import { ClusterCallCounts } from './cluster-call-counts.js';
 import { ClientConnection, type ConnectionHandler } from './connection.js';
 import { HandshakeQueue } from './handshake-queue.js';
 import { InstanceCounts } from './instance-counts.js';
+import { OmittedInstances } from './omitted-instances.js';
 import { PollReports } from './poll-reports.js';
 import { type AccessDenial, ReadAuthorizer } from './read-authorizer.js';
 import { ConnectionWorkQueue, type ReadIndexRounds, ReadScheduler } from './read-scheduler.js';
@@ -154,10 +155,11 @@ function createCatalogViews(
   const { state, clock } = deps;
   const counts = new InstanceCounts(state);
   const routing = new RoutingIndex(state, tuning.routingBytesMax);
+  const omitted = new OmittedInstances(state);
   const calls = new CallStatsStore({ state, authorizer, clock }, tuning.callStatsBytesMax);
   const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
-  return { counts, routing, healthOf, calls, callCounts };
+  return { counts, routing, omitted, healthOf, calls, callCounts };
 }
 
 /** The components that keep state for each connection. */

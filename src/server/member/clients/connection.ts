@@ -109,7 +109,6 @@ function estimateWorkBytes(work: ReadRequest | WatchStart | ReadRequest['query']
 export class ClientConnection implements Attachment, Subscriber {
   readonly ordered: boolean;
   readonly followsMembers: boolean;
-  readonly isInternal: boolean;
   readonly protocol: AttachOptions['protocol'];
   /** The label that the client sent on this connection. Its session may have one too. */
   label = '';
@@ -171,7 +170,6 @@ export class ClientConnection implements Attachment, Subscriber {
     this.binding = new SessionBinding(options);
     this.ordered = options.ordered;
     this.followsMembers = options.followsMembers === true;
-    this.isInternal = options.isInternal === true;
     this.protocol = options.protocol;
     this.#deliveredAtMs = options.openedAtMs;
     this.#account = options.memory && new MemoryAccount(options.memory);

@@ -1,14 +1,14 @@
-/** Reads and counts of single nodes, which omit the suspects that are hidden from the client. */
+/** Reads and counts of single nodes, without the instances that the client must not see. */
 
-import { isInstancePath } from '../../../common/codec/instance.js';
-import { unreachable } from '../../../common/lib/assert.js';
+import { isInServicesTree, isInstancePath } from '../../../common/codec/instance.js';
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../../../common/model/limits.js';
-import { NO_NAMES } from '../../../common/model/node.js';
-import { parentPath } from '../../../common/model/path.js';
+import { NO_NAMES, type NodeStat } from '../../../common/model/node.js';
+import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { PointRead, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
+import { isOmittedFor } from './omitted-instances.js';
 import { deniedResponse, type PointReadContext, withRelativePath } from './query-context.js';
 import { estimateResponseBytes } from './response-size.js';
 
@@ -42,40 +42,65 @@ export function readPoint(tree: Tree, query: PointRead, context: PointReadContex
   const { identities, session, authorizer } = context;
   const { path } = query;
   const isAllowedAsRegistrant = canReadAsRegistrant(tree, query, { identities, session });
-  const lacksReadPermission =
-    isAllowedAsRegistrant && !tree.rbac.isAllowed(identities, 'read', path);
   const denial = isAllowedAsRegistrant
     ? undefined
     : authorizer.checkAccess(identities, 'read', path);
   if (denial !== undefined) return deniedResponse(denial, context);
   if (isHiddenFrom(context, tree, path)) return NOT_FOUND_RESPONSES[query.type];
   if (!isAllowedByAcl(tree, query, identities)) return deniedResponse(path, context);
+  const result = readNode(tree, query, context);
+  const isRedacted =
+    isAllowedAsRegistrant &&
+    tree.rbac.mode === 'enforce' &&
+    !tree.rbac.isAllowed(identities, 'read', path);
+  if (isRedacted && result.type === 'stat')
+    return { type: 'stat', stat: result.stat && redactStat(session, result.stat) };
+  if (context.omitted === undefined || !isInServicesTree(path)) return result;
+  return applyOmissions(result, path, context);
+}
+
+type PointResult = Extract<QueryResult, { readonly type: 'node' | 'stat' | 'names' }>;
+
+function readNode(tree: Tree, { type, path }: PointRead, context: PointReadContext): PointResult {
   const hiddenNodes = shouldHideSuspects(tree, context) ? tree.hidden : undefined;
-  const stat = query.type === 'get' ? undefined : tree.stat(path);
-  const visibleStat = stat && hiddenNodes ? hiddenNodes.visibleStat(path, stat) : stat;
-  switch (query.type) {
-    case 'get': {
-      const node = tree.get(path);
-      const visibleNode =
-        node && hiddenNodes ? { ...node, stat: hiddenNodes.visibleStat(path, node.stat) } : node;
-      return { type: 'node', node: visibleNode && withRelativePath(visibleNode) };
-    }
-    case 'stat': {
-      const isRedacted = lacksReadPermission && tree.rbac.mode === 'enforce';
-      return {
-        type: 'stat',
-        stat: visibleStat && isRedacted ? redactStat(session, visibleStat) : visibleStat,
-      };
-    }
-    case 'names':
-      return {
-        type: 'names',
-        stat: visibleStat,
-        names: hiddenNodes?.visibleNames(path) ?? tree.names(path),
-      };
-    default:
-      return unreachable(query);
+  if (type === 'get') {
+    const node = tree.get(path);
+    const visibleNode =
+      node && hiddenNodes ? { ...node, stat: hiddenNodes.visibleStat(path, node.stat) } : node;
+    return { type: 'node', node: visibleNode && withRelativePath(visibleNode) };
   }
+  const storedStat = tree.stat(path);
+  const stat = storedStat && hiddenNodes ? hiddenNodes.visibleStat(path, storedStat) : storedStat;
+  if (type === 'stat') return { type, stat };
+  return { type, stat, names: hiddenNodes?.visibleNames(path) ?? tree.names(path) };
+}
+
+/** Adjusts the result for the node of a service, or for an instance that its lists omit. */
+function applyOmissions(
+  result: PointResult,
+  path: string,
+  { omitted, session }: PointReadContext,
+): QueryResult {
+  const stat = result.type === 'node' ? result.node?.stat : result.stat;
+  if (stat === undefined) return result;
+  const service = omitted!.getService(path);
+  if (service === undefined) {
+    if (result.type === 'names') return result;
+    const parent = omitted!.getParent(path);
+    if (!isOmittedFor(parent?.getOmission(lastPathSegment(path)), session)) return result;
+    // The client's data changes when it is omitted, and caches ignore data with an old revision.
+    return withStat({ ...result, isOmitted: true }, { ...stat, modifyRevision: parent!.revision });
+  }
+  const adjusted = withStat(result, service.adjustStat(stat, session));
+  const ids = service.listOmitted(session);
+  if (adjusted.type !== 'names' || ids.size === 0) return adjusted;
+  return { ...adjusted, names: service.filterNames(adjusted.names, session), omitted: ids };
+}
+
+function withStat(result: PointResult, stat: NodeStat): PointResult {
+  return result.type === 'node'
+    ? { ...result, node: { ...result.node!, stat } }
+    : { ...result, stat };
 }
 
 export function readPoints(

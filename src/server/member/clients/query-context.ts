@@ -5,6 +5,7 @@ import { stripNamespaceRoot, toClientPath } from '../../../common/model/namespac
 import type { Registrant } from '../../state/state-tables.js';
 import type { Query, QueryResult } from '../read-query-types.js';
 import type { InstanceCounts } from './instance-counts.js';
+import type { OmittedInstances } from './omitted-instances.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader, VersionReader } from './service-health.js';
@@ -18,6 +19,8 @@ export interface PointReadContext extends Registrant {
   /** Root path of the client's namespace. */
   readonly root: string;
   readonly hidesSuspects?: boolean;
+  /** Present for a client whose lists of names omit the instances that receive no traffic. */
+  readonly omitted?: Pick<OmittedInstances, 'getService' | 'getParent'> | undefined;
 }
 
 export interface QueryContext extends PointReadContext {

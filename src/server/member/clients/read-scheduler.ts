@@ -13,12 +13,14 @@ import { unreachable } from '../../../common/lib/assert.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { Index, Revision } from '../../../common/model/id-types.js';
 import { CLIENT_WORK_SLICE_MS_MAX } from '../../../common/model/limits.js';
+import { qualifyPath } from '../../../common/model/namespace.js';
 import type { State } from '../../state/state-machine.js';
 import type { Delivery, Failure, ReadRequest, WatchStart } from '../member-api.js';
 import { canWatchAsRegistrant } from '../watches/acl-filter.js';
-import type { WatchHub } from '../watches/watch-dispatcher.js';
+import { type WatchHub, watchesAllServices } from '../watches/watch-dispatcher.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
 import type { InstanceCounts } from './instance-counts.js';
+import type { OmittedInstances } from './omitted-instances.js';
 import { executeQuery } from './queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 import { estimateResponseBytes } from './response-size.js';
@@ -32,6 +34,7 @@ interface ReadSchedulerDeps {
   readonly watches: WatchHub;
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
+  readonly omitted: OmittedInstances;
   readonly healthOf: HealthReader;
   readonly versions: VersionReader;
   readonly authorizer: ReadAuthorizer;
@@ -215,7 +218,7 @@ export class ReadScheduler {
       if (work.minRevision <= revision) this.#execute(slot);
     } else if (work !== undefined && getStartRevision(work) <= revision) {
       // The watch's start response must be sent before its first events.
-      if (connection.isNext(slot)) this.#execute(slot);
+      if (connection.isNext(slot)) this.#executePrepared(slot);
       // Pin the start revision: the watch starts later, in request order, and receives every event
       // from here on.
       else if (work.start === 'now') slot.work = { ...work, start: revision };
@@ -286,14 +289,23 @@ export class ReadScheduler {
     }
   }
 
-  /** Continues to build the indexes of a read, and returns true once it can run. */
+  /** Continues to build the indexes of a read or watch, and returns true once it can run. */
   #prepare({ work, connection, identities }: Slot): boolean {
-    if (work?.type !== 'read' || connection.isClosed) return true;
-    const { state, counts } = this.#deps;
-    return !advanceIndexes(state.tree, counts, work.query, {
-      identities,
-      root: connection.binding.root,
-    });
+    if (work === undefined || connection.isClosed) return true;
+    const { state, counts, omitted } = this.#deps;
+    const { root, hidesSuspects } = connection.binding;
+    if (work.type === 'watch') {
+      if (!hidesSuspects) return true;
+      return watchesAllServices(work) ? omitted.prepareAll(root) : omitted.prepare(work.path);
+    }
+    const { query } = work;
+    if (hidesSuspects && 'path' in query) return omitted.prepare(qualifyPath(root, query.path));
+    return !advanceIndexes(state.tree, counts, query, { identities, root });
+  }
+
+  #executePrepared(slot: Slot): void {
+    while (!this.#prepare(slot));
+    this.#execute(slot);
   }
 
   #execute(slot: Slot): void {
@@ -310,6 +322,7 @@ export class ReadScheduler {
           root,
           session,
           hidesSuspects,
+          omitted: hidesSuspects ? this.#deps.omitted : undefined,
           authorizer,
           counts,
           routing,

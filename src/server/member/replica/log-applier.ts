@@ -25,6 +25,7 @@ import {
   unknownOutcome,
 } from '../clients/connection.js';
 import type { InstanceCounts } from '../clients/instance-counts.js';
+import type { OmittedInstances } from '../clients/omitted-instances.js';
 import type { ReadAuthorizer } from '../clients/read-authorizer.js';
 import type { ReadScheduler } from '../clients/read-scheduler.js';
 import type { RequestAdmission } from '../clients/request-admission.js';
@@ -64,6 +65,7 @@ export interface ApplierDeps {
   readonly recentEvents: RecentEvents;
   readonly counts: Pick<InstanceCounts, 'onApplied' | 'clear'>;
   readonly routing: Pick<RoutingIndex, 'onApplied' | 'clear'>;
+  readonly omitted: Pick<OmittedInstances, 'onApplied' | 'clear'>;
   readonly versions: { onApplied(events: ApplyResult['events']): void; reload(): void };
   readonly leaderDuties: { eventsApplied(events: ApplyResult['events']): void };
   /** Called for commands that a leader proposed on its own, whichever member was the leader. */
@@ -139,6 +141,7 @@ export class Applier {
     this.#deps.sessions.reconcile();
     this.#deps.counts.clear();
     this.#deps.routing.clear();
+    this.#deps.omitted.clear();
     this.#deps.versions.reload();
     this.#deps.recentEvents.backfillDepartures();
     this.#deps.recentEvents.services.reset(appliedAt.time);
@@ -204,6 +207,7 @@ export class Applier {
     if (this.#isFromThisMember(envelope)) reads.runBefore(originQueue.next);
     const result = tree.apply(command, context);
     if (result.applied === undefined) return 0;
+    this.#deps.omitted.onApplied(result.events, context.time);
     this.#deps.watches.publish(result.events);
     const upChanges = this.#deps.counts.onApplied(result.events, context.time);
     if (upChanges) this.#deps.recentEvents.services.recordUpChanges(upChanges, context.time);

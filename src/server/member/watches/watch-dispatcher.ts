@@ -84,7 +84,7 @@ export class WatchHub {
     const subscribers = new Set<Subscriber>();
     for (const [scope, watchedPath] of [...serviceTargets, ...catalogWideTargets])
       for (const { subscriber } of this.#channels.get(scope, watchedPath)?.watches ?? [])
-        if (!subscriber.isInternal) subscribers.add(subscriber);
+        subscribers.add(subscriber);
     return subscribers;
   }
 
@@ -175,7 +175,6 @@ export class WatchHub {
   #adjustCounts({ channel, subscriber, quotaKey }: Watch, delta: 1 | -1): void {
     this.#count += delta;
     this.#memory?.add(quotaKey, delta * (CLIENT_BYTES.watch + channel.path.length));
-    if (subscriber.isInternal) return;
     if (getWatchedService(channel) !== undefined || watchesAllServices(channel))
       subscriber.instanceWatchCount += delta;
   }
@@ -221,7 +220,7 @@ function catalogAncestorPaths(service: string): readonly string[] {
   return [servicesRootPath, parentPath(servicesRootPath)!];
 }
 
-export function watchesAllServices({ path, scope }: EventTarget): boolean {
+export function watchesAllServices({ path, scope }: Omit<EventTarget, 'pending'>): boolean {
   return scope === 'subtree' && (isServicesRoot(path) || parentPath(path) === undefined);
 }
 

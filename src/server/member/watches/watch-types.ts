@@ -24,8 +24,6 @@ export interface Subscriber {
   readonly watches: Map<number, Watch>;
   /** Number of this connection's watches that cover service instances. Maintained by `WatchHub`. */
   instanceWatchCount: number;
-  /** True for the member's own watches, which do not count as subscribers. See `AttachOptions`. */
-  readonly isInternal?: boolean;
   /** True while the connection is under backpressure and accepts no deliveries. */
   readonly isBlocked: boolean;
   readonly laggingCount: number;

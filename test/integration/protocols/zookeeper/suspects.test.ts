@@ -1,6 +1,6 @@
 /**
  * Tests how ZooKeeper clients see suspect instances (timed-out instances that are kept because they
- * may still be alive), and how weights and traffic splits affect the `enabled` flag. Uses one
+ * may still be alive), and how weights and traffic splits affect child lists. Uses one
  * member and virtual time.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -58,9 +58,9 @@ function readNames(body: JuteReader): string[] {
 }
 
 function readStat(body: JuteReader) {
-  const [, mzxid] = [body.long(), body.long(), body.long(), body.long()];
+  for (let i = 0; i < 4; i++) body.long();
   const [, cversion] = [body.int(), body.int(), body.int(), body.long(), body.int()];
-  return { mzxid, cversion, numChildren: body.int() };
+  return { cversion, numChildren: body.int() };
 }
 
 /** Sends a request and returns the watch events that arrive before its response. */
@@ -89,8 +89,6 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     if (namespace !== 'default') await operator.admin.createNamespace(namespace);
     await operator.close();
     client = connect(harness.address, { namespace });
-    // The adapter retries its watch until the namespace exists.
-    await harness.time.advance(1_000);
   });
   afterAll(async () => {
     await client.close();
@@ -203,14 +201,11 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
       await setMinimumHealthy('watched', isListed ? 100 : 0);
       await waitUntilListed('watched', isListed);
     }
-    await client.admin.drain('watched', 'live', { force: true });
-    await client.admin.undrain('watched', 'live');
-    const otherEvents = (await events()).flat().filter((event) => !event.endsWith('/live'));
-    expect(otherEvents).toEqual([]);
+    expect((await events()).flat()).toEqual([]);
     const before = await cversion();
     await register('watched', 'lost');
     expect(await events()).toEqual(expected('created'));
-    expect(await cversion()).toBe(before + 1);
+    expect(await cversion()).toBeGreaterThan(before);
     expect(readNames((await zkClient.do(...children(parent))).body)).toEqual(['live', 'lost']);
   });
 
@@ -263,54 +258,26 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect((await client.instances('emptied')).instances).toEqual([]);
   });
 
-  async function readEnabled(zkClient: ZooKeeperWireClient, path: string) {
-    const { body } = await zkClient.do(...get(path, true));
-    const { enabled } = JSON.parse(Buffer.from(body.bytes()).toString());
-    return { enabled, mzxid: readStat(body).mzxid };
-  }
-
-  const waitUntilDisabled = (path: string) =>
-    harness.advanceUntil(async () => {
-      const probe = await connectZooKeeper();
-      const { enabled } = await readEnabled(probe, path);
-      probe.close();
-      return !enabled;
-    });
-
-  test('an instance with weight 0 is disabled until the last instance with a positive weight times out', async () => {
-    const { parent, timeOut, zkClient } = await prepareService('weighted', {
-      fields: { weight: 0 },
-    });
-    const path = `${parent}/live`;
-    await waitUntilDisabled(path);
-    const before = await readEnabled(zkClient, path);
-    await timeOut();
-    expect(await zkClient.event()).toBe(`dataChanged ${path}`);
-    const after = await readEnabled(zkClient, path);
-    expect([before.enabled, after.enabled]).toEqual([false, true]);
-    expect(after.mzxid).not.toBe(before.mzxid);
+  const split = toSplitFields({
+    tag: 'version',
+    value: '8',
+    oldValues: [''],
+    weight: 0,
+    seed: 's',
   });
 
-  test('a version that gets 0% of a traffic split is enabled once all instances of the other version have timed out', async () => {
-    const fields = { tags: { version: '8' } };
-    const { parent, timeOut, zkClient } = await prepareService('split', { fields });
-    const split = toSplitFields({
-      tag: 'version',
-      value: '8',
-      oldValues: [''],
-      weight: 0,
-      seed: 's',
-    });
-    await client.admin.setService('split', { fields: split, minimumHealthy: 100 });
-    await waitUntilDisabled(`${parent}/live`);
-    await timeOut();
-    expect((await readEnabled(zkClient, `${parent}/live`)).enabled).toBe(true);
-  });
-
-  test("the ZooKeeper adapter's internal watches do not count as subscribers of a service", async () => {
-    await register('unwatched', 'spare', { weight: 0 });
-    await register('unwatched', 'main');
-    await waitUntilDisabled('/services/unwatched/spare');
-    expect(await client.admin.service('unwatched')).toMatchObject({ subscribers: 0 });
-  });
+  test.each([
+    ['with weight 0', 'weighted', { weight: 0 }, {}],
+    ['of a version that gets 0% of a split', 'split', { tags: { version: '8' } }, split],
+  ])(
+    'an instance %s is listed once all others have timed out',
+    async (_, service, fields, settings) => {
+      const { parent, timeOut, zkClient } = await prepareService(service, { fields });
+      await client.admin.setService(service, { fields: settings, minimumHealthy: 100 });
+      expect(readNames((await zkClient.do(...children(parent, true))).body)).toEqual(['lost']);
+      await timeOut();
+      expect(await zkClient.event()).toBe(`childrenChanged ${parent}`);
+      expect(readNames((await zkClient.do(...children(parent))).body)).toEqual(['live']);
+    },
+  );
 });

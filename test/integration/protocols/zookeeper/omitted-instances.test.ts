@@ -1,0 +1,333 @@
+/**
+ * Tests that ZooKeeper clients do not list the instances that receive no traffic, that their watches
+ * see them leave and return, and that requests by path still reach them.
+ */
+import fc from 'fast-check';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { Client, Registration } from '../../../../src/client/index.js';
+import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import {
+  type ProtocolServerFactory,
+  scopeToNamespace,
+} from '../../../../src/protocols/api/protocol-adapter.js';
+import {
+  NO_NODE,
+  NODE_EXISTS,
+  NOT_EMPTY,
+  OK,
+} from '../../../../src/protocols/zookeeper/jute/error-codes.js';
+import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
+import { startZooKeeperServer } from '../../../../src/protocols/zookeeper/server.js';
+import { connect } from '../../../support/client/connect.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+import {
+  addWatch,
+  CLOSE,
+  type ConnectRequest,
+  children,
+  create,
+  exists,
+  get,
+  type Request,
+  remove,
+  set,
+  setWatches,
+  transaction,
+  ZooKeeperWireClient,
+} from '../../../support/protocols/zookeeper/wire-client.js';
+
+const EPHEMERAL = 1;
+
+/** Returns the response, and the watch events that arrive before it. */
+async function send(zkClient: ZooKeeperWireClient, request: Request = exists('/')) {
+  const events: string[] = [];
+  let frame = await zkClient.do(...request);
+  for (; frame.xid === op.EVENT_XID; frame = await zkClient.readReply())
+    events.push(zkClient.describeEvent(frame));
+  return { ...frame, events };
+}
+
+const takeEvents = async (zkClient: ZooKeeperWireClient) => (await send(zkClient)).events;
+
+async function list(zkClient: ZooKeeperWireClient, path: string, watch = false) {
+  const { body, events, zxid } = await send(zkClient, [
+    op.GET_CHILDREN_2,
+    children(path, watch)[1],
+  ]);
+  const names = Array.from({ length: body.int() }, () => body.text()!);
+  for (let i = 0; i < 4; i++) body.long();
+  const [, cversion, , , , numChildren] = [
+    body.int(),
+    body.int(),
+    body.int(),
+    body.long(),
+    body.int(),
+    body.int(),
+  ];
+  return { names, cversion, numChildren, pzxid: body.long(), events, zxid };
+}
+
+const listNames = async (zkClient: ZooKeeperWireClient, path: string) =>
+  (await list(zkClient, path)).names;
+
+describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
+  let harness: Harness;
+  let client: Client;
+  let port = 8_000;
+
+  beforeAll(async () => {
+    const startAdapter: ProtocolServerFactory = (context) =>
+      startZooKeeperServer({ ...context, service: scopeToNamespace(context.service, namespace) });
+    harness = await Harness.start({ extraListeners: [startAdapter] });
+    await using operator = connect(harness.address);
+    if (namespace !== 'default') await operator.admin.createNamespace(namespace);
+    client = connect(harness.address, { namespace });
+  });
+  afterAll(async () => {
+    await client.close();
+    await harness.stop();
+  });
+
+  async function connectZooKeeper(request: ConnectRequest = {}) {
+    const { address } = harness.member.protocolServers[1]!;
+    const zkClient = await ZooKeeperWireClient.begin(address, { timeoutMs: 40_000, ...request });
+    onTestFinished(() => zkClient.close());
+    return zkClient;
+  }
+
+  const nextTarget = () => ({ address: '10.0.0.1', port: ++port });
+  const createInstance = (path: string, fields = {}) =>
+    create(path, JSON.stringify({ ...nextTarget(), ...fields }), EPHEMERAL);
+  const drain = (service: string, id: string) => client.admin.drain(service, id, { force: true });
+
+  /** Registers `a` and `b` through ZooKeeper, and drains `b`. */
+  async function prepareDrained(service: string) {
+    const parent = `/services/${service}`;
+    const [server, other] = [await connectZooKeeper(), await connectZooKeeper()];
+    await server.pipeline([create('/services'), create(parent)]);
+    await server.pipeline(['a', 'b'].map((id) => createInstance(`${parent}/${id}`)));
+    await drain(service, 'b');
+    return { parent, path: `${parent}/b`, server, other };
+  }
+
+  test('only its own session lists a drained instance, and every session can read it by path', async () => {
+    const { parent, path, server, other } = await prepareDrained('listed');
+    expect(await list(other, parent)).toMatchObject({ names: ['a'], numChildren: 1 });
+    expect(await list(server, parent)).toMatchObject({ names: ['a', 'b'], numChildren: 2 });
+    const readEnabled = async (zkClient: ZooKeeperWireClient) =>
+      JSON.parse((await zkClient.do(...get(path))).body.text()!).enabled;
+    expect([await readEnabled(other), await readEnabled(server)]).toEqual([false, undefined]);
+    expect((await other.do(...exists(path))).code).toBe(OK);
+  });
+
+  test('each kind of watch sees a drained instance leave and return, except in its own session', async () => {
+    const { parent, server, other } = await prepareDrained('watched');
+    const path = `${parent}/a`;
+    const [persistent, recursive] = [await connectZooKeeper(), await connectZooKeeper()];
+    await persistent.do(...addWatch(parent, false));
+    for (const zkClient of [recursive, server]) await zkClient.do(...addWatch('/', true));
+    const observe = async (change: () => Promise<unknown>) => {
+      await other.pipeline([get(path, true), children(parent, true)]);
+      await change();
+      return Promise.all([other, persistent, recursive, server].map(takeEvents));
+    };
+    const listChanged = `childrenChanged ${parent}`;
+    expect(await observe(() => drain('watched', 'a'))).toEqual([
+      [`deleted ${path}`, listChanged],
+      [listChanged],
+      [`deleted ${path}`],
+      [],
+    ]);
+    const update = () => client.set(path, JSON.stringify(nextTarget()));
+    expect(await observe(update)).toEqual([
+      [`dataChanged ${path}`],
+      [],
+      [],
+      [`dataChanged ${path}`],
+    ]);
+    expect(await observe(() => client.admin.undrain('watched', 'a'))).toEqual([
+      [`dataChanged ${path}`, listChanged],
+      [listChanged],
+      [`created ${path}`],
+      [],
+    ]);
+  });
+
+  test('a watch event does not reveal an instance that the client may not read', async () => {
+    const { parent, server, other } = await prepareDrained('private');
+    const acl = [{ permissions: 31, scheme: 'ip', id: '10.9.9.9' }];
+    await server.do(...create(`${parent}/c`, JSON.stringify(nextTarget()), EPHEMERAL, acl));
+    await other.do(...addWatch(parent, true));
+    const split = { tag: 'version', value: '8', oldValues: [''], weight: 100, seed: 's' };
+    await server.do(...createInstance(`${parent}/d`, { tags: { version: '8' } }));
+    await client.admin.setService('private', { fields: toSplitFields(split) });
+    expect(await listNames(await connectZooKeeper(), parent)).toEqual(['d']);
+    expect((await takeEvents(other)).filter((event) => event.startsWith('deleted'))).toEqual([
+      `deleted ${parent}/a`,
+    ]);
+  });
+
+  test('a server that restarts under the ID of a drained instance finds its old node, and stays drained', async () => {
+    const { parent, path, server, other } = await prepareDrained('restarted');
+    const restarted = await connectZooKeeper();
+    const data = (await server.do(...get(path))).body.text()!;
+    const recreate = create(path, data, EPHEMERAL);
+    const responses = await restarted.pipeline([recreate, set(path, data), remove(path), recreate]);
+    expect(responses.map(({ code }) => code)).toEqual([NODE_EXISTS, OK, OK, OK]);
+    await server.do(...CLOSE);
+    expect([await listNames(other, parent), await listNames(restarted, parent)]).toEqual([
+      [],
+      ['b'],
+    ]);
+    await client.admin.undrain('restarted', 'b');
+    expect(await listNames(other, parent)).toEqual(['b']);
+  });
+
+  test.each([
+    ['one by one', 'single', (requests: Request[]) => requests],
+    ['in a multi', 'multi', (requests: Request[]) => [transaction(...requests)]],
+  ])('a recursive deletion %s also deletes the omitted instances', async (_, service, group) => {
+    const { parent, other } = await prepareDrained(service);
+    const paths = [...(await listNames(other, parent)).map((id) => `${parent}/${id}`), parent];
+    const responses = await other.pipeline(group(paths.map((path) => remove(path))));
+    expect(responses.map(({ code }) => code)).toEqual(responses.map(() => OK));
+    expect((await other.do(...exists(parent))).code).toBe(NO_NODE);
+    const { body } = responses[0]!;
+    const opcodes: number[] = [];
+    for (; body.remaining > 0; body.flag(), body.int()) opcodes.push(body.int());
+    expect(opcodes).toEqual(service === 'multi' ? [op.DELETE, op.DELETE, -1] : []);
+  });
+
+  test('any other deletion of the service fails with NotEmpty, and loses no instance', async () => {
+    const { parent, path, other } = await prepareDrained('kept');
+    const tryDelete = async () => (await other.do(...remove(parent))).code;
+    await list(other, parent);
+    expect(await tryDelete(), 'a listed instance remains').toBe(NOT_EMPTY);
+    await other.do(...remove(`${parent}/a`));
+    expect(await tryDelete(), 'no list precedes it').toBe(NOT_EMPTY);
+    await list(other, parent);
+    await client.admin.undrain('kept', 'b');
+    expect(await tryDelete(), 'the instance has returned').toBe(NOT_EMPTY);
+    expect((await other.do(...exists(path))).code).toBe(OK);
+  });
+
+  test('nodes that a ZooKeeper client has disabled, and nodes that are not instances, stay listed', async () => {
+    const { parent, server, other } = await prepareDrained('others');
+    await server.pipeline([
+      createInstance(`${parent}/disabled`, { enabled: false }),
+      create(`${parent}/json`, '{"enabled":false,"weight":0}'),
+      create(`${parent}/lock`),
+      create('/services/locks'),
+      create('/services/locks/a', '{"enabled":false}'),
+    ]);
+    expect(await listNames(other, parent)).toEqual(['a', 'disabled', 'json', 'lock']);
+    await drain('others', 'disabled');
+    expect(await listNames(other, parent)).toEqual(['a', 'json', 'lock']);
+    const before = await list(other, '/services/locks');
+    await server.do(...set('/services/locks/a', 'x'));
+    const { pzxid } = before;
+    expect(await list(other, '/services/locks')).toMatchObject({
+      names: ['a'],
+      cversion: 1,
+      pzxid,
+    });
+  });
+
+  test('a service with more instances than one step of the index is filtered completely', async () => {
+    const ids = Array.from({ length: 250 }, (_, i) => `${1_000 + i}`);
+    const register = (id: string, i: number) =>
+      client.register('large', { ...nextTarget(), weight: i % 2 }, { id, static: true });
+    await Promise.all(ids.map(register));
+    const names = await listNames(await connectZooKeeper(), '/services/large');
+    expect(names).toEqual(ids.filter((_, i) => i % 2 === 1));
+  });
+
+  const id = fc.constantFrom('a', 'b', 'c', 'd');
+  const step = fc.oneof(
+    {
+      weight: 4,
+      arbitrary: fc.record({
+        id,
+        register: fc.record({
+          state: fc.constantFrom('UP', 'UP', 'UP', 'STARTING', 'DRAINING' as const),
+          weight: fc.constantFrom(0, 100, 100),
+          tags: fc.record({ version: fc.constantFrom('7', '8') }),
+        }),
+      }),
+    },
+    fc.record({
+      id,
+      action: fc.constantFrom('close', 'drain', 'undrain', 'fail', 'pass' as const),
+    }),
+    fc.record({ id, action: fc.constantFrom('drain', 'undrain', 'fail', 'pass' as const) }),
+    fc.record({ split: fc.constantFrom(0, 100) }),
+  );
+  type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
+
+  async function apply(service: string, registrations: Map<string, Registration>, step: Step) {
+    if ('split' in step) {
+      const split = { tag: 'version', value: '8', oldValues: ['7'], weight: step.split, seed: 's' };
+      return client.admin.setService(service, { fields: toSplitFields(split) });
+    }
+    const { id } = step;
+    const registration = registrations.get(id);
+    if ('register' in step) {
+      if (registration) return registration.set(step.register);
+      const { state, ...fields } = step.register;
+      const options = { id, state, signals: false };
+      return registrations.set(
+        id,
+        await client.register(service, { ...nextTarget(), ...fields }, options),
+      );
+    }
+    if (registration === undefined) return undefined;
+    if (step.action === 'drain') return drain(service, id);
+    if (step.action === 'undrain') return client.admin.undrain(service, id);
+    if (step.action === 'close') return registrations.delete(id) && registration.close();
+    const status = step.action === 'pass' ? 'passing' : 'critical';
+    return registration.reportCheck({ id: 'ready', status });
+  }
+
+  /** Returns the events of a client that has been disconnected since `zxid`. */
+  async function resume(zxid: number, parent: string) {
+    const zkClient = await connectZooKeeper({ lastZxid: zxid });
+    const { events } = await send(zkClient, setWatches(zxid, { child: [parent] }));
+    await zkClient.do(...CLOSE);
+    return events;
+  }
+
+  test('after any change, lists and watches hold exactly the instances that receive traffic', async () => {
+    const [lister, recursive] = [await connectZooKeeper(), await connectZooKeeper()];
+    await recursive.do(...addWatch('/services', true));
+    const property = async (steps: Step[]) => {
+      const service = `generated-${++port}`;
+      const parent = `/services/${service}`;
+      const registrations = new Map<string, Registration>();
+      await client.admin.setService(service, { minimumHealthy: 0 });
+      const cached = new Set<string>();
+      let previous = await list(lister, parent, true);
+      for (const step of steps) {
+        await apply(service, registrations, step);
+        const traffic = await client.admin.explain(service);
+        const expected = traffic
+          .filter(({ receivesTraffic }) => receivesTraffic)
+          .map(({ id }) => id);
+        for (const [type, path] of (await takeEvents(recursive)).map((event) => event.split(' ')))
+          if (path!.startsWith(`${parent}/`))
+            cached[type === 'deleted' ? 'delete' : 'add'](path!.slice(parent.length + 1));
+        const current = await list(lister, parent, true);
+        expect([current.names, [...cached].sort()]).toEqual([expected, expected]);
+        if (`${current.names}` !== `${previous.names}`) {
+          expect(current.events).toContain(`childrenChanged ${parent}`);
+          expect(current.cversion).toBeGreaterThan(previous.cversion);
+          expect(await resume(previous.zxid, parent)).toEqual([`childrenChanged ${parent}`]);
+        }
+        previous = current;
+      }
+      await Promise.all([...registrations.values()].map((registration) => registration.close()));
+    };
+    await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 25 }), property), {
+      numRuns: 20,
+    });
+  }, 120_000);
+});
