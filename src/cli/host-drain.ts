@@ -19,6 +19,7 @@ import { hasReason } from '../common/model/instance-status.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
 import type { Flags } from './command-helpers.js';
 import { Failure } from './errors.js';
+import { warnAboutDubboProviders } from './hints/dubbo-providers.js';
 import { hostNotFoundError } from './hints/not-found.js';
 import {
   addSubscribers,
@@ -54,6 +55,7 @@ export async function drainHost(client: Client, name: string, flags: DrainFlags)
       );
     else if (dryRun || isHostDrained(instance))
       printText(`${describeInstanceName(instance)} ${dryRun ? 'would be' : 'is'} drained with it`);
+  await warnAboutDubboProviders(client, host?.instances ?? []);
   await printImpacts(client, impacts, dryRun);
   const warning = host && describeSharedName(host);
   if (warning !== undefined) note(printable(warning));

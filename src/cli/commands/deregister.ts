@@ -14,6 +14,7 @@ import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
+import { warnAboutDubboProviders } from '../hints/dubbo-providers.js';
 import { checkServiceExists } from '../hints/not-found.js';
 import { type DrainFlags, drainHost, undrainHost } from '../host-drain.js';
 import {
@@ -227,6 +228,7 @@ async function runDrain(
     perform: ({ service, id }) =>
       client.admin.drain(service, id, { reason, until, force }).catch(explainCapacityRejection),
   });
+  await warnAboutDubboProviders(client, names);
 }
 
 /** Requires either instance names or `--host`. */

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { PAGE_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
+import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog } = services;
@@ -156,3 +157,17 @@ it('a page is limited by the size of its text', async () => {
   expect(JSON.stringify(instances).length).toBeLessThan(1.1 * PAGE_BYTES_MAX);
   expect(nextAfter).toBe(instances.at(-1)!.id);
 });
+
+it.each(['web/b', '--host 10.1.0.1'])(
+  "`rollcall drain %s` warns that a Dubbo provider stays in Dubbo's interface-level lists",
+  async (target) => {
+    const payload = { '@class': 'org.apache.dubbo.registry.zookeeper.ZookeeperInstance' };
+    await using client = connect(harness.address);
+    await client.create(
+      '/services/web/b',
+      JSON.stringify({ address: '10.1.0.1', port: 80, payload }),
+    );
+    expect(await rollcall('drain web/a --dry-run --force')).not.toContain('Dubbo');
+    expect(await rollcall(`drain ${target} --dry-run`)).toContain('web/b is a Dubbo provider');
+  },
+);
