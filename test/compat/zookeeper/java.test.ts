@@ -141,22 +141,28 @@ test(
       await client.register('web', { address: '10.0.0.1', port: 80 + i }, { id, static: true });
     const proxy = await FaultProxy.start({ target: cluster.members[0]!.zookeeper });
     onTestFinished(() => proxy.close());
-    const command = [...java('CuratorDiscovery'), proxy.address, 'web', 'caller', '8801'];
+    const command = [...java('CuratorDiscovery'), proxy.address, 'web'];
     const curator = new Program(command, process.cwd());
     onTestFinished(() => curator.kill());
     await curator.until(/^\{a=\S+ true \S+, b=\S+ true /);
     await client.admin.drain('web', 'a', { force: true });
     await curator.until(/^\{b=\S+ true /);
 
+    const countSessions = async () => {
+      let count = 0;
+      for await (const _ of client.admin.sessions()) count++;
+      return count;
+    };
+    const sessions = await countSessions();
     proxy.refuse();
     proxy.closeConnections();
-    const hasExpired = async () => (await client.get('/services/web/caller')) === undefined;
+    const hasExpired = async () => (await countSessions()) < sessions;
     await until(hasExpired, "Curator's session expires");
     await client.admin.undrain('web', 'a');
     await client.admin.drain('web', 'b', { force: true });
     const before = curator.lines.length;
     proxy.heal();
-    await curator.until(/^\{a=\S+ true \S+, (b=\S+ false \S+, )?caller=/, before);
+    await curator.until(/^\{a=\S+ true \S+(, b=\S+ false \S+)?\}$/, before);
   },
   TIMEOUT_MS,
 );
