@@ -39,7 +39,7 @@ const SERVICE_DATA = v.object({
   enableTagOverride: v.optional(v.boolean()),
   /** Set if the registration had no `Address`, so the instance has the address of its node. */
   usesNodeAddress: v.optional(v.boolean()),
-  /** The node as given to /v1/catalog/register. Absent for a registration with the agent API. */
+  /** The node as given to /v1/catalog/register, or as a mirror read it. Absent for the agent API. */
   node: v.optional(
     v.object({
       name: v.string(),
@@ -47,6 +47,8 @@ const SERVICE_DATA = v.object({
       id: v.optional(v.string()),
       meta: v.optional(recordOf(v.string())),
       taggedAddresses: v.optional(recordOf(v.string())),
+      /** Set by a mirror if the node has the check `serfHealth`. */
+      hasAgent: v.optional(v.boolean()),
     }),
   ),
 });

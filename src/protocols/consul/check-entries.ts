@@ -82,15 +82,21 @@ export function toConsulChecks(instance: ListedInstance): ConsulCheck[] {
   });
 }
 
+/** Returns false if the instance's node comes from /v1/catalog/register. */
+function hasAgent(instance: Instance): boolean {
+  const node = getConsulServiceData(instance)?.node;
+  return node === undefined || node.hasAgent === true;
+}
+
 /** Returns the `serfHealth` that a mirror stores with a copy. It is listed as a check of the node. */
 function findCopiedSerfCheck(instance: Instance): HealthCheck | undefined {
-  if (getConsulServiceData(instance)?.node !== undefined) return undefined;
+  if (!hasAgent(instance)) return undefined;
   return instance.checks?.find(({ id }) => id === 'serfHealth');
 }
 
-/** Returns `serfHealth`, unless the node comes from /v1/catalog/register and so has no agent. */
+/** Returns `serfHealth` if the node has an agent. */
 export function toSerfChecks(instance: ListedInstance): ConsulCheck[] {
-  if (getConsulServiceData(instance)?.node !== undefined) return [];
+  if (!hasAgent(instance)) return [];
   const isFailed = instance.isPoolMember
     ? !isHealthy(instance)
     : findCopiedSerfCheck(instance)?.status === 'critical' && !receivesTraffic(instance);

@@ -23,7 +23,13 @@ const STATUS_HINTS: Readonly<Record<number, string>> = {
 
 /** An instance as returned by `/v1/health/service/NAME`. */
 export interface ConsulHealthEntry {
-  readonly Node: { readonly Node: string; readonly Address: string };
+  readonly Node: {
+    readonly Node: string;
+    readonly Address: string;
+    readonly ID?: string;
+    readonly Meta?: Readonly<Record<string, string>> | null;
+    readonly TaggedAddresses?: Readonly<Record<string, string>> | null;
+  };
   readonly Service: {
     readonly ID: string;
     readonly Service: string;
@@ -31,6 +37,7 @@ export interface ConsulHealthEntry {
     readonly Connect?: { readonly Native?: boolean } | null;
     readonly Address?: string;
     readonly Port: number;
+    readonly EnableTagOverride?: boolean;
     readonly Tags?: readonly string[] | null;
     readonly Meta?: Readonly<Record<string, string>> | null;
     readonly Weights?: ConsulServiceData['weights'] | null;

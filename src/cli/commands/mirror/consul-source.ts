@@ -159,6 +159,16 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): S
     meta: Object.keys(meta),
     ...(Weights && { weights: Weights }),
     ...(TaggedAddresses && { taggedAddresses: TaggedAddresses }),
+    ...(Service.EnableTagOverride && { enableTagOverride: true }),
+    ...(!Service.Address && { usesNodeAddress: true }),
+    node: {
+      name: Node.Node,
+      address: Node.Address,
+      ...(Node.ID && { id: Node.ID }),
+      ...(Node.Meta && { meta: Node.Meta }),
+      ...(Node.TaggedAddresses && { taggedAddresses: Node.TaggedAddresses }),
+      ...(Checks?.some(({ CheckID }) => CheckID === 'serfHealth') && { hasAgent: true }),
+    },
   });
   // Treat suspects as DOWN too. Rollcall's Consul-compatible API reports them as passing, with the
   // note "suspect".
