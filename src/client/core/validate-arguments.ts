@@ -259,6 +259,7 @@ const OPTIONS_BY_CALL = {
     close: true,
     shutdownTimeoutMs: true,
     protocolData: true,
+    curatorFields: true,
     registeredAt: true,
     maintenance: true,
     isHostMaintenance: true,
@@ -272,6 +273,7 @@ const OPTIONS_BY_CALL = {
     maintenance: true,
     isHostMaintenance: true,
     protocolData: true,
+    curatorFields: true,
     registeredAt: true,
   } satisfies OptionSchemaFor<api.DesiredInstance>,
   pruneResumed: {
@@ -290,6 +292,7 @@ const OPTIONS_BY_CALL = {
   'target of register': {
     ...REGISTRATION_FIELD_SCHEMA,
     port: true,
+    curatorFields: true,
   } satisfies OptionSchemaFor<api.InstanceTarget>,
   deregister: { ...CALL_OPTIONS, ...AUDIT_OPTIONS, incarnation: true },
   discover: {

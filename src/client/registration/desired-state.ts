@@ -58,7 +58,8 @@ export function parseFields(
   const { host = defaults.host } = target;
   const endpoint = { address: isConcrete ? address : '', port, protocol, zone, host };
   const spec = applySpecDefaults({ ...target, ...endpoint, service: '', id: '' });
-  const fields = { ...pickRegistrationFields(spec), port };
+  const { curatorFields } = target;
+  const fields = { ...pickRegistrationFields(spec), port, ...(curatorFields && { curatorFields }) };
   checkFields(fields, fields.address || PLACEHOLDER_ADDRESS, target.protocolData);
   return copyFields(fields);
 }

@@ -24,7 +24,9 @@ import { extractNamespaceRoot, toClientName, toClientPath } from '../model/names
 import type { TreeNode } from '../model/node.js';
 import { childPath, isWithin, lastPathSegment, parentPath, ROOT } from '../model/path.js';
 import { endsWithCopyId, getCopyRegion } from '../model/regions.js';
+import { readPayload } from './curator-payload.js';
 import { validateInstanceUrl } from './instance-address.js';
+import { joinFields, splitFields } from './json-fields.js';
 import { asString, type JsonObject, parseObject, parseRecord } from './untrusted-json.js';
 
 export const SERVICES_ROOT = '/services';
@@ -96,11 +98,47 @@ export function instancePath(service: string, id: string): string {
   return [servicePath(service), id].join('/');
 }
 
+/** The fields that a copy does not take from its original's data, because its spec decides them. */
+const SPEC_FIELDS: ReadonlySet<string> = new Set([
+  ...Object.keys(FIELD_DEFAULTS),
+  'name',
+  'id',
+  'registrationTimeUTC',
+  'enabled',
+  'suspect',
+]);
+
 /**
- * Encodes an instance as Curator-compatible JSON. It omits `payload`, because Curator fails on
- * payload types that it does not know.
+ * Encodes an instance as Curator-compatible JSON. It has a `payload` only if `spec.curatorFields`
+ * has one, because Curator fails on payload types that it does not know.
  */
 export function encodeInstance(spec: InstanceSpec): Uint8Array {
+  const text = formatSpec(spec);
+  if (!spec.curatorFields) return UTF8_ENCODER.encode(text);
+  const fields = splitFields(text);
+  for (const [name, value] of splitFields(spec.curatorFields))
+    if (!SPEC_FIELDS.has(name)) fields.set(name, value);
+  // An instance that serves only TLS has no `port`. Otherwise the spec decides it.
+  const port = String(spec.port);
+  if (fields.get('port') !== 'null' || fields.get('sslPort') !== port) fields.set('port', port);
+  return UTF8_ENCODER.encode(joinFields(fields));
+}
+
+/**
+ * Returns the `curatorFields` for a copy of an instance: what its node's `data`, from which it was
+ * decoded, has beyond the encoding of its spec. Returns undefined if there is nothing.
+ */
+export function readCuratorFields(spec: InstanceSpec, data: Uint8Array): string | undefined {
+  const [derivedText, text] = [formatSpec(spec), UTF8_DECODER.decode(data)];
+  if (text === derivedText) return undefined;
+  const derived = splitFields(derivedText);
+  const fields = [...splitFields(text)].filter(
+    ([name, value]) => !SPEC_FIELDS.has(name) && value !== derived.get(name),
+  );
+  return fields.length === 0 ? undefined : joinFields(fields);
+}
+
+function formatSpec(spec: InstanceSpec): string {
   const json: JsonObject & Readonly<Record<keyof RegistrationFields, unknown>> = {
     name: spec.service,
     id: spec.id,
@@ -120,7 +158,7 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
     tags: spec.tags,
     state: spec.state,
   };
-  return UTF8_ENCODER.encode(JSON.stringify(json));
+  return JSON.stringify(json);
 }
 
 /**
@@ -140,7 +178,9 @@ export function markAsSuspect(
     source === undefined
       ? { suspect: true }
       : { state: parseState(json.state, json.enabled), enabled: false, suspect: source };
-  const markedData = UTF8_ENCODER.encode(JSON.stringify(Object.assign(json, markerFields)));
+  const fields = splitFields(UTF8_DECODER.decode(data));
+  for (const [name, value] of Object.entries(markerFields)) fields.set(name, JSON.stringify(value));
+  const markedData = UTF8_ENCODER.encode(joinFields(fields));
   return markedData.length > NODE_DATA_BYTES_MAX ? undefined : markedData;
 }
 
@@ -156,8 +196,10 @@ export function isRestored(data: Uint8Array): boolean {
 
 /** Undoes `markAsSuspect` for a restored instance. */
 export function unmarkRestored(data: Uint8Array): Uint8Array {
-  const { suspect, ...json } = parseObject(data) ?? {};
-  return suspect === true ? UTF8_ENCODER.encode(JSON.stringify(json)) : data;
+  if (!isRestored(data)) return data;
+  const fields = splitFields(UTF8_DECODER.decode(data));
+  fields.delete('suspect');
+  return UTF8_ENCODER.encode(joinFields(fields));
 }
 
 /**
@@ -240,7 +282,7 @@ export function buildInstance(
   return instance;
 }
 
-const MAY_NEED_ROUTING = /"(?:(?:weight|port)"\s*:\s*-?0|suspect"\s*:\s*true)/;
+const MAY_NEED_ROUTING = /"(?:(?:weight|port)"\s*:\s*["-]?0|suspect"\s*:\s*true)/;
 
 /** A text search that rules out `needsRouting` far more cheaply than decoding. */
 export function mayNeedRouting({ data, extension }: Pick<TreeNode, 'data' | 'extension'>): boolean {
@@ -296,8 +338,8 @@ export function instanceUrl(
 }
 
 /**
- * Decodes the registration data stored in an instance node. Returns undefined if the data is not an
- * instance.
+ * Decodes the registration data stored in an instance node. Rollcall's own fields take precedence
+ * over those of a payload. Returns undefined if the data is not an instance.
  */
 export function decodeSpec(
   service: string,
@@ -309,20 +351,23 @@ export function decodeSpec(
   if (json === undefined || hostPort === undefined) return undefined;
   const { address, port } = hostPort;
   const protocol = parsePort(json.port) === undefined ? 'https' : FIELD_DEFAULTS.protocol;
+  const payload = readPayload(json.payload);
+  const tags = parseTags(json.tags);
+  // A Curator client has port 0 only by mistake: it has registered before it listens.
+  const state = parseState(json.state, port > 0 && json.enabled);
   return {
     service,
     id,
     address,
     port,
     ports: parsePorts(json.ports),
-    protocol: asString(json.protocol) ?? protocol,
+    protocol: asString(json.protocol) ?? payload?.protocol ?? protocol,
     basePath: asString(json.basePath) ?? '',
-    weight: parseCount(json.weight, FIELD_DEFAULTS.weight, WEIGHT_MAX),
-    zone: asString(json.zone) ?? '',
+    weight: parseCount(json.weight ?? payload?.weight, FIELD_DEFAULTS.weight, WEIGHT_MAX),
+    zone: asString(json.zone) ?? payload?.zone ?? '',
     host: parseHostName(json.host),
-    tags: parseTags(json.tags),
-    // A Curator client has port 0 only by mistake: it has registered before it listens.
-    state: parseState(json.state, port > 0 && json.enabled),
+    tags: payload === undefined ? tags : { ...payload.tags, ...tags },
+    state: state === 'UP' && payload?.isOutOfService ? 'DOWN' : state,
     registeredAt: parseCount(json.registrationTimeUTC, 0),
     ...(json.suspect === true && { marker: 'restored' }),
     ...((json.suspect === 'session' || json.suspect === 'probe') && { marker: json.suspect }),

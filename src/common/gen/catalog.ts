@@ -858,6 +858,11 @@ export interface RegisterRequest {
    * same registration. Set it after a lost session. It excludes `takeover` and `if_free`.
    */
   readonly unlessLive: boolean;
+  /**
+   * A JSON object with the fields that only ZooKeeper clients read, such as Curator's `payload`, as
+   * `rollcall mirror` sends them. They are stored in the instance's node.
+   */
+  readonly curatorFields: string;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */

@@ -44,13 +44,22 @@ export interface InstanceSpec {
    * Registration time in Unix milliseconds, by the registering client's clock. For display only.
    */
   readonly registeredAt: number;
+  /**
+   * For writing a copy: the fields of its original's node that only ZooKeeper clients read, such as
+   * Curator's `payload`, as the text of a JSON object. Decoding does not set it.
+   * @internal
+   */
+  readonly curatorFields?: string | undefined;
 }
 
 /**
  * The optional fields of a registration. The service, id, port and registration time are supplied
  * separately.
  */
-export type RegistrationFields = Omit<InstanceSpec, 'service' | 'id' | 'port' | 'registeredAt'>;
+export type RegistrationFields = Omit<
+  InstanceSpec,
+  'service' | 'id' | 'port' | 'registeredAt' | 'curatorFields'
+>;
 
 /**
  * The default value of each optional registration field. An empty address is detected

@@ -12,6 +12,7 @@ import {
 } from '../../common/catalog/registration-spec.js';
 import { parseChecks } from '../../common/catalog/reported-checks.js';
 import { buildInstance, encodeInstance } from '../../common/codec/instance.js';
+import { parseObject } from '../../common/codec/untrusted-json.js';
 import type * as wire from '../../common/gen/index.js';
 import { extractHost, isLoopback } from '../../common/lib/net/address.js';
 import type { Deregister, Register, UpdateInstance } from '../../common/model/command.js';
@@ -53,7 +54,7 @@ export type Registration = Pick<
   wire.RegisterRequest,
   'service' | 'id' | 'port' | keyof RegistrationFields
 > &
-  Partial<Pick<wire.RegisterRequest, 'registeredAt'>>;
+  Partial<Pick<wire.RegisterRequest, 'registeredAt' | 'curatorFields'>>;
 
 export function toInstanceSpec(
   message: Registration,
@@ -68,7 +69,12 @@ export function toInstanceSpec(
   const registeredAt = message.registeredAt || caller.registeredAt;
   const spec = applySpecDefaults({ ...message, id, address, protocol, state, registeredAt });
   const validationError = validateSpec(spec, isPortOptional);
-  return validationError === undefined ? spec : invalidArgument(validationError);
+  if (validationError !== undefined) return invalidArgument(validationError);
+  const { curatorFields } = message;
+  if (!curatorFields) return spec;
+  if (parseObject(Buffer.from(curatorFields)) === undefined)
+    return invalidArgument('curator_fields must be a JSON object');
+  return { ...spec, curatorFields };
 }
 
 interface RegisterOptions extends MaintenanceParams {

@@ -40,8 +40,12 @@ const withoutWeight = memoizeWeak((instance: Instance): Instance => ({ ...instan
 
 type CopyResult = { ok: true; copy: Copy } | { ok: false; error: string };
 
-/** Returns the copy of an instance, or the reason why it cannot have one. */
-export function toCopy(region: string, instance: Instance): CopyResult {
+/** Returns the copy of an instance with its `curatorFields`, or the reason why it cannot have one. */
+export function toCopy(
+  region: string,
+  instance: Instance,
+  curatorFields: string | undefined,
+): CopyResult {
   const reject = (reason: string): CopyResult => ({
     ok: false,
     error: `${instance.id}: ${reason}`,
@@ -50,7 +54,8 @@ export function toCopy(region: string, instance: Instance): CopyResult {
   const error = validateName(id) ?? validateSpec(instance, true);
   if (error !== undefined) return reject(error);
   const { annotations, extension, suspect } = instance;
-  const data = encodeInstance({ ...instance, id, host: annotations?.host ?? instance.host });
+  const host = annotations?.host ?? instance.host;
+  const data = encodeInstance({ ...instance, id, host, curatorFields });
   const copy = { id, data, protocolData: extension?.protocolData, primary: annotations?.primary };
   const bytes = getCopyBytes(copy);
   if (bytes > COPY_BYTES_MAX)

@@ -4,7 +4,7 @@ import type { WatchEvent } from '../../client/index.js';
 import { isSameCluster, isSupersededBy } from '../../common/catalog/epoch-compare.js';
 import { ServiceNodes } from '../../common/catalog/service-view.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
-import { isInstancePath } from '../../common/codec/instance.js';
+import { decodeInstance, isInstancePath, readCuratorFields } from '../../common/codec/instance.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Instance } from '../../common/model/instance.js';
 import { hasReason } from '../../common/model/instance-status.js';
@@ -49,7 +49,11 @@ export class RemoteService {
   /** The size of each instance node by ID, including those with invalid data. */
   readonly #sizes = new Map<string, number>();
   #bytes = 0;
-  readonly #toCopy = memoizeWeak((instance: Instance) => toCopy(this.#region, instance));
+  /** By ID. A decoded instance lacks them. */
+  readonly #curatorFields = new Map<string, string>();
+  readonly #toCopy = memoizeWeak((instance: Instance) =>
+    toCopy(this.#region, instance, this.#curatorFields.get(instance.id)),
+  );
   /** The end of the time in which the servers of a restored remote register again. */
   #settledAtMs = 0;
   /** The instances that were deregistered before that time. */
@@ -74,6 +78,7 @@ export class RemoteService {
       this.#settledAtMs = nowMs + RESTORED_SESSION_MS - (event.epochAgeMs ?? 0);
       this.#deregisteredIds.clear();
       this.#sizes.clear();
+      this.#curatorFields.clear();
       this.#bytes = 0;
       for (const node of event.nodes) this.#account(node, true);
     }
@@ -130,5 +135,9 @@ export class RemoteService {
     this.#bytes += bytes - (this.#sizes.get(id) ?? 0);
     if (exists) this.#sizes.set(id, bytes);
     else this.#sizes.delete(id);
+    const instance = exists ? decodeInstance(node) : undefined;
+    const curatorFields = instance && readCuratorFields(instance, node.data);
+    if (curatorFields === undefined) this.#curatorFields.delete(id);
+    else this.#curatorFields.set(id, curatorFields);
   }
 }

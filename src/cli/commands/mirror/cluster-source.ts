@@ -25,7 +25,8 @@ const STALE_MS_MAX = 5_000;
  * cannot be marked as suspect.
  */
 function toMirroredSpec(instance: Instance, withData: SourceInstance): SourceInstance {
-  return getDisplayState(instance) === 'SUSPECT' ? { ...withData, state: 'DOWN' } : withData;
+  const state = getDisplayState(instance) === 'SUSPECT' ? 'DOWN' : instance.state;
+  return { ...withData, state, host: instance.annotations?.host ?? instance.host };
 }
 
 /** Sets every option for which `connect` would use the variables of the mirror's own cluster. */

@@ -197,5 +197,7 @@ function toTaggedCopy(instance: SourceInstance, tag: string): SourceInstance {
  * instance.
  */
 export function toInstanceFields(spec: SourceInstance): InstanceFields {
-  return { port: spec.port, ...pickRegistrationFields(spec) };
+  // In an update, undefined would keep the previous fields.
+  const { port, curatorFields = '' } = spec;
+  return { port, ...pickRegistrationFields(spec), curatorFields };
 }

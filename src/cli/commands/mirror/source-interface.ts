@@ -4,10 +4,19 @@
  */
 
 import type { Client, WatchEvent } from '../../../client/index.js';
-import { decodeInstance, instancePath, isInstancePath } from '../../../common/codec/instance.js';
+import {
+  decodeInstance,
+  instancePath,
+  isInstancePath,
+  readCuratorFields,
+} from '../../../common/codec/instance.js';
 import { MIRROR_CONCURRENT_WRITES_MAX } from '../../../common/model/client-limits.js';
 import type { CheckReport } from '../../../common/model/health-check.js';
-import type { Instance, InstanceSpec } from '../../../common/model/instance.js';
+import {
+  extendInstance,
+  type Instance,
+  type InstanceSpec,
+} from '../../../common/model/instance.js';
 import type { ProtocolData } from '../../../common/model/instance-extension.js';
 import type { TreeNode } from '../../../common/model/node.js';
 
@@ -108,7 +117,7 @@ export async function readBodyUpTo(response: Response, charactersMax: number): P
  * Performs no I/O.
  */
 export class CatalogReplica {
-  /** The instances, by catalog path. */
+  /** The instances with their `curatorFields`, by catalog path. */
   readonly instances = new Map<string, Instance>();
 
   /** Applies a watch event. Returns true if the instances may have changed. */
@@ -128,7 +137,9 @@ export class CatalogReplica {
 
   #set(node: TreeNode): void {
     if (!isInstancePath(node.path)) return;
-    const instance = decodeInstance(node);
+    const decoded = decodeInstance(node);
+    const curatorFields = decoded && readCuratorFields(decoded, node.data);
+    const instance = curatorFields ? extendInstance(decoded, { curatorFields }) : decoded;
     if (instance === undefined) this.instances.delete(node.path);
     else this.instances.set(node.path, instance);
     if (instance && node.extension) instancesWithExtension.add(instance);

@@ -7,13 +7,8 @@
 
 import { scryptSync } from 'node:crypto';
 import { applySpecDefaults } from '../../../common/catalog/registration-spec.js';
-import { decodeSpec } from '../../../common/codec/instance.js';
-import {
-  asObject,
-  asString,
-  parseObject,
-  parseRecord,
-} from '../../../common/codec/untrusted-json.js';
+import { parseUnsignedInteger } from '../../../common/codec/curator-payload.js';
+import { decodeSpec, readCuratorFields } from '../../../common/codec/instance.js';
 import { ZOOKEEPER_CONCURRENT_REQUESTS_MAX } from '../../../common/model/client-limits.js';
 import type { InstanceSpec } from '../../../common/model/instance.js';
 import { SESSION_GRACE_MS_DEFAULT } from '../../../common/model/limits.js';
@@ -185,7 +180,7 @@ class ServiceNodes {
     const [service, name] = [lastPathSegment(parentPath(path)!), lastPathSegment(path)];
     const serviceInstances = this.#services.get(service)?.instances;
     if (response === undefined) serviceInstances?.delete(name);
-    else serviceInstances?.set(name, parseCuratorInstance(service, name, response.bytes()));
+    else serviceInstances?.set(name, toCuratorCopy(service, name, response.bytes()));
   }
 
   async #getChildren(path: string): Promise<string[] | undefined> {
@@ -222,42 +217,18 @@ const DUBBO_NODES = new Set([DUBBO_PROVIDERS, 'consumers', 'configurators', 'rou
  * servers of a service.
  */
 const DUBBO_TAGS = ['application', 'group', 'version', 'dubbo.tag'];
-/**
- * Prefix of the metadata keys in which Dubbo 3 stores full service descriptions. They are not
- * copied as tags.
- */
-const DUBBO_METADATA_PREFIX = 'dubbo.';
 
 function hasDubboLayout(children: readonly string[]): boolean {
   return children.some((name) => DUBBO_NODES.has(name));
 }
 
-/**
- * Parses the data of a Curator instance node. Returns undefined if it does not describe an
- * instance.
- */
-export function parseCuratorInstance(
-  service: string,
-  id: string,
-  data: Uint8Array,
-): InstanceSpec | undefined {
+/** Returns the spec for the copy of a Curator node, or undefined if it is not an instance. */
+function toCuratorCopy(service: string, id: string, data: Uint8Array): InstanceSpec | undefined {
   const spec = decodeSpec(service, id, data);
-  const payload = asObject(parseObject(data)?.payload);
-  const metadata = parseRecord(payload?.metadata, asString);
-  if (spec === undefined || Object.keys(metadata).length === 0) return spec;
-  const { zone, weight, instance_status: status, ...otherMetadata } = metadata;
-  const tags = Object.entries(otherMetadata).filter(
-    ([name]) => !name.startsWith(DUBBO_METADATA_PREFIX),
-  );
-  return {
-    ...spec,
-    protocol: parseDubboProtocol(metadata['dubbo.endpoints']) ?? spec.protocol,
-    zone: spec.zone || (zone ?? ''),
-    weight: parseUnsignedInteger(weight) ?? spec.weight,
-    // Spring Cloud uses OUT_OF_SERVICE for a running server that must not receive traffic.
-    state: spec.marker || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
-    tags: { ...Object.fromEntries(tags), ...spec.tags },
-  };
+  if (spec === undefined) return undefined;
+  // A registration cannot be marked as a suspect.
+  const state = spec.marker ? 'DOWN' : spec.state;
+  return { ...spec, state, curatorFields: readCuratorFields(spec, data) };
 }
 
 /** Parses a Dubbo provider node, whose `name` is the URL-encoded provider URL. */
@@ -291,17 +262,4 @@ function parseProviderUrl(name: string): URL | undefined {
   } catch {
     return undefined;
   }
-}
-
-function parseUnsignedInteger(text: string | undefined): number | undefined {
-  return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
-}
-
-/**
- * Returns the first protocol in a `dubbo.endpoints` value such as
- * [{"port":20880,"protocol":"dubbo"}].
- */
-function parseDubboProtocol(endpoints: string | undefined): string | undefined {
-  const list = parseObject(Buffer.from(`{"list":${endpoints ?? '[]'}}`))?.list;
-  return Array.isArray(list) ? asString(asObject(list[0])?.protocol) : undefined;
 }
