@@ -4,17 +4,18 @@
  * it knows instead of the child list, and ignores new data unless the version has changed too.
  */
 import { isInstanceOrCopyPath } from '../../common/codec/instance.js';
-import { parseObject } from '../../common/codec/untrusted-json.js';
+import { joinFields, splitFields } from '../../common/codec/json-fields.js';
 import type { QueryResult } from '../../server/member/read-query-types.js';
 
 const DISABLED_OFFSET = 2 ** 30;
+const UTF8_DECODER = new TextDecoder();
 
 export function disableIfOmitted(result: QueryResult): QueryResult {
   if (result.type !== 'node' || result.node === undefined || !result.isOmitted) return result;
   const { node } = result;
-  const json = parseObject(node.data);
-  if (json?.enabled === false) return result;
-  const data = Buffer.from(JSON.stringify({ ...json, enabled: false }));
+  const fields = splitFields(UTF8_DECODER.decode(node.data));
+  if (fields.get('enabled') === 'false') return result;
+  const data = Buffer.from(joinFields(fields.set('enabled', 'false')));
   const version = node.stat.version + DISABLED_OFFSET;
   const stat = { ...node.stat, version, dataLength: data.length };
   return { ...result, node: { ...node, data, stat } };

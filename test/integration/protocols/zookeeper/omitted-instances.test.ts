@@ -120,6 +120,13 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     expect((await other.do(...exists(path))).code).toBe(OK);
   });
 
+  test('the data of an omitted instance keeps the text of its payload', async () => {
+    const { path, server, other } = await prepareDrained('payload');
+    const fields = '"address":"10.0.0.1","port":80,"payload":{"id":9007199254740993}';
+    await server.do(...set(path, `{${fields}}`));
+    expect((await other.do(...get(path))).body.text()).toBe(`{${fields},"enabled":false}`);
+  });
+
   test('each kind of watch sees a drained instance leave and return, except in its own session', async () => {
     const { parent, server, other } = await prepareDrained('watched');
     const path = `${parent}/a`;
