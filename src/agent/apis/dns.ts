@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net';
 import { Counter } from 'prom-client';
 import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
+import { systemRandom } from '../../common/lib/system-random.js';
 import { drainConnection } from '../../common/rpc/connection-drain.js';
 import { listenForClients } from '../../protocols/client-listener.js';
 import { DnsHandler } from '../../protocols/dns/handler.js';
@@ -38,6 +39,7 @@ export async function startDns(
     settings: context.network ? { from: context.network.allowedNetworks } : {},
     enabledProtocols: ['consul'],
     deps: time,
+    random: systemRandom,
   });
   const slowClients = new SlowClientMonitor(
     listenerDeps.service.connections.sendBufferBudget,

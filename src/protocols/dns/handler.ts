@@ -4,7 +4,7 @@
  */
 
 import { parseDuration } from '../../common/lib/duration.js';
-import type { Time } from '../../common/lib/environment.js';
+import type { Random, Time } from '../../common/lib/environment.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { createFaultHandler, type FaultHandler } from '../api/fault-isolation.js';
 import type { ProtocolContext } from '../api/protocol-adapter.js';
@@ -29,6 +29,7 @@ interface DnsHandlerOptions
   readonly backend: DnsBackend;
   readonly metrics: Pick<ProtocolContext['metrics'], 'dnsQuery'>;
   readonly deps: Time;
+  readonly random: Random;
 }
 
 export interface Packet {
@@ -45,8 +46,7 @@ export class DnsHandler {
   readonly #backend: DnsBackend;
   readonly #zone: Zone;
   readonly clientLimiter: DnsClientLimiter;
-  /** Counter that rotates the order of addresses with each query (round-robin DNS). */
-  #rotation = 0;
+  readonly #random: Random;
 
   constructor({
     backend,
@@ -55,8 +55,10 @@ export class DnsHandler {
     settings = {},
     enabledProtocols = [],
     deps,
+    random,
   }: DnsHandlerOptions) {
     this.deps = deps;
+    this.#random = random;
     this.#metrics = metrics;
     this.#fault = createFaultHandler(logger);
     this.#backend = backend;
@@ -88,8 +90,7 @@ export class DnsHandler {
   #write(message: Buffer, question: DnsQuestion, reply: Reply | Rcode): Buffer {
     if (typeof reply === 'number') return this.#refuse(message, { ...question, rejection: reply });
     this.#metrics.dnsQuery('answered');
-    this.#rotation = (this.#rotation + 1) >>> 0;
-    return writeResponse(message, question, { reply, rotation: this.#rotation });
+    return writeResponse(message, question, { reply, random: this.#random });
   }
 
   /** Builds a REFUSED response for a client that is not allowed to query. */

@@ -67,6 +67,8 @@ interface QueryContext extends Pick<LocatedName, 'zone' | 'region'> {
  * each get their own cached reply.
  */
 const TRUNCATION_SIZES = [8_192, 4_096, 1_232, 512];
+/** The memory of an element of `Reply.answerOffsets`. */
+const OFFSET_BYTES = 8;
 /** The names of the members in Consul's zone. Like the zone's name servers, they are public. */
 const SERVER_NAMES = [SERVER_SERVICE, `_${SERVER_SERVICE}._tcp`];
 const GRPC_SERVICE_CONFIG = '{"loadBalancingConfig":[{"round_robin":{}}]}';
@@ -188,7 +190,8 @@ export class Zone {
       // query.
       if (content.rcode !== RCODE.ok) return reply;
       const copy = { ...reply, records: copyUnpooled(reply.records) };
-      responseCache.set(instances, key, copy, BUFFER_OVERHEAD_BYTES + copy.records.length);
+      const bytes = copy.records.length + OFFSET_BYTES * copy.answerOffsets.length;
+      responseCache.set(instances, key, copy, BUFFER_OVERHEAD_BYTES + bytes);
       return copy;
     };
     // The reply of the next larger size may fit, and costs far less than that of the whole service.
@@ -215,7 +218,7 @@ export class Zone {
     const countMax = Math.ceil(bytesMax / RECORD_BYTES_MIN);
     if (type !== TYPE.SRV) {
       const addresses = listAddresses(instances, countMax, (address) => hasType(address, type));
-      return this.#successContent(toAddressRecords(addresses, type), zone, true);
+      return this.#successContent(toAddressRecords(addresses, type), zone);
     }
     const answers = toSrvTargets(instances, countMax).map(({ host, port, weight }) => {
       const target = typeof host === 'string' ? host : formatAddressName(host, addressDomain);
@@ -240,7 +243,7 @@ export class Zone {
       case 'address':
         return this.#successContent(toAddressRecords([parsedName.address], type), zone);
       case 'members':
-        return this.#successContent(toAddressRecords(this.#nameServers(), type), zone, true);
+        return this.#successContent(toAddressRecords(this.#nameServers(), type), zone);
       case 'terms': {
         const data = {
           type: 'text',
@@ -277,13 +280,9 @@ export class Zone {
    * Builds a NOERROR reply for an existing name. If it has no records of the queried type, the SOA
    * record gives the negative caching TTL.
    */
-  #successContent(
-    answers: readonly ResourceRecord[],
-    zone: string,
-    isRotated = false,
-  ): ReplyContent {
+  #successContent(answers: readonly ResourceRecord[], zone: string): ReplyContent {
     const authority = answers.length > 0 ? [] : [{ owner: zone, data: this.#authority(zone) }];
-    return { rcode: RCODE.ok, answers, authority, additional: [], isRotated };
+    return { rcode: RCODE.ok, answers, authority, additional: [] };
   }
 
   #nxdomain(zone: string): ReplyContent {

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { connect as dial } from 'node:net';
 import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client/connect.js';
 import { buildQuery, createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
@@ -44,7 +44,8 @@ test('DNS responses reflect each registration and deregistration from the next q
   const a = await client.register('web', { port: 81, address: '10.0.0.1' });
   const b = await client.register('web', { port: 82, address: '10.0.0.2', weight: 50 });
   const srvResponse = await query('_web._tcp.example.internal', 'SRV');
-  expect(recordData(srvResponse)).toMatchObject([
+  const targets = recordData(srvResponse) as { port: number }[];
+  expect(targets.sort((x, y) => x.port - y.port)).toMatchObject([
     { port: 81, weight: 25_600, target: '0a000001.addr.example.internal' },
     { port: 82, weight: 12_800, target: '0a000002.addr.example.internal' },
   ]);
@@ -106,6 +107,36 @@ test('the zone consul has an SOA record, and its inner names exist for QNAME min
       rcode: 'NOERROR',
       answers: [],
     });
+});
+
+test.each(['A', 'SRV'] as const)(
+  'each instance is first in some %s response, although each lookup also queries AAAA',
+  async (type) => {
+    const registrations = await Promise.all(
+      [1, 2].map((i) =>
+        client.register('pair', { port: 80, address: `10.0.5.${i}` }, { id: `${i}` }),
+      ),
+    );
+    onTestFinished(async () => void (await Promise.all(registrations.map((it) => it.close()))));
+    const firsts = new Set<string>();
+    for (let i = 0; i < 40; i++) {
+      firsts.add(JSON.stringify(recordData(await query('pair.service.consul', type))[0]));
+      await query('pair.service.consul', 'AAAA');
+    }
+    expect(firsts.size).toBe(2);
+  },
+);
+
+test('a response with both address families is intact in every order', async () => {
+  const addresses = ['10.0.6.1', 'fd00::1'];
+  const registrations = await Promise.all(
+    addresses.map((address) => client.register('dual', { port: 80, address }, { id: address })),
+  );
+  for (let i = 0; i < 10; i++)
+    expect(recordData(await query('dual.service.consul', 'ANY' as RecordType)).sort()).toEqual(
+      addresses,
+    );
+  await Promise.all(registrations.map((registration) => registration.close()));
 });
 
 test('a former primary does not regain the name primary by a change of its health', async () => {

@@ -22,10 +22,8 @@ export interface Reply {
   /** The number of records in the answer, authority and additional sections. */
   readonly counts: readonly [number, number, number];
   readonly records: Buffer;
-  /**
-   * The size of each answer record, if the records may be rotated. 0 means their order is fixed.
-   */
-  readonly rotationRecordBytes: number;
+  /** The offset in `records` of each answer record, and then that of the end of the last. */
+  readonly answerOffsets: readonly number[];
 }
 
 export type RecordData =
@@ -55,8 +53,6 @@ export interface ReplyContent {
    * them separately.
    */
   readonly additional: readonly ResourceRecord[];
-  /** Whether the answer records may be rotated from one response to the next (round-robin DNS). */
-  readonly isRotated?: boolean;
 }
 
 /** The size of an A record for the queried name, the smallest that an instance can have. */
@@ -83,22 +79,23 @@ export function writeReply(
   const writer = new RecordWriter(bytesMax - recordsStart - OPT_BYTES, ttl);
   const answerCount = writer.addAll(content.answers);
   const isTruncated = answerCount < content.answers.length;
-  const answerBytes = writer.length;
+  const answerOffsets = [...writer.offsets];
   const authorityCount = isTruncated ? 0 : writer.addAll(content.authority);
   const additionalCount = isTruncated ? 0 : writer.addAll(content.additional);
-  const isRotated = content.isRotated === true && !isTruncated && answerCount > 1;
   return {
     rcode: content.rcode,
     isTruncated,
     counts: [answerCount, authorityCount, additionalCount],
     records: writer.toBuffer(),
-    rotationRecordBytes: isRotated ? answerBytes / answerCount : 0,
+    answerOffsets,
   };
 }
 
 class RecordWriter {
   readonly #bytesMax: number;
   readonly #ttl: number;
+  /** The offset of each record, and then that of the next one. */
+  readonly offsets = [0];
   length = 0;
 
   constructor(bytesMax: number, ttl: number) {
@@ -130,6 +127,7 @@ class RecordWriter {
     scratchView.setUint16(offset + 8, content.length);
     scratch.set(content, offset + RECORD_HEADER_BYTES);
     this.length = end;
+    this.offsets.push(end);
     return true;
   }
 }

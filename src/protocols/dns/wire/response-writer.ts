@@ -2,6 +2,7 @@
  * Writes complete DNS response messages: the header, the question copied from the query, and the
  * records.
  */
+import type { Random } from '../../../common/lib/environment.js';
 import { HEADER_BYTES, OPT_BYTES, TYPE } from './codes.js';
 import type { DnsRejection } from './query-parser.js';
 import type { Reply } from './record-encoder.js';
@@ -14,30 +15,48 @@ const TRUNCATED = 0x02;
 /** The RD flag (recursion desired), which the response copies from the query. */
 const RECURSION_DESIRED = 0x01;
 
-/**
- * Builds the response to a query. `rotation` is how far to rotate the answer records, if their
- * order is not significant.
- */
+/** Builds the response to a query, with the answer records in random order. */
 export function writeResponse(
   query: Buffer,
   { end, hasEdns }: { readonly end: number; readonly hasEdns: boolean },
-  { reply, rotation }: { readonly reply: Reply; readonly rotation: number },
+  { reply, random }: { readonly reply: Reply; readonly random: Random },
 ): Buffer {
-  const { records, rotationRecordBytes, counts } = reply;
+  const { records, counts } = reply;
   const recordsEnd = end + records.length;
   const message = Buffer.allocUnsafe(recordsEnd + (hasEdns ? OPT_BYTES : 0));
   writeHeader(message, query, end);
   message[2]! |= AUTHORITATIVE | (reply.isTruncated ? TRUNCATED : 0);
   message[3] = reply.rcode;
   for (const [i, count] of counts.entries()) message.writeUInt16BE(count, 6 + 2 * i);
-  const rotationOffset =
-    rotationRecordBytes === 0 ? 0 : rotationRecordBytes * (rotation % counts[0]);
-  const answerBytes = rotationRecordBytes * counts[0];
-  records.copy(message, end, rotationOffset, answerBytes);
-  records.copy(message, end + answerBytes - rotationOffset, 0, rotationOffset);
-  records.copy(message, end + answerBytes, answerBytes);
+  message.set(records, end);
+  shuffleAnswers(message, end, reply, random);
   if (hasEdns) writeOptRecord(message, recordsEnd);
   return message;
+}
+
+/**
+ * Overwrites the answer records at `start` with a random permutation (Fisher-Yates), because most
+ * clients use the first one. A rotation would resonate with clients that send several queries for
+ * each lookup, as getaddrinfo does for A and AAAA.
+ */
+function shuffleAnswers(
+  message: Buffer,
+  start: number,
+  { records, answerOffsets }: Reply,
+  random: Random,
+): void {
+  const count = answerOffsets.length - 1;
+  if (count < 2) return;
+  const remaining: number[] = [];
+  for (let i = 0; i < count; i++) remaining.push(i);
+  for (let offset = start; remaining.length > 0; remaining.pop()) {
+    const choice = random.below(remaining.length);
+    const record = remaining[choice]!;
+    remaining[choice] = remaining[remaining.length - 1]!;
+    // For a few bytes, a loop is faster than `copy`.
+    for (let i = answerOffsets[record]!, end = answerOffsets[record + 1]!; i < end; i++)
+      message[offset++] = records[i]!;
+  }
 }
 
 /**

@@ -116,7 +116,9 @@ export class Members {
       { ...shared, observeManagedInstances: (observer) => managedInstances.observe(observer) },
       sendProbe,
     );
-    const dns = new DnsHandler({ ...context, backend: new MemberDnsBackend(context), deps: time });
+    const random = this.cluster.world.stream(`${name} dns`);
+    const backend = new MemberDnsBackend(context);
+    const dns = new DnsHandler({ ...context, backend, deps: time, random });
     return { ...boot, dns, consul: createConsulBackend(context) };
   }
 

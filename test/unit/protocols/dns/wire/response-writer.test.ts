@@ -3,7 +3,7 @@
  * accepted as a query.
  */
 
-import type { Packet, RecordType, StringRecordType } from 'dns-packet';
+import type { Packet, RecordType, SrvAnswer, StringAnswer, StringRecordType } from 'dns-packet';
 import {
   AUTHORITATIVE_ANSWER,
   decode,
@@ -26,6 +26,7 @@ import {
   writeErrorResponse,
   writeResponse,
 } from '../../../../../src/protocols/dns/wire/response-writer.js';
+import { createSeededRandom } from '../../../../../src/testing/cluster.js';
 import { propertyRuns } from '../../../../support/runner/property-runs.js';
 
 const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
@@ -161,12 +162,12 @@ function buildResponse(
   message: Buffer,
   content: ReplyContent,
   bytesMax = 4096,
-  rotation = 0,
+  random = createSeededRandom(1),
 ): Packet & { bytes: Buffer } {
   const question = read(message);
   const nameBytes = question.end - HEADER_BYTES - 4;
   const reply = writeReply(content, { nameBytes, bytesMax, ttl: 1 });
-  const bytes = writeResponse(message, question, { reply, rotation });
+  const bytes = writeResponse(message, question, { reply, random });
   return { ...decode(bytes), bytes };
 }
 
@@ -175,7 +176,8 @@ test('dns-packet decodes an encoded SRV response correctly', () => {
   expect(response.id).toBe(7);
   expect(response.flags! & AUTHORITATIVE_ANSWER).toBe(AUTHORITATIVE_ANSWER);
   expect(response.questions).toMatchObject([{ name: '_Web._tcp.r', type: 'SRV' }]);
-  expect(response.answers).toMatchObject(
+  const answers = response.answers as SrvAnswer[];
+  expect(answers.toSorted((a, b) => a.data.port - b.data.port)).toMatchObject(
     [1, 2, 3].map((i) => ({
       name: '_Web._tcp.r',
       type: 'SRV',
@@ -210,27 +212,26 @@ test('an oversized DNS response drops whole records, additional ones first, and 
   expect(previousRecordCount).toBe(0);
 });
 
-test('address records rotate round-robin, unless the response is truncated', () => {
-  const addresses = [1, 2, 3].map((i) => ({
-    data: { type: 'address', address: [10, 0, 0, i] } as const,
-  }));
-  const content: ReplyContent = { ...CONTENT, answers: addresses, isRotated: true };
-  const message = encodeQuery('web.r', 'A', 1232);
-  const getAddressOrder = (bytesMax: number, rotation: number) =>
-    buildResponse(message, content, bytesMax, rotation)
-      .answers!.map((record) => String((record as { data: string }).data).slice(-1))
-      .join('');
-  expect([0, 1, 2, 3].map((rotation) => getAddressOrder(4096, rotation))).toEqual([
-    '123',
-    '231',
-    '312',
-    '123',
-  ]);
-  const bytesForTwoRecords = 12 + 11 + 11 + 2 * 16;
-  expect([0, 1].map((rotation) => getAddressOrder(bytesForTwoRecords, rotation))).toEqual([
-    '12',
-    '12',
-  ]);
+test.each([
+  { kind: 'complete', bytesMax: 4_096, orders: ['123', '132', '213', '231', '312', '321'] },
+  // HAProxy replaces its servers whenever a truncated response has other records.
+  { kind: 'truncated', bytesMax: 12 + 11 + 11 + 16 + 28, orders: ['12', '21'] },
+])('a $kind response has the same records in each order equally often', ({ bytesMax, orders }) => {
+  const addresses = [
+    [10, 0, 0, 1],
+    [0xfd, ...Array(14).fill(0), 2],
+    [10, 0, 0, 3],
+  ];
+  const answers = addresses.map((address) => ({ data: { type: 'address', address } as const }));
+  const [message, random] = [encodeQuery('web.r', 'A', 1232), createSeededRandom(1)];
+  const seen = Array.from({ length: 1_000 * orders.length }, () =>
+    buildResponse(message, { ...CONTENT, answers }, bytesMax, random)
+      .answers!.map((record) => (record as StringAnswer).data.slice(-1))
+      .join(''),
+  );
+  expect([...new Set(seen)].sort()).toEqual(orders);
+  for (const order of orders)
+    expect(Math.abs(seen.filter((it) => it === order).length - 1_000)).toBeLessThan(100);
 });
 
 test('DNS record type numbers match those of dns-packet', () => {
