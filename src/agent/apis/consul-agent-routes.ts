@@ -37,6 +37,7 @@ export async function createAgentRoutes(
         time,
         probeContext: 'local',
         localRegion: cluster.regions.localName,
+        getSelfAddress: () => address,
       });
     },
   }));

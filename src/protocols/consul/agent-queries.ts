@@ -17,15 +17,21 @@ import type {
   CompatRoute,
 } from '../http-common/compat-api.js';
 import { encodeInSlices } from '../http-common/response-body.js';
-import { type AgentEndpoint, type AgentSettings, getLocalAgent, toMemberRoute } from './agent.js';
+import {
+  type AgentEndpoint,
+  type AgentEndpointDeps,
+  type AgentSettings,
+  getLocalAgent,
+  toMemberRoute,
+} from './agent.js';
 import { type ClusterAccess, JSON_TYPE, jsonResponse, listPool } from './catalog-endpoints.js';
 import { toAgentChecks, toNamedChecks, toNodeMaintenanceCheck } from './check-entries.js';
 import { type Filter, parseBoolean, parseFilter, rejectFilter } from './filter/filter.js';
 import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
 import { toConsulService } from './json-entries.js';
 import { selectLazily } from './list-responses.js';
-import { createMemberCluster, toPoolServer } from './member-cluster.js';
-import { type PoolMember, toServerAddress } from './pool.js';
+import { createMemberCluster } from './member-cluster.js';
+import { type PoolMember, toPoolServer, toServerAddress } from './pool.js';
 
 /** The version of Consul that the API is compared with. */
 const CONSUL_VERSION = '1.7.3';
@@ -35,20 +41,24 @@ const HTTP_STATUS_BY_HEALTH = { passing: 200, warning: 429, critical: 503, maint
 
 type Handler = AgentEndpoint['handle'];
 
-function toAgentService(instance: Instance, localRegion: string) {
-  const { CreateIndex: _create, ModifyIndex: _modify, ...service } = toConsulService(instance);
+function toAgentService(instance: Instance, { localRegion, getSelfAddress }: AgentEndpointDeps) {
+  const {
+    CreateIndex: _,
+    ModifyIndex: __,
+    ...service
+  } = toConsulService(instance, getSelfAddress());
   return { ...service, Datacenter: localRegion };
 }
 
-const listServices: Handler = async ({ query, lease }, agent, { time, localRegion }) => {
+const listServices: Handler = async ({ query, lease }, agent, deps) => {
   const filter = parseFilter(query, SERVICE_SELECTORS);
   const services = (await agent.list())
     .filter((item) => !isHostEntry(item))
-    .map((item) => toAgentService(item, localRegion));
+    .map((item) => toAgentService(item, deps));
   const body = await lease.retryWhileFull(() =>
     encodeInSlices(
       serializeMap(services, filter, ({ ID }) => ID),
-      time,
+      deps.time,
       lease,
     ),
   );
@@ -89,7 +99,7 @@ function toSortedObject(entries: readonly (readonly [string, unknown])[]): objec
   return Object.fromEntries(entries.toSorted(([a], [b]) => Number(a > b) - Number(a < b)));
 }
 
-const getService: Handler = async ({ pathParams, query }, agent, { localRegion }) => {
+const getService: Handler = async ({ pathParams, query }, agent, deps) => {
   rejectFilter(query);
   if (query.get('hash'))
     throw new RollcallError(
@@ -99,7 +109,7 @@ const getService: Handler = async ({ pathParams, query }, agent, { localRegion }
   const instance = await agent.findService(pathParams.id!);
   if (instance === undefined)
     throw new RollcallError('NO_NODE', `unknown service ID: ${pathParams.id}`);
-  const service = toAgentService(instance, localRegion);
+  const service = toAgentService(instance, deps);
   // The Java clients of kiwiproject and Orbitz reject a response without the hash.
   const hash = createHash('sha256').update(JSON.stringify(service)).digest('hex').slice(0, 16);
   const response = jsonResponse({ ...service, ContentHash: hash });
@@ -113,10 +123,14 @@ function aggregateStatus(instances: readonly Instance[]): CheckStatus | 'mainten
   return worstStatus(instances.flatMap(({ checks = [] }) => checks));
 }
 
-function toHealthEntry(instance: Instance, hostEntries: readonly Instance[], localRegion: string) {
+function toHealthEntry(
+  instance: Instance,
+  hostEntries: readonly Instance[],
+  deps: AgentEndpointDeps,
+) {
   return {
     AggregatedStatus: aggregateStatus([instance, ...hostEntries]),
-    Service: toAgentService(instance, localRegion),
+    Service: toAgentService(instance, deps),
     Checks: [...toAgentChecks(instance), ...hostEntries.flatMap(toNamedChecks)],
   };
 }
@@ -140,25 +154,25 @@ function healthResponse(
   return { ...response, status, headers: { ...response.headers, ...reason } };
 }
 
-const getHealthById: Handler = async (request, agent, { localRegion }) => {
+const getHealthById: Handler = async (request, agent, deps) => {
   const { id } = request.pathParams;
   const instance = await agent.findService(id!);
   const hostEntries = (await agent.list()).filter(isHostEntry);
   return healthResponse(request, instance ? [instance, ...hostEntries] : [], {
     json: instance
-      ? toHealthEntry(instance, hostEntries, localRegion)
+      ? toHealthEntry(instance, hostEntries, deps)
       : { AggregatedStatus: 'critical', Service: null, Checks: null },
     notFoundText: `ServiceId ${id} not found`,
   });
 };
 
-const getHealthByName: Handler = async (request, agent, { localRegion }) => {
+const getHealthByName: Handler = async (request, agent, deps) => {
   const { name } = request.pathParams;
   const all = await agent.list();
   const hostEntries = all.filter(isHostEntry);
   const instances = all.filter(({ service }) => service === name);
   return healthResponse(request, instances.length > 0 ? [...instances, ...hostEntries] : [], {
-    json: instances.map((instance) => toHealthEntry(instance, hostEntries, localRegion)),
+    json: instances.map((instance) => toHealthEntry(instance, hostEntries, deps)),
     notFoundText: `ServiceName ${name} Not Found`,
   });
 };

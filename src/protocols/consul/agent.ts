@@ -43,6 +43,7 @@ import {
   selectOnly,
   toCandidate,
 } from './machines.js';
+import { type PoolMember, toPoolServer } from './pool.js';
 import { toPrincipal } from './query-options.js';
 import { type ParsedService, toHostEntry, toNodeCheck } from './registration-parser.js';
 
@@ -62,12 +63,16 @@ export interface AgentEndpoint extends Pick<CompatRoute, 'verb' | 'path'> {
   readonly handle: (
     request: CompatRequest,
     agent: Agent,
-    deps: {
-      readonly time: Time;
-      readonly probeContext: ProbeContext;
-      readonly localRegion: string;
-    },
+    deps: AgentEndpointDeps,
   ) => Promise<CompatResponse>;
+}
+
+export interface AgentEndpointDeps {
+  readonly time: Time;
+  readonly probeContext: ProbeContext;
+  readonly localRegion: string;
+  /** Returns the address in /v1/agent/self. On a member, it need not be the client's machine. */
+  readonly getSelfAddress: () => string;
 }
 
 /** Returns the route on which a member serves the endpoint for the client's machine. */
@@ -77,10 +82,16 @@ export function toMemberRoute(endpoint: AgentEndpoint, settings: AgentSettings):
     handle: (request, deps) => {
       const agent = getLocalAgent(request, deps, settings);
       const probeContext = { allowlist: settings.allowlist, machineAddress: agent.machine.address };
+      let self: PoolMember | undefined;
       return endpoint.handle(request, agent, {
         time: deps.time,
         probeContext,
         localRegion: deps.service.regions.localName,
+        // A member's status is too expensive for every heartbeat.
+        getSelfAddress: () => {
+          self ??= toPoolServer(deps.service.status().self, true);
+          return self.address;
+        },
       });
     },
   };

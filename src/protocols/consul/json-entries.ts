@@ -118,14 +118,19 @@ function toConsulWeights(instance: ListedInstance) {
   return { Passing: toValidWeight(Passing), Warning: isWrittenZero ? 0 : toValidWeight(Warning) };
 }
 
-export function toConsulService(instance: ListedInstance) {
+/**
+ * `nodeAddress` is the address that a client uses in place of an empty `Address`. That stays empty
+ * only if it was registered so: RabbitMQ 3 then uses the node's name, but Kitex skips the instance.
+ */
+export function toConsulService(instance: ListedInstance, nodeAddress: string) {
   const data = getConsulServiceData(instance);
+  const { address } = instance;
   return {
     ID: toConsulServiceId(instance),
     Service: instance.service,
     Tags: toConsulTags(instance),
     Meta: toConsulMeta(instance),
-    Address: instance.address,
+    Address: data?.usesNodeAddress && address === nodeAddress ? '' : address,
     ...(data?.taggedAddresses !== undefined && { TaggedAddresses: data.taggedAddresses }),
     Port: instance.port,
     EnableTagOverride: data?.enableTagOverride ?? false,
@@ -140,7 +145,7 @@ export function toConsulService(instance: ListedInstance) {
  */
 export function toCatalogEntry(instance: ListedInstance, localRegion: string) {
   const { Meta: NodeMeta, ...node } = toConsulNode(instance, localRegion);
-  const service = toConsulService(instance);
+  const service = toConsulService(instance, node.Address);
   return {
     ...node,
     NodeMeta,

@@ -44,9 +44,10 @@ import type { InstanceSelection, Selection } from './query-options.js';
 const ROUTED_FIELDS = ['Checks', 'Service.Weights', 'ServiceWeights'];
 
 function toHealthEntry(instance: ListedInstance, localRegion: string) {
+  const node = toConsulNode(instance, localRegion);
   return {
-    Node: toConsulNode(instance, localRegion),
-    Service: toConsulService(instance),
+    Node: node,
+    Service: toConsulService(instance, node.Address),
     Checks: [...toNodeChecks(instance), ...toConsulChecks(instance)],
   };
 }

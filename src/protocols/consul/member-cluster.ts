@@ -1,17 +1,15 @@
 /** The cluster as Consul's routes see it on a member. It comes from local state, without a leader. */
 
 import { listRegionNames } from '../../common/catalog/region-lookup.js';
-import { extractHost, parseHostPort } from '../../common/lib/net/address.js';
 import { type Host, toHostKey } from '../../common/model/hosts.js';
 import { resolveNamespaceRoot } from '../../common/model/namespace.js';
-import type { MemberStatus } from '../../common/model/peer-messages.js';
 import type { LocalClient } from '../api/local-client.js';
 import { expectQueryResult } from '../api/operation.js';
 import type { CompatDeps } from '../http-common/compat-api.js';
 import { type AgentSettings, getLocalAgent } from './agent.js';
 import type { ClusterAccess } from './catalog-endpoints.js';
 import { withConsistency } from './consistency.js';
-import { type PoolMember, toPoolAgents } from './pool.js';
+import { toPoolAgents, toPoolServer } from './pool.js';
 import { toPrincipal } from './query-options.js';
 
 const HOSTS_QUERY = { type: 'hosts', recordsOnly: true, limit: 1_000 } as const;
@@ -40,21 +38,6 @@ export function createMemberCluster(settings: AgentSettings): ClusterAccess<Comp
       toHostKey(node) === toHostKey(deps.service.status().self.name)
         ? getLocalAgent(request, deps, settings).machine.host
         : undefined,
-  };
-}
-
-/** The client address of a member is unknown until it has been in contact. */
-export function toPoolServer(
-  { name, clientAddress, peerAddress }: MemberStatus,
-  isReachable: boolean,
-): PoolMember {
-  const port = parseHostPort(peerAddress)?.port ?? 0;
-  return {
-    name,
-    address: extractHost(clientAddress || peerAddress),
-    port,
-    isServer: true,
-    isReachable,
   };
 }
 

@@ -232,20 +232,21 @@ export async function nodeBody(
       yield format === 'map' ? 'null\n' : '{"Node":null,"Services":null}\n';
       return;
     }
+    const node = toConsulNode(selectNodeSource(instances), query.localRegion);
     const matching = yield* selectLazily(
       instances,
-      (instance) => !isHostEntry(instance) && filter.matches(toConsulService(instance)),
+      (instance) =>
+        !isHostEntry(instance) && filter.matches(toConsulService(instance, node.Address)),
     );
     const ids = new Set<string>();
     const serializeEntry = (instance: ListedInstance) => {
-      const service = toConsulService(instance);
+      const service = toConsulService(instance, node.Address);
       if (format === 'list') return JSON.stringify(service);
       // The id of an instance of another protocol is unique only within its service.
       const key = ids.has(service.ID) ? `${instance.service}/${instance.id}` : service.ID;
       ids.add(key);
       return `${JSON.stringify(key)}:${JSON.stringify(service)}`;
     };
-    const node = toConsulNode(selectNodeSource(instances), query.localRegion);
     yield `{"Node":${JSON.stringify(node)},"Services":`;
     yield format === 'map' ? '{' : '[';
     yield* joinLazily(matching, serializeEntry, ',');

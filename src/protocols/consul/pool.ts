@@ -7,12 +7,13 @@ import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
 import { buildInstance } from '../../common/codec/instance.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { LruCache } from '../../common/lib/collections/lru-cache.js';
-import { formatHostPort } from '../../common/lib/net/address.js';
+import { extractHost, formatHostPort, parseHostPort } from '../../common/lib/net/address.js';
 import { EMPTY_EXTENSION } from '../../common/model/extension-changes.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Host } from '../../common/model/hosts.js';
 import { asRevision } from '../../common/model/id-types.js';
 import { extendInstance } from '../../common/model/instance.js';
+import type { MemberStatus } from '../../common/model/peer-messages.js';
 import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
 import type { ListedInstance } from './json-entries.js';
 import { CONSUL_CACHED_POOLS_MAX } from './limits.js';
@@ -43,6 +44,21 @@ const EXTENSION = {
 /** Returns a member's entry in `status/leader` and `status/peers`, or an empty string for none. */
 export function toServerAddress(host: string | undefined): string {
   return host === undefined ? '' : formatHostPort(host, SERVER_PORT);
+}
+
+/** The client address of a member is unknown until it has been in contact. */
+export function toPoolServer(
+  { name, clientAddress, peerAddress }: MemberStatus,
+  isReachable: boolean,
+): PoolMember {
+  const port = parseHostPort(peerAddress)?.port ?? 0;
+  return {
+    name,
+    address: extractHost(clientAddress || peerAddress),
+    port,
+    isServer: true,
+    isReachable,
+  };
 }
 
 export function toPoolAgents(hosts: readonly Host[]): PoolMember[] {

@@ -9,7 +9,7 @@ const [EAST, WEST] = ['127.0.0.2', '127.0.0.3'];
 const NO_PATH = { status: 500, body: expect.stringContaining('No path to datacenter') };
 const listing = (Node: string, Datacenter: string, Address: string) => ({
   status: 200,
-  body: [{ Node: { Node, Datacenter }, Service: { ID: 'web1', Address } }],
+  body: [{ Node: { Node, Datacenter, Address }, Service: { ID: 'web1', Address: '' } }],
 });
 
 /** Each region has a primary with the same node name and service ID, and its own name as a tag. */
@@ -58,7 +58,7 @@ describe.each(SERVERS)('Consul on %s', (server) => {
       { Node: 'n1', Address: WEST },
     ]);
     expect((await consul('catalog/node/n1')).body.Services).toMatchObject({
-      web1: { Address: EAST },
+      web1: { Tags: ['east', 'role=primary'] },
     });
     expect((await consul('agent/self')).body.Config.Datacenter).toBe('east');
     for (const path of [

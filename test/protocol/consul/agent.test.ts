@@ -77,7 +77,18 @@ test("a Consul registration from localhost without an address gets the member's 
   onTestFinished(() => remoteConsul.stop());
   await remoteConsul.put('agent/service/register', { Name: 'plain', Port: 1 });
   const [entry] = (await remoteConsul.request('/v1/health/service/plain')).body;
-  expect(entry.Service.Address).toBe('10.0.0.9');
+  expect([entry.Node.Address, entry.Service.Address]).toEqual(['10.0.0.9', '']);
+});
+
+test("agent/services on a member has another machine's address, because vmagent would use that of agent/self", async () => {
+  const member = await ConsulHarness.start({ settings: { 'trusted-proxies': '127.0.0.1' } });
+  onTestFinished(() => member.stop());
+  const headers = { 'x-forwarded-for': '10.0.0.7' };
+  await member.put('agent/service/register', { Name: 'a', Port: 1 }, headers);
+  expect((await member.request('/v1/agent/services', { headers })).body.a.Address).toBe('10.0.0.7');
+  expect((await member.request('/v1/health/service/a')).body).toMatchObject([
+    { Node: { Address: '10.0.0.7' }, Service: { Address: '' } },
+  ]);
 });
 
 test('a Consul registration accepts any spelling of field names, and its check starts as critical', async () => {

@@ -23,7 +23,10 @@ test('a service has the address of its node, and is deregistered by its ID or wi
   await put('register', { Node: 'n1', SkipNodeUpdate: true, Service: { Service: 'mq', Port: 2 } });
   await put('register', { Node: 'n2', Address: '10.0.0.2', Service: { Service: 'db', Port: 1 } });
   expect(await getHealth('mq')).toMatchObject([
-    { Node: { Node: 'n1', Meta: { rack: '7' } }, Service: { ID: 'mq', Address: '10.0.0.1' } },
+    {
+      Node: { Node: 'n1', Address: '10.0.0.1', Meta: { rack: '7' } },
+      Service: { ID: 'mq', Address: '' },
+    },
   ]);
   await put('deregister', { Node: 'n1', ServiceID: 'db' });
   expect([await listNodes('db'), await listNodes('mq')]).toEqual([['n2'], ['n1']]);

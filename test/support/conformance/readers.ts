@@ -338,6 +338,7 @@ const xds: Reader = {
 };
 
 interface ConsulEntry {
+  readonly Node: { Address: string };
   readonly Service: { Address: string; Port: number; Weights: { Passing: number } };
   readonly Checks: readonly { Output: string }[];
 }
@@ -351,8 +352,8 @@ const consulPassing: Reader = {
   open: ({ consul }, service) => ({
     async read() {
       const entries = await getJson<ConsulEntry[]>(consul, `/v1/health/service/${service}?passing`);
-      return entries!.map(({ Service, Checks }) => ({
-        address: Service.Address,
+      return entries!.map(({ Node, Service, Checks }) => ({
+        address: Service.Address || Node.Address,
         port: Service.Port,
         weight: Service.Weights.Passing,
         suspect: Checks.some(({ Output }) => Output.startsWith('receives traffic, although')),

@@ -44,7 +44,7 @@ async function watchConsul(service) {
   void (async () => {
     for (;;) await refresh().catch(() => {});
   })();
-  return () => entries[next++ % entries.length].Service;
+  return () => entries[next++ % entries.length];
 }
 
 function call(options) {
@@ -88,8 +88,8 @@ const ROLES = {
       return { host: address, port };
     });
     void keepCalling('managed', () => {
-      const { Address, Port } = pickConsul();
-      return { host: Address, port: Port };
+      const { Node, Service } = pickConsul();
+      return { host: Service.Address || Node.Address, port: Service.Port };
     });
   },
 };

@@ -209,16 +209,6 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
     covers: isOfEmptyNode,
   },
   {
-    topic: 'A service without `Address`',
-    consul: "Its address is empty, and clients use the node's.",
-    rollcall: "It has the node's address.",
-    example: [register(), GET_HEALTH],
-    covers: (mismatch) =>
-      /\.(Service)?Address$/.test(mismatch.field) &&
-      mismatch.expected === '' &&
-      mismatch.found === ((EXTERNAL_NODES as Entry)[findNode(mismatch)] ?? AGENT_NODE),
-  },
-  {
     topic: 'Tagged addresses',
     consul:
       'The agent adds `lan_ipv4` and `wan_ipv4`, or their IPv6 forms, to its node and to each service with an IP address.',
