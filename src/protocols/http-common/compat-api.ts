@@ -94,7 +94,8 @@ export interface CompatRoute<Deps = CompatDeps> {
 
 /**
  * Returns a function that converts an error to a response with the mapped HTTP status and a
- * one-line message. Unmapped codes get status 500.
+ * one-line message. Unmapped codes get status 500. The message has no final line break, because
+ * some Consul clients compare it to decide whether to register again.
  */
 export function createErrorMapper(
   statuses: Partial<Record<ErrorCode, number>>,
@@ -102,7 +103,7 @@ export function createErrorMapper(
   return (error) => ({
     status: statuses[error.code] ?? 500,
     headers: { 'content-type': 'text/plain; charset=utf-8' },
-    body: `${messageWithoutCode(error)}\n`,
+    body: messageWithoutCode(error),
   });
 }
 

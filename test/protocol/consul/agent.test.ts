@@ -296,7 +296,7 @@ test.each([
     const [method = '', path] = request.split(' ');
     const options = { method, ...(body && { body: JSON.stringify(body) }) };
     const response = await consul.request(`/v1/agent/${path}`, options);
-    expect([response.status, response.body]).toEqual([status, `${text}\n`]);
+    expect([response.status, response.body]).toEqual([status, text]);
   },
 );
 

@@ -177,8 +177,7 @@ function isExternalNodeDefault(mismatch: Mismatch): boolean {
   return expected === null && isDeepStrictEqual(found, { lan: address, wan: address });
 }
 
-function isErrorFormat({ field, expected, found, request, consulResponse }: Mismatch): boolean {
-  if (field === 'body') return consulResponse.status >= 400 && found === `${expected}\n`;
+function isErrorFormat({ field, request, consulResponse }: Mismatch): boolean {
   const isTextById = /\/health\/service\/id\/.*format=text/.test(request.path);
   return field === 'headers.content-type' && isTextById && consulResponse.status === 404;
 }
@@ -328,11 +327,10 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
       [[], {}, { '(list)': true }].some((empty) => isDeepStrictEqual(found, empty)),
   },
   {
-    topic: 'Error texts',
-    consul:
-      'They end without a line break. For an unknown ID, `agent/health` sends JSON despite `format=text`.',
-    rollcall: 'They end with one, and `format=text` is honored.',
-    example: [get('/v1/agent/service/a')],
+    topic: 'An unknown ID in `agent/health`',
+    consul: 'The content type is JSON despite `format=text`.',
+    rollcall: 'It is text.',
+    example: [get('/v1/agent/health/service/id/a?format=text')],
     covers: isErrorFormat,
   },
 ];

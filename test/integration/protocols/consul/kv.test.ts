@@ -284,7 +284,7 @@ describe('limits', () => {
     for (const path of ['/v1/kv/a', '/v1/txn'])
       expect(await kv.send('PUT', path, Buffer.alloc(BODY_BYTES_MAX + 1))).toMatchObject({
         status: 413,
-        body: 'Request body(524289 bytes) too large, max size: 524288 bytes\n',
+        body: 'Request body(524289 bytes) too large, max size: 524288 bytes',
       });
     const sets = range(65).map((i) => set(`k${i}`, ''));
     expect((await kv.txn(...sets)).status).toBe(413);
