@@ -28,7 +28,7 @@ import { type ClusterAccess, JSON_TYPE, jsonResponse, listPool } from './catalog
 import { toAgentChecks, toNamedChecks, toNodeMaintenanceCheck } from './check-entries.js';
 import { type Filter, parseBoolean, parseFilter, rejectFilter } from './filter/filter.js';
 import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
-import { toConsulService } from './json-entries.js';
+import { toConsulService, toNodeId } from './json-entries.js';
 import { selectLazily } from './list-responses.js';
 import { createMemberCluster } from './member-cluster.js';
 import { type PoolMember, toPoolServer, toServerAddress } from './pool.js';
@@ -233,6 +233,7 @@ const getSelf: SelfHandler = async (_request, status) => {
   return jsonResponse({
     Config: {
       Datacenter: regions[0],
+      NodeID: toNodeId(self.name),
       NodeName: self.name,
       Revision: revision,
       Server: self.isServer,

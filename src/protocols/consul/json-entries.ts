@@ -27,8 +27,8 @@ export interface ListedInstance extends Instance {
 }
 
 /** Derives a stable, UUID-formatted Consul node ID from a node name. */
-function nodeId(name: string): string {
-  const hex = createHash('sha256').update(name).digest('hex');
+export function toNodeId(name: string): string {
+  const hex = createHash('sha256').update(toHostKey(name)).digest('hex');
   return hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*$/, '$1-$2-$3-$4-$5');
 }
 
@@ -93,7 +93,7 @@ export function toConsulNode(instance: Instance, localRegion: string) {
   const name = toNodeName(instance);
   const address = findNodeAddress(instance) ?? UNKNOWN_ADDRESS;
   return {
-    ID: node?.id ?? nodeId(toHostKey(name)),
+    ID: node?.id ?? toNodeId(name),
     Node: name,
     Address: address,
     Datacenter: instance.region ?? localRegion,

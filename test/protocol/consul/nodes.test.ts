@@ -20,6 +20,9 @@ test('the members are the service `consul`, and one has the address of the leade
   expect(await get('status/leader')).toBe(`${Node.Address}:${Service.Port}`);
   expect(Checks).toMatchObject([{ CheckID: 'serfHealth', Status: 'passing' }]);
   const { Config, Stats } = await get('agent/self');
+  expect(await get('catalog/nodes')).toContainEqual(
+    expect.objectContaining({ ID: Config.NodeID, Node: Config.NodeName }),
+  );
   expect(Stats.consul.leader_addr).toBe('127.0.0.1:8300');
   await put('agent/service/register', { Name: 'far', Address: '10.0.0.7', Port: 1 });
   expect(Object.keys((await get(`catalog/node/${Config.NodeName}`)).Services)).toEqual([
