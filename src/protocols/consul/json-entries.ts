@@ -118,6 +118,18 @@ function toConsulWeights(instance: ListedInstance) {
   return { Passing: toValidWeight(Passing), Warning: isWrittenZero ? 0 : toValidWeight(Warning) };
 }
 
+/** Adds the tagged addresses that Consul's agent derives from a registered IP address. */
+function toTaggedAddresses(instance: ListedInstance) {
+  const data = getConsulServiceData(instance);
+  if (data === undefined || instance.isPoolMember) return undefined;
+  const ip = data.node || data.usesNodeAddress ? undefined : parseIp(instance.address);
+  if (ip === undefined) return data.taggedAddresses;
+  const own = { Address: instance.address, Port: instance.port };
+  const derived =
+    ip.length === 4 ? { lan_ipv4: own, wan_ipv4: own } : { lan_ipv6: own, wan_ipv6: own };
+  return { ...derived, ...data.taggedAddresses };
+}
+
 /**
  * `nodeAddress` is the address that a client uses in place of an empty `Address`. That stays empty
  * only if it was registered so: RabbitMQ 3 then uses the node's name, but Kitex skips the instance.
@@ -125,13 +137,14 @@ function toConsulWeights(instance: ListedInstance) {
 export function toConsulService(instance: ListedInstance, nodeAddress: string) {
   const data = getConsulServiceData(instance);
   const { address } = instance;
+  const taggedAddresses = toTaggedAddresses(instance);
   return {
     ID: toConsulServiceId(instance),
     Service: instance.service,
     Tags: toConsulTags(instance),
     Meta: toConsulMeta(instance),
     Address: data?.usesNodeAddress && address === nodeAddress ? '' : address,
-    ...(data?.taggedAddresses !== undefined && { TaggedAddresses: data.taggedAddresses }),
+    ...(taggedAddresses !== undefined && { TaggedAddresses: taggedAddresses }),
     Port: instance.port,
     EnableTagOverride: data?.enableTagOverride ?? false,
     Weights: toConsulWeights(instance),

@@ -38,7 +38,9 @@ test('a Consul registration reads back as it was sent, and appears in the catalo
     EnableTagOverride: true,
   };
   await register({ ...fields, Name: 'web', Check: { TTL, Status: 'passing', Notes: null } });
-  const service = { ...fields, Service: 'web' };
+  const own = { Address: fields.Address, Port: fields.Port };
+  const TaggedAddresses = { ...fields.TaggedAddresses, lan_ipv4: own, wan_ipv4: own };
+  const service = { ...fields, Service: 'web', TaggedAddresses };
   expect(await get('health/service/web')).toMatchObject([
     {
       Service: service,

@@ -73,8 +73,6 @@ function findRegistrations(mismatch: Mismatch): readonly Registration[] {
   return listRegistrations(mismatch.history, findNode(mismatch), String(id));
 }
 
-const findService = (mismatch: Mismatch) => findRegistrations(mismatch).at(-1);
-
 /** Returns whether a whole check or service is in one response only. */
 function isEntryOnlyIn(server: 'consul' | 'rollcall', { expected, found }: Mismatch): boolean {
   const [present, absent] = server === 'consul' ? [expected, found] : [found, expected];
@@ -126,16 +124,9 @@ function isEarlierOutput(mismatch: Mismatch): boolean {
   return sameStatus.some(({ output }) => output === mismatch.found);
 }
 
-function isDerivedTaggedAddress(mismatch: Mismatch): boolean {
-  const { field, segments, expected, found } = mismatch;
-  if (found !== undefined || !/TaggedAddresses(\.\w+)?$/.test(field)) return false;
-  const name = segments.at(-1)!;
-  const entries = name.endsWith('TaggedAddresses') ? (expected as Entry) : { [name]: expected };
-  const service = findService(mismatch);
-  const derived = [AGENT_NODE, { Address: service?.address, Port: service?.port }];
-  return Object.entries(entries ?? { '': null }).every(
-    ([key, value]) =>
-      /^[lw]an_ipv[46]$/.test(key) && derived.some((it) => isDeepStrictEqual(it, value)),
+function isTaggedAddressOfNode({ field, expected, found }: Mismatch): boolean {
+  return (
+    /TaggedAddresses\.[lw]an_ipv4$/.test(field) && expected === AGENT_NODE && found === undefined
   );
 }
 
@@ -208,12 +199,11 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
     covers: isOfEmptyNode,
   },
   {
-    topic: 'Tagged addresses',
-    consul:
-      'The agent adds `lan_ipv4` and `wan_ipv4`, or their IPv6 forms, to its node and to each service with an IP address.',
-    rollcall: 'None are added.',
-    example: [register({ Address: '10.0.0.1' }), get('/v1/agent/service/a')],
-    covers: isDerivedTaggedAddress,
+    topic: 'Tagged addresses of a node',
+    consul: 'The agent adds `lan_ipv4` and `wan_ipv4`, or their IPv6 forms, to `lan` and `wan`.',
+    rollcall: 'They are not added.',
+    example: [register(), GET_HEALTH],
+    covers: isTaggedAddressOfNode,
   },
   {
     topic: '`Output` of a check',
