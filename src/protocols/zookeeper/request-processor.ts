@@ -8,8 +8,8 @@ import { assert } from '../../common/lib/assert.js';
 import { Fifo } from '../../common/lib/collections/queue.js';
 import { asRevision, type Revision } from '../../common/model/id-types.js';
 import { SLOW_REQUEST_MS } from '../../common/model/limits.js';
+import { isOmittedFor } from '../../common/model/omission.js';
 import { ROOT } from '../../common/model/path.js';
-import { isOmittedFor } from '../../server/member/clients/omitted-instances.js';
 import type {
   Attachment,
   Delivery,

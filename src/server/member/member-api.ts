@@ -34,6 +34,7 @@ import type { Revision, SessionId } from '../../common/model/id-types.js';
 import type { LogLine } from '../../common/model/log-buffer.js';
 import type { MembershipRequest, MembershipResponse } from '../../common/model/membership.js';
 import type { TreeNode } from '../../common/model/node.js';
+import type { Omission, OmissionChange } from '../../common/model/omission.js';
 import type { ForwardedRequest, MemberStatus } from '../../common/model/peer-messages.js';
 import type { RegionReader } from '../../common/model/regions.js';
 import type { ServiceHistory } from '../../common/model/service-history.js';
@@ -131,17 +132,6 @@ export interface ManagedInstanceObserver {
   replace(nodes: readonly TreeNode[]): void;
   /** `node` is undefined if the path no longer holds a managed instance. */
   update(path: string, node: TreeNode | undefined): void;
-}
-
-/**
- * Undefined for a node that every session lists. For an omitted instance, the only session that still
- * lists it: its owner, which may be NO_SESSION.
- */
-export type Omission = SessionId | undefined;
-
-export interface OmissionChange {
-  readonly before: Omission;
-  readonly after: Omission;
 }
 
 /**

@@ -9,14 +9,9 @@
 import { isInstanceOrCopyPath } from '../../../common/codec/instance.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../../common/model/event.js';
 import type { Revision, SessionId } from '../../../common/model/id-types.js';
+import { isOmittedFor, type OmissionChange } from '../../../common/model/omission.js';
 import { childPath, parentPath } from '../../../common/model/path.js';
-import { isOmittedFor } from '../../../server/member/clients/omitted-instances.js';
-import type {
-  OmissionChange,
-  Request,
-  WatchScope,
-  WatchStart,
-} from '../../../server/member/member-api.js';
+import type { Request, WatchScope, WatchStart } from '../../../server/member/member-api.js';
 import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
 import type { EventType } from '../jute/opcodes.js';

@@ -3,12 +3,12 @@
 import { isInServicesTree, isInstancePath } from '../../../common/codec/instance.js';
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../../../common/model/limits.js';
 import { NO_NAMES, type NodeStat } from '../../../common/model/node.js';
+import { isOmittedFor } from '../../../common/model/omission.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { PointRead, QueryResult } from '../read-query-types.js';
 import { redactStat } from '../watches/acl-filter.js';
-import { isOmittedFor } from './omitted-instances.js';
 import { deniedResponse, type PointReadContext, withRelativePath } from './query-context.js';
 import { estimateResponseBytes } from './response-size.js';
 

@@ -28,11 +28,12 @@ import {
   toClientPath,
 } from '../../../common/model/namespace.js';
 import type { NameList, NodeStat, TreeNode } from '../../../common/model/node.js';
+import type { Omission, OmissionChange } from '../../../common/model/omission.js';
 import { childPath, lastPathSegment, parentPath } from '../../../common/model/path.js';
 import { omitNames } from '../../state/hidden-nodes.js';
 import type { State, Tree } from '../../state/state-machine.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
-import type { Omission, OmissionChange, OmissionObserver } from '../member-api.js';
+import type { OmissionObserver } from '../member-api.js';
 import { ServiceRouting } from './service-routing.js';
 
 /**
@@ -55,10 +56,6 @@ function isExcluded(instance: Instance, { data }: TreeNode): boolean {
   if (isRoutable(instance)) return false;
   const isOnlyReported = instance.reasons!.every((reason) => REPORTED_REASONS.has(reason));
   return !isOnlyReported || instance.region !== undefined || hasRollcallFields(data);
-}
-
-export function isOmittedFor(omission: Omission, session: SessionId): boolean {
-  return omission !== undefined && omission !== session;
 }
 
 /** What the lists of all sessions have in common. Valid until an omission changes. */
