@@ -3,13 +3,15 @@
  * tests can run a whole cluster in virtual time. Sockets are not part of this interface.
  */
 import { randomBytes } from 'node:crypto';
-import type { Time } from '../common/lib/environment.js';
+import type { Random, Time } from '../common/lib/environment.js';
 
 export interface ProtocolEnvironment extends Time {
   /** See `SliceTime.base`. */
   readonly base?: Time;
   /** Returns cryptographically secure random bytes. */
   entropy(count: number): Uint8Array;
+  /** Much faster than `entropy`, but predictable. */
+  readonly random: Random;
 }
 
 /** Creates the environment for an adapter that runs on the member's clock. */
@@ -22,5 +24,6 @@ export function createEnvironment(time: Time): ProtocolEnvironment {
     after: time.after.bind(time),
     every: time.every.bind(time),
     entropy: randomBytes,
+    random: { below: (bound) => Math.floor(Math.random() * bound) },
   };
 }

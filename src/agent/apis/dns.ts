@@ -3,11 +3,11 @@
 import type { Socket } from 'node:net';
 import { Counter } from 'prom-client';
 import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
-import { systemRandom } from '../../common/lib/system-random.js';
 import { drainConnection } from '../../common/rpc/connection-drain.js';
 import { listenForClients } from '../../protocols/client-listener.js';
 import { DnsHandler } from '../../protocols/dns/handler.js';
 import { listenUdp, serveTcpConnection } from '../../protocols/dns/sockets.js';
+import { createEnvironment } from '../../protocols/environment.js';
 import { SlowClientMonitor } from '../../protocols/slow-clients.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { AgentContext, Listener } from '../context.js';
@@ -38,8 +38,7 @@ export async function startDns(
     logger,
     settings: context.network ? { from: context.network.allowedNetworks } : {},
     enabledProtocols: ['consul'],
-    deps: time,
-    random: systemRandom,
+    deps: createEnvironment(time),
   });
   const slowClients = new SlowClientMonitor(
     listenerDeps.service.connections.sendBufferBudget,

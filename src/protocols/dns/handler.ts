@@ -4,10 +4,10 @@
  */
 
 import { parseDuration } from '../../common/lib/duration.js';
-import type { Random, Time } from '../../common/lib/environment.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { createFaultHandler, type FaultHandler } from '../api/fault-isolation.js';
 import type { ProtocolContext } from '../api/protocol-adapter.js';
+import type { ProtocolEnvironment } from '../environment.js';
 import type { DnsBackend } from './backend.js';
 import {
   type DnsClient,
@@ -28,8 +28,7 @@ interface DnsHandlerOptions
   extends Pick<ProtocolContext, 'logger' | 'settings' | 'enabledProtocols'> {
   readonly backend: DnsBackend;
   readonly metrics: Pick<ProtocolContext['metrics'], 'dnsQuery'>;
-  readonly deps: Time;
-  readonly random: Random;
+  readonly deps: ProtocolEnvironment;
 }
 
 export interface Packet {
@@ -40,13 +39,12 @@ export interface Packet {
 }
 
 export class DnsHandler {
-  readonly deps: Time;
+  readonly deps: ProtocolEnvironment;
   readonly #metrics: DnsHandlerOptions['metrics'];
   readonly #fault: FaultHandler;
   readonly #backend: DnsBackend;
   readonly #zone: Zone;
   readonly clientLimiter: DnsClientLimiter;
-  readonly #random: Random;
 
   constructor({
     backend,
@@ -55,10 +53,8 @@ export class DnsHandler {
     settings = {},
     enabledProtocols = [],
     deps,
-    random,
   }: DnsHandlerOptions) {
     this.deps = deps;
-    this.#random = random;
     this.#metrics = metrics;
     this.#fault = createFaultHandler(logger);
     this.#backend = backend;
@@ -90,7 +86,7 @@ export class DnsHandler {
   #write(message: Buffer, question: DnsQuestion, reply: Reply | Rcode): Buffer {
     if (typeof reply === 'number') return this.#refuse(message, { ...question, rejection: reply });
     this.#metrics.dnsQuery('answered');
-    return writeResponse(message, question, { reply, random: this.#random });
+    return writeResponse(message, question, { reply, random: this.deps.random });
   }
 
   /** Builds a REFUSED response for a client that is not allowed to query. */

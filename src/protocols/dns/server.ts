@@ -1,9 +1,9 @@
 /** The DNS server of a member. It resolves service names over UDP and TCP on the same port. */
 
 import { unmapIpv4 } from '../../common/lib/net/address.js';
-import { systemRandom } from '../../common/lib/system-random.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import { listenForClients } from '../client-listener.js';
+import { createEnvironment } from '../environment.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { DnsHandler } from './handler.js';
 import { MemberDnsBackend } from './member-backend.js';
@@ -11,7 +11,7 @@ import { listenUdp, serveTcpConnection } from './sockets.js';
 
 export async function startDnsServer(context: ProtocolContext): Promise<ProtocolServer> {
   const backend = new MemberDnsBackend(context);
-  const handler = new DnsHandler({ ...context, backend, deps: context.time, random: systemRandom });
+  const handler = new DnsHandler({ ...context, backend, deps: createEnvironment(context.time) });
   const slowClients = new SlowClientMonitor(
     context.service.connections.sendBufferBudget,
     context.time,

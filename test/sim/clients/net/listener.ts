@@ -67,7 +67,7 @@ export abstract class MemberListener<E extends MemberSide> {
     this.process = process;
     const entropy = (count: number) => Uint8Array.from({ length: count }, () => random.below(256));
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
-    this.environment = { ...createProcessTime(process, clock), entropy };
+    this.environment = { ...createProcessTime(process, clock), entropy, random };
   }
 
   /** True if the kernel drops new connection attempts. */

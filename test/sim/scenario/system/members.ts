@@ -7,6 +7,7 @@ import type { ProtocolContext } from '../../../../src/protocols/api/protocol-ada
 import { createConsulApi } from '../../../../src/protocols/consul/server.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { MemberDnsBackend } from '../../../../src/protocols/dns/member-backend.js';
+import { createEnvironment } from '../../../../src/protocols/environment.js';
 import type { CompatDeps } from '../../../../src/protocols/http-common/compat-api.js';
 import { createMemberBackend } from '../../../../src/protocols/http-common/compat-server.js';
 import { type SendProbe, startProbes } from '../../../../src/server/member/probes/start-probes.js';
@@ -118,7 +119,11 @@ export class Members {
     );
     const random = this.cluster.world.stream(`${name} dns`);
     const backend = new MemberDnsBackend(context);
-    const dns = new DnsHandler({ ...context, backend, deps: time, random });
+    const dns = new DnsHandler({
+      ...context,
+      backend,
+      deps: { ...createEnvironment(time), random },
+    });
     return { ...boot, dns, consul: createConsulBackend(context) };
   }
 

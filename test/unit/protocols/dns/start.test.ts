@@ -4,12 +4,12 @@
  */
 import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
-import { systemRandom } from '../../../../src/common/lib/system-random.js';
 import { initialEpoch } from '../../../../src/common/model/cluster-epoch.js';
 import { asClusterId } from '../../../../src/common/model/id-types.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { DNS_WAITING_MAX } from '../../../../src/protocols/dns/limits.js';
 import { MemberDnsBackend } from '../../../../src/protocols/dns/member-backend.js';
+import { createEnvironment } from '../../../../src/protocols/environment.js';
 import type { Delivery, Sink } from '../../../../src/server/member/member-api.js';
 import { buildQuery } from '../../../support/protocols/dns/query.js';
 import {
@@ -41,7 +41,7 @@ function setUpStartingMember() {
   };
   const service = { ...context.service, attach };
   const backend = new MemberDnsBackend(createProtocolContext(service, { time: virtualTime }));
-  const handler = new DnsHandler({ ...context, backend, deps: virtualTime, random: systemRandom });
+  const handler = new DnsHandler({ ...context, backend, deps: createEnvironment(virtualTime) });
   const queryRcode = async (name: string) => {
     const client = handler.clientLimiter.admit('127.0.0.1', 0);
     if (typeof client === 'string') throw new Error(client);
