@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { SERVICES_ROOT } from '../../common/codec/instance.js';
 import { extractHost } from '../../common/lib/net/address.js';
-import { toPoolAgents } from '../../protocols/consul/pool.js';
+import { toPoolAgents } from '../../protocols/consul-common/pool.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import { CALL_OPTIONS, createCachedReader } from '../catalog/cached-reader.js';
 import type { AgentContext } from '../context.js';

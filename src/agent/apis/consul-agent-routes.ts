@@ -9,7 +9,7 @@ import {
   SELF_HANDLERS,
   type SelfStatus,
 } from '../../protocols/consul/agent-queries.js';
-import type { PoolMember } from '../../protocols/consul/pool.js';
+import type { PoolMember } from '../../protocols/consul-common/pool.js';
 import type { CompatRequest, CompatRoute } from '../../protocols/http-common/compat-api.js';
 import type { AgentContext } from '../context.js';
 import type { LocalInstances } from '../local-instances.js';

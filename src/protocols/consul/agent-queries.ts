@@ -10,6 +10,7 @@ import { type CheckStatus, worstStatus } from '../../common/model/health-check.j
 import { hasCriticalHostCheck, isHostEntry } from '../../common/model/host-checks.js';
 import { getHostName } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
+import { type PoolMember, toPoolServer, toServerAddress } from '../consul-common/pool.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -31,7 +32,6 @@ import { CHECK_SELECTORS, SERVICE_SELECTORS } from './filter/selectors.js';
 import { toConsulService, toNodeId } from './json-entries.js';
 import { selectLazily } from './list-responses.js';
 import { createMemberCluster } from './member-cluster.js';
-import { type PoolMember, toPoolServer, toServerAddress } from './pool.js';
 
 /** The version of Consul that the API is compared with. */
 const CONSUL_VERSION = '1.7.3';

@@ -20,6 +20,7 @@ import {
 import type { HostCaller, InstanceRef, ManagedInstances } from '../api/managed-instances.js';
 import { resolveClientAddress } from '../api/registration.js';
 import type { ConsulServiceData } from '../consul-common/metadata.js';
+import { type PoolMember, toPoolServer } from '../consul-common/pool.js';
 import type {
   CompatDeps,
   CompatRequest,
@@ -43,7 +44,6 @@ import {
   selectOnly,
   toCandidate,
 } from './machines.js';
-import { type PoolMember, toPoolServer } from './pool.js';
 import { toPrincipal } from './query-options.js';
 import { type ParsedService, toHostEntry, toNodeCheck } from './registration-parser.js';
 

@@ -20,6 +20,7 @@ import { validateName } from '../../common/model/path.js';
 import { messageWithoutCode } from '../../common/rpc/error-conversion.js';
 import type { Principal } from '../api/member-fanout.js';
 import { SERVER_SERVICE } from '../consul-common/metadata.js';
+import { type PoolMember, toServerAddress, withServers } from '../consul-common/pool.js';
 import { waitForNewResponse } from '../http-common/blocking-query.js';
 import type { CompatRequest, CompatResponse, CompatRoute } from '../http-common/compat-api.js';
 import type { ResponseBody } from '../http-common/response-body.js';
@@ -45,7 +46,6 @@ import {
   servicesBody,
 } from './list-responses.js';
 import { checksBody, nodeBody, nodesBody } from './node-responses.js';
-import { type PoolMember, toServerAddress, withServers } from './pool.js';
 import {
   parseInstanceSelection,
   parseSelection,

@@ -14,12 +14,8 @@ import {
 import { type HostCheck, isHostEntry, listHostChecks } from '../../common/model/host-checks.js';
 import { type Instance, isHealthy } from '../../common/model/instance.js';
 import { getConsulCheckData, getConsulServiceData } from '../consul-common/metadata.js';
-import {
-  type ListedInstance,
-  toConsulServiceId,
-  toConsulTags,
-  toNodeName,
-} from './json-entries.js';
+import { type ListedInstance, toNodeName } from '../consul-common/nodes.js';
+import { toConsulServiceId, toConsulTags } from './json-entries.js';
 
 export interface ConsulCheck {
   readonly Node: string;

@@ -4,10 +4,11 @@
  */
 import { createHash } from 'node:crypto';
 import { parseIp } from '../../common/lib/net/address.js';
-import { getHostName, toHostKey } from '../../common/model/hosts.js';
+import { toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
 import { toOriginalId } from '../../common/model/regions.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
+import { findNodeAddress, type ListedInstance, toNodeName } from '../consul-common/nodes.js';
 
 /**
  * Maximum instance weight reported to Consul clients. Some of them parse weights as 32-bit
@@ -16,15 +17,6 @@ import { getConsulServiceData } from '../consul-common/metadata.js';
 const WEIGHT_MAX = 2 ** 31 - 1;
 /** The address of a node of which only a host name is known. Clients call `Service.Address`. */
 const UNKNOWN_ADDRESS = '0.0.0.0';
-
-export interface ListedInstance extends Instance {
-  /** If set, the entry shows `weight` itself, not the weights of the Consul registration. */
-  readonly showsEffectiveWeight?: true;
-  /** Set if the entry stands for a member or an agent (`pool.ts`). It is UP if that is reachable. */
-  readonly isPoolMember?: true;
-  /** Set in the node index if routing omits the instance from all lists. */
-  readonly isIdle?: true;
-}
 
 /** Derives a stable, UUID-formatted Consul node ID from a node name. */
 export function toNodeId(name: string): string {
@@ -58,29 +50,6 @@ function allTags({ tags, zone }: Instance): Readonly<Record<string, string>> {
 
 export function toConsulServiceId(instance: Instance): string {
   return getConsulServiceData(instance)?.id ?? toOriginalId(instance.id);
-}
-
-/**
- * Returns the name of an instance's node. During a failover, that of a copy is NODE.REGION: clients
- * match checks to services by node, and a local node may have the same name.
- */
-export function toNodeName(instance: Instance): string {
-  const { region, annotations } = instance;
-  return region && annotations?.failover
-    ? `${getHostName(instance)}.${region}`
-    : getHostName(instance);
-}
-
-/** Returns the IP address of the instance's host, its own, or that of the client that registered it. */
-function findNodeAddress(instance: Instance): string | undefined {
-  const { host, address, annotations, extension } = instance;
-  return [
-    getConsulServiceData(instance)?.node?.address,
-    annotations?.hostAddress,
-    host,
-    address,
-    extension?.owner?.host,
-  ].find((candidate) => candidate !== undefined && parseIp(candidate) !== undefined);
 }
 
 export function toNodeMeta(instance: Instance): Readonly<Record<string, string>> {

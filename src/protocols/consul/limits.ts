@@ -43,8 +43,6 @@ export const CONSUL_FILTER_LENGTH_MAX = 4_096;
 export const CONSUL_FILTER_DEPTH_MAX = 32;
 /** Maximum size of a response to an agent. It must fit into one gRPC message of the SDK. */
 export const CONSUL_FORWARDED_BYTES_MAX = 15 * 1024 * 1024;
-/** Maximum number of member lists that are cached for one catalog. Each endpoint uses one of two. */
-export const CONSUL_CACHED_POOLS_MAX = 4;
 /**
  * Interval at which a blocking query for a service without instances resolves its name again. It
  * doubles, because an agent requests the list of all services each time.

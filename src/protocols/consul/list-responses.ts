@@ -18,6 +18,8 @@ import {
   partCache,
   responseCache,
 } from '../api/cache/response-cache.js';
+import { routeInstances } from '../consul-common/node-index.js';
+import type { ListedInstance } from '../consul-common/nodes.js';
 import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
   cachePart,
@@ -30,14 +32,12 @@ import { getSharedBody } from '../http-common/response-body-cache.js';
 import type { ResponseLease } from '../http-common/response-lease.js';
 import { type ConsulCheck, isPassing, toConsulChecks, toNodeChecks } from './check-entries.js';
 import {
-  type ListedInstance,
   toCatalogEntry,
   toConsulNode,
   toConsulService,
   toConsulTags,
   toNodeMeta,
 } from './json-entries.js';
-import { routeInstances } from './node-index.js';
 import type { InstanceSelection, Selection } from './query-options.js';
 
 /** The fields of an entry that depend on routing. */

@@ -6,6 +6,16 @@ import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
+import {
+  compareOnNode,
+  getNodeIndex,
+  type InstanceList,
+  type NodeIndex,
+  routeInstances,
+  toNodeKey,
+} from '../consul-common/node-index.js';
+import { type ListedInstance, selectNodeSource } from '../consul-common/nodes.js';
+import { type PoolMember, toPoolInstance } from '../consul-common/pool.js';
 import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
   cachePart,
@@ -15,7 +25,7 @@ import {
 } from '../http-common/response-body.js';
 import type { ResponseLease } from '../http-common/response-lease.js';
 import { type ConsulCheck, toConsulChecks, toSerfChecks } from './check-entries.js';
-import { type ListedInstance, toConsulNode, toConsulService } from './json-entries.js';
+import { toConsulNode, toConsulService } from './json-entries.js';
 import {
   type CheckQuery,
   getBody,
@@ -30,15 +40,6 @@ import {
   serializeServiceChecks,
   toPartKey,
 } from './list-responses.js';
-import {
-  compareOnNode,
-  getNodeIndex,
-  type InstanceList,
-  type NodeIndex,
-  routeInstances,
-  toNodeKey,
-} from './node-index.js';
-import { type PoolMember, toPoolInstance } from './pool.js';
 import type { Selection } from './query-options.js';
 
 /** For a query of one node, the pool has only the members and agents of that name. */
@@ -174,21 +175,6 @@ export async function checksBody(
     lease,
     serialize,
   );
-}
-
-/**
- * Returns the instance that defines a node: a member, else an entry of `_hosts`, else the oldest, so
- * that a service cannot change a node by naming it. Any token can run an agent, so an agent replaces
- * that instance only if the state machine has annotated it as one of that agent's host.
- */
-function selectNodeSource(instances: readonly ListedInstance[]): ListedInstance {
-  const getRank = (item: ListedInstance) => {
-    if (item.isPoolMember) return isHostEntry(item) ? Number.POSITIVE_INFINITY : -1;
-    return isHostEntry(item) ? 0 : item.createRevision;
-  };
-  const first = instances.reduce((a, b) => (getRank(b) < getRank(a) ? b : a));
-  if ((first.annotations?.host ?? first.annotations?.hostAddress) === undefined) return first;
-  return instances.find(({ isPoolMember }) => isPoolMember) ?? first;
 }
 
 /** Returns the body for /v1/catalog/nodes, sorted by name. */

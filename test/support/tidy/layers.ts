@@ -98,7 +98,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'protocols/grpc-common': { ...ADAPTER, packages: GRPC },
   'protocols/http-common': { ...ADAPTER, packages: WEB },
-  'protocols/consul-common': { imports: 'model', packages: 'valibot' },
+  'protocols/consul-common': { imports: 'model codec catalog lib/time api', packages: 'valibot' },
   'protocols/grpc': { ...ADAPTER, packages: `${GRPC} grpc-health-check` },
   'protocols/http': { ...ADAPTER, imports: `${ADAPTER.imports} format`, packages: WEB },
   'protocols/consul': {

@@ -14,9 +14,9 @@ import type { Host } from '../../common/model/hosts.js';
 import { asRevision } from '../../common/model/id-types.js';
 import { extendInstance } from '../../common/model/instance.js';
 import type { MemberStatus } from '../../common/model/peer-messages.js';
-import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
-import type { ListedInstance } from './json-entries.js';
 import { CONSUL_CACHED_POOLS_MAX } from './limits.js';
+import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from './metadata.js';
+import type { ListedInstance } from './nodes.js';
 
 export interface PoolMember {
   readonly name: string;

@@ -13,8 +13,8 @@ import {
   type CatalogChange,
   createCatalogIndex,
 } from '../api/cache/catalog-index.js';
-import { getConsulServiceData } from '../consul-common/metadata.js';
-import { type ListedInstance, toNodeName } from './json-entries.js';
+import { getConsulServiceData } from './metadata.js';
+import { type ListedInstance, toNodeName } from './nodes.js';
 
 export type InstanceList = readonly ListedInstance[];
 
