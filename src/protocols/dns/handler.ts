@@ -61,6 +61,7 @@ export class DnsHandler {
     this.clientLimiter = new DnsClientLimiter(parseIpRanges(settings.from ?? PRIVATE_RANGES) ?? []);
     this.#zone = new Zone({
       backend,
+      clock: deps,
       zone: (settings.zone ?? DEFAULT_ZONE).toLowerCase(),
       servesConsul: enabledProtocols.includes('consul'),
       ttl: Math.round((parseDuration(settings.ttl ?? '') ?? DEFAULT_TTL_MS) / 1_000),

@@ -7,6 +7,7 @@ import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { route } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { getFailoverPolicy } from '../../common/codec/balancing-fields.js';
+import type { Clock } from '../../common/lib/environment.js';
 import type { IpAddress } from '../../common/lib/net/address.js';
 import { validateRegionName } from '../../common/model/regions.js';
 import { BUFFER_OVERHEAD_BYTES, copyUnpooled, responseCache } from '../api/cache/response-cache.js';
@@ -48,6 +49,7 @@ import {
 
 export interface ZoneOptions extends ZoneNames {
   readonly backend: DnsBackend;
+  readonly clock: Clock;
   /** The TTL of records, in seconds. */
   readonly ttl: number;
 }
@@ -109,6 +111,10 @@ export class Zone {
     const locatedName = locateName(name, this.#options);
     if (locatedName === undefined) return RCODE.refused;
     const { zone, region, relativeName } = locatedName;
+    // PgBouncer takes the parent of a host name for its zone, and may resolve the host again only
+    // when that serial changes. So, as in Consul, every name has the zone's SOA record.
+    if (question.type === TYPE.SOA)
+      return this.#write({ question, bytesMax }, this.#successContent([this.#soa(zone)], zone));
     const local = zone === CONSUL_ZONE || region ? await backend.getLocalRegion(region) : undefined;
     const addressDomain = zone === CONSUL_ZONE ? `${region ?? local}.${zone}` : zone;
     const isRemote = region !== undefined && region !== local;
@@ -204,7 +210,10 @@ export class Zone {
     );
   }
 
-  #write({ question, bytesMax }: QueryContext, content: ReplyContent): Reply {
+  #write(
+    { question, bytesMax }: Pick<QueryContext, 'question' | 'bytesMax'>,
+    content: ReplyContent,
+  ): Reply {
     const nameBytes = question.end - HEADER_BYTES - 4;
     return writeReply(content, { nameBytes, bytesMax, ttl: this.#options.ttl });
   }
@@ -258,7 +267,7 @@ export class Zone {
 
   #apex(type: number, zone: string): ReplyContent {
     const answers: ResourceRecord[] = [];
-    if (type === TYPE.SOA || type === TYPE.ANY) answers.push({ data: this.#authority(zone) });
+    if (type === TYPE.ANY) answers.push(this.#soa(zone));
     if (type !== TYPE.NS && type !== TYPE.ANY) return this.#successContent(answers, zone);
     const target = `ns.addr.${zone}`;
     answers.push({ data: { type: 'nameserver', target } });
@@ -272,8 +281,11 @@ export class Zone {
     return listAddresses(this.#options.backend.getNameServers().map((address) => ({ address })));
   }
 
-  #authority(zone: string) {
-    return { type: 'authority', zone, ttl: this.#options.ttl } as const;
+  /** The serial is the time in seconds, which all members and agents agree on. */
+  #soa(zone: string): ResourceRecord {
+    const { clock, ttl } = this.#options;
+    const serial = (clock.wallMs() / 1_000) >>> 0;
+    return { owner: zone, data: { type: 'authority', zone, serial, ttl } };
   }
 
   /**
@@ -281,7 +293,7 @@ export class Zone {
    * record gives the negative caching TTL.
    */
   #successContent(answers: readonly ResourceRecord[], zone: string): ReplyContent {
-    const authority = answers.length > 0 ? [] : [{ owner: zone, data: this.#authority(zone) }];
+    const authority = answers.length > 0 ? [] : [this.#soa(zone)];
     return { rcode: RCODE.ok, answers, authority, additional: [] };
   }
 

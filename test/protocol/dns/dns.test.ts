@@ -4,7 +4,14 @@
  */
 import { once } from 'node:events';
 import { connect as dial } from 'node:net';
-import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
+import {
+  type Answer,
+  type Packet,
+  type RecordType,
+  type SoaAnswer,
+  streamDecode,
+  streamEncode,
+} from 'dns-packet';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client/connect.js';
@@ -137,6 +144,19 @@ test('a response with both address families is intact in every order', async () 
       addresses,
     );
   await Promise.all(registrations.map((registration) => registration.close()));
+});
+
+test.each([
+  ['db.service.consul', 'consul'],
+  ['service.dc2.consul', 'consul'],
+  ['db.example.internal', 'example.internal'],
+])('%s has the SOA record of %s, whose serial is the time', async (name, zone) => {
+  const before = Math.floor(Date.now() / 1_000);
+  const { answers } = await query(name, 'SOA');
+  expect(answers).toMatchObject([{ type: 'SOA', name: zone }]);
+  const { serial } = (answers![0] as SoaAnswer).data;
+  expect(serial).toBeGreaterThanOrEqual(before);
+  expect(serial).toBeLessThanOrEqual(Date.now() / 1_000);
 });
 
 test('a former primary does not regain the name primary by a change of its health', async () => {

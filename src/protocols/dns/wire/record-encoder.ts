@@ -36,7 +36,12 @@ export type RecordData =
     }
   | { readonly type: 'text'; readonly text: string }
   | { readonly type: 'nameserver'; readonly target: string }
-  | { readonly type: 'authority'; readonly zone: string; readonly ttl: number };
+  | {
+      readonly type: 'authority';
+      readonly zone: string;
+      readonly serial: number;
+      readonly ttl: number;
+    };
 
 export interface ResourceRecord {
   /** The record's owner name. Defaults to the queried name. */
@@ -148,7 +153,7 @@ function encodeRecordData(data: RecordData): [number, ArrayLike<number>] {
     case 'nameserver':
       return [TYPE.NS, encodeName(data.target)];
     case 'authority':
-      return [TYPE.SOA, encodeSoa(data.zone, data.ttl)];
+      return [TYPE.SOA, encodeSoa(data)];
   }
 }
 
@@ -176,12 +181,12 @@ function encodeText(text: string): Buffer {
 }
 
 /**
- * Encodes the SOA record's data. The zone has no secondaries, so the serial and timers are
- * placeholders. Only the last field matters: the TTL for negative caching.
+ * Encodes the SOA record's data. The zone has no secondaries, so the timers are placeholders. The
+ * last field is the TTL for negative caching.
  */
-function encodeSoa(zone: string, ttl: number): Buffer {
+function encodeSoa({ zone, serial, ttl }: RecordData & { readonly type: 'authority' }): Buffer {
   const soaFields = Buffer.allocUnsafe(20);
-  for (const [i, number] of [1, 3_600, 600, 86_400, ttl].entries())
+  for (const [i, number] of [serial, 3_600, 600, 86_400, ttl].entries())
     soaFields.writeUInt32BE(number, 4 * i);
   return Buffer.concat([
     encodeName(`ns.addr.${zone}`),

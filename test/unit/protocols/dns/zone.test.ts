@@ -1,10 +1,13 @@
 /** Tests that the reply for a large service encodes only the instances that fit into it. */
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
+import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
 import { TYPE } from '../../../../src/protocols/dns/wire/codes.js';
 import { Zone } from '../../../../src/protocols/dns/zone.js';
 import { instance } from '../../../support/client/disk-cache-setup.js';
+
+const OPTIONS = { zone: 'r', servesConsul: false, ttl: 1, clock: systemTime };
 
 async function resolve(addresses: readonly string[], type: number, bytesMax: number) {
   const examined = new Set<string>();
@@ -22,7 +25,7 @@ async function resolve(addresses: readonly string[], type: number, bytesMax: num
     resolveName: async () => ({ type: 'service', service: 's', selector: '' }),
     readService: async () => ({ instances, settings: UNSET_SETTINGS }),
   };
-  const zone = new Zone({ backend: backend as never, zone: 'r', servesConsul: false, ttl: 1 });
+  const zone = new Zone({ ...OPTIONS, backend: backend as never });
   const question = { name: 's.r', type, end: 21 };
   return { reply: await zone.resolveQuery(question as never, {} as never, bytesMax), examined };
 }
