@@ -62,6 +62,7 @@ export class DnsHandler {
     this.#zone = new Zone({
       backend,
       clock: deps,
+      random: deps.random,
       zone: (settings.zone ?? DEFAULT_ZONE).toLowerCase(),
       servesConsul: enabledProtocols.includes('consul'),
       ttl: Math.round((parseDuration(settings.ttl ?? '') ?? DEFAULT_TTL_MS) / 1_000),

@@ -7,6 +7,7 @@ import { type Instance, isHealthy } from '../../common/model/instance.js';
 import { PRIMARY_ROLE } from '../../common/model/primary.js';
 import type { VersionPolicy } from '../../common/model/split.js';
 import { getConsulServiceData } from '../consul-common/metadata.js';
+import { findNodeAddress } from '../consul-common/nodes.js';
 
 export type Endpoint = Pick<Instance, 'address' | 'port' | 'weight'>;
 
@@ -98,11 +99,44 @@ export function toSrvTargets(
   const targets: Target[] = [];
   for (const { address, port, weight } of instances) {
     if (targets.length >= countMax) break;
-    const host = parseIp(address) ?? HOST_NAME.exec(address)?.[0].replace(/\.$/, '');
+    const host = parseIp(address) ?? parseHostName(address);
     if (host !== undefined)
       targets.push({ host, port, weight: Math.max(1, Math.round(weight * scale)) });
   }
   return targets;
+}
+
+/** Returns the name without a final dot, or undefined if a DNS record cannot hold it. */
+function parseHostName(address: string): string | undefined {
+  return HOST_NAME.exec(address)?.[0].replace(/\.$/, '');
+}
+
+/**
+ * Returns the distinct host names of the endpoints in lowercase, or none if an endpoint has an IP
+ * address: a name with a CNAME record cannot have other records (RFC 1034).
+ */
+export function listAliasTargets(endpoints: readonly Pick<Endpoint, 'address'>[]): string[] {
+  if (hasIpAddress(endpoints)) return [];
+  return [
+    ...new Set(endpoints.flatMap(({ address }) => parseHostName(address.toLowerCase()) ?? [])),
+  ];
+}
+
+/**
+ * In a list of host names, replaces the queried name with the address of the instance's node, as
+ * Consul does. A server may advertise the name of its own service, which cannot be its own alias.
+ */
+export function replaceOwnName(instances: readonly Instance[], name: string): readonly Endpoint[] {
+  if (hasIpAddress(instances)) return instances;
+  return instances.map((instance) =>
+    parseHostName(instance.address.toLowerCase()) === name
+      ? { ...instance, address: findNodeAddress(instance) ?? '' }
+      : instance,
+  );
+}
+
+function hasIpAddress(endpoints: readonly Pick<Endpoint, 'address'>[]): boolean {
+  return endpoints.some(({ address }) => parseIp(address) !== undefined);
 }
 
 /**

@@ -13,6 +13,8 @@ export const DNS_REFUSALS_PER_SECOND_MAX = 1_000;
  */
 export const DNS_WAITING_MAX = 1_000;
 export const DNS_WAIT_MS_MAX = 900;
+/** Maximum length of a chain of CNAME records in one response. Each link costs a lookup. */
+export const DNS_ALIASES_MAX = 4;
 /**
  * Idle timeout for DNS connections over TCP. Proxies keep one connection open and query every
  * second.

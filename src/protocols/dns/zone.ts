@@ -7,8 +7,9 @@ import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { route } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { getFailoverPolicy } from '../../common/codec/balancing-fields.js';
-import type { Clock } from '../../common/lib/environment.js';
+import type { Clock, Random } from '../../common/lib/environment.js';
 import type { IpAddress } from '../../common/lib/net/address.js';
+import { isRollcallError } from '../../common/model/errors.js';
 import { validateRegionName } from '../../common/model/regions.js';
 import { BUFFER_OVERHEAD_BYTES, copyUnpooled, responseCache } from '../api/cache/response-cache.js';
 import { SERVER_PORT, SERVER_SERVICE } from '../consul-common/metadata.js';
@@ -18,10 +19,13 @@ import {
   type Endpoint,
   isSingleWriter,
   listAddresses,
+  listAliasTargets,
+  replaceOwnName,
   selectEndpoints,
   toSrvTargets,
   UNWEIGHTED,
 } from './instance-selection.js';
+import { DNS_ALIASES_MAX } from './limits.js';
 import { formatAddressName, type ParsedName } from './name-parser.js';
 import {
   HEADER_BYTES,
@@ -50,6 +54,7 @@ import {
 export interface ZoneOptions extends ZoneNames {
   readonly backend: DnsBackend;
   readonly clock: Clock;
+  readonly random: Random;
   /** The TTL of records, in seconds. */
   readonly ttl: number;
 }
@@ -64,6 +69,20 @@ interface QueryContext extends Pick<LocatedName, 'zone' | 'region'> {
   readonly bytesMax: number;
 }
 
+/** The host names of which a name is an alias. Each response has one of them, chosen at random. */
+interface Aliases {
+  readonly targets: readonly string[];
+}
+
+type Content = ReplyContent | Aliases;
+
+/** A query for a service, whose state has yet to be read. */
+interface ServiceQuery {
+  readonly service: string;
+  readonly selector: string;
+  readonly context: QueryContext;
+}
+
 /**
  * Replies are truncated only at these sizes, so that clients advertising arbitrary sizes do not
  * each get their own cached reply.
@@ -71,6 +90,8 @@ interface QueryContext extends Pick<LocatedName, 'zone' | 'region'> {
 const TRUNCATION_SIZES = [8_192, 4_096, 1_232, 512];
 /** The memory of an element of `Reply.answerOffsets`. */
 const OFFSET_BYTES = 8;
+/** The memory of a string in an array, besides its characters. */
+const STRING_BYTES = 32;
 /** The names of the members in Consul's zone. Like the zone's name servers, they are public. */
 const SERVER_NAMES = [SERVER_SERVICE, `_${SERVER_SERVICE}._tcp`];
 const GRPC_SERVICE_CONFIG = '{"loadBalancingConfig":[{"round_robin":{}}]}';
@@ -106,6 +127,20 @@ export class Zone {
     client: DnsClient,
     bytesMax: number,
   ): Promise<Reply | Rcode> {
+    const lookup = await this.#lookUp(question, client, bytesMax);
+    if (typeof lookup === 'number') return lookup;
+    const result = 'service' in lookup ? await this.#resolveService(lookup, client) : lookup;
+    if (typeof result === 'number' || 'records' in result) return result;
+    const content =
+      'targets' in result ? await this.#followAliases(result, question, client, bytesMax) : result;
+    return typeof content === 'number' ? content : this.#write({ question, bytesMax }, content);
+  }
+
+  async #lookUp(
+    question: DnsQuestion,
+    client: DnsClient,
+    bytesMax: number,
+  ): Promise<Content | ServiceQuery | Rcode> {
     const { name } = question;
     const { backend } = this.#options;
     const locatedName = locateName(name, this.#options);
@@ -113,46 +148,90 @@ export class Zone {
     const { zone, region, relativeName } = locatedName;
     // PgBouncer takes the parent of a host name for its zone, and may resolve the host again only
     // when that serial changes. So, as in Consul, every name has the zone's SOA record.
-    if (question.type === TYPE.SOA)
-      return this.#write({ question, bytesMax }, this.#successContent([this.#soa(zone)], zone));
+    if (question.type === TYPE.SOA) return this.#successContent([this.#soa(zone)], zone);
     const local = zone === CONSUL_ZONE || region ? await backend.getLocalRegion(region) : undefined;
     const addressDomain = zone === CONSUL_ZONE ? `${region ?? local}.${zone}` : zone;
     const isRemote = region !== undefined && region !== local;
     const context = { question, zone, region, isRemote, addressDomain, bytesMax };
     const isUnknownLabel =
       isRemote && name === `${region}.${zone}` && !(await backend.listRegions()).includes(region);
-    if (relativeName === undefined || isUnknownLabel)
-      return this.#write(context, this.#nxdomain(zone));
+    if (relativeName === undefined || isUnknownLabel) return this.#nxdomain(zone);
     if (isRemote && validateRegionName(region) !== undefined) return RCODE.failed;
     if (!isRemote && zone === CONSUL_ZONE && SERVER_NAMES.includes(relativeName)) {
       const hosts = await backend.listMembers();
       const members = hosts.map((address) => ({ address, port: SERVER_PORT, weight: 1 }));
-      return this.#write(context, this.#instanceContent(members, context));
+      return this.#instanceContent(members, context);
     }
     const parsedName = await backend.resolveName(relativeName, { ...client.principal, region });
     if (parsedName === 'denied') return RCODE.refused;
     if (parsedName === 'absent') {
       // The service is not imported, which does not mean that its region has no instances.
       if (isRemote) return RCODE.failed;
-      return this.#write(
-        context,
-        isParentOfRegions(locatedName) ? this.#successContent([], zone) : this.#nxdomain(zone),
-      );
+      return isParentOfRegions(locatedName) ? this.#successContent([], zone) : this.#nxdomain(zone);
     }
-    if (parsedName.type === 'service') return this.#resolveService(parsedName, client, context);
-    return this.#write(context, this.#staticContent(parsedName, context));
+    if (parsedName.type === 'service') return { ...parsedName, context };
+    return this.#staticContent(parsedName, context);
+  }
+
+  /**
+   * Builds a chain of CNAME records, and adds the records of the last target if it is in a zone of
+   * this server and the client may read it. There is no recursion: other names are left to the client.
+   */
+  async #followAliases(
+    aliases: Aliases,
+    question: DnsQuestion,
+    client: DnsClient,
+    bytesMax: number,
+  ): Promise<ReplyContent | Rcode> {
+    const answers: ResourceRecord[] = [];
+    const chain = { rcode: RCODE.ok, answers, authority: [], additional: [] };
+    const names = [question.name];
+    let content: Content | Rcode = aliases;
+    while (typeof content !== 'number' && 'targets' in content) {
+      const target: string = content.targets[this.#options.random.below(content.targets.length)]!;
+      answers.push({
+        ...(names.length > 1 && { owner: names.at(-1)! }),
+        data: { type: 'alias', target },
+      });
+      if (question.type === TYPE.CNAME) return chain;
+      if (names.includes(target) || names.length >= DNS_ALIASES_MAX) return chain;
+      names.push(target);
+      content = await this.#readTarget({ ...question, name: target }, client, bytesMax);
+    }
+    if (content === RCODE.failed) return content;
+    if (typeof content === 'number' || content.rcode !== RCODE.ok) return chain;
+    const records = content.answers.map((record) => ({ owner: names.at(-1)!, ...record }));
+    return { ...content, answers: [...answers, ...records] };
+  }
+
+  async #readTarget(
+    question: DnsQuestion,
+    client: DnsClient,
+    bytesMax: number,
+  ): Promise<Content | Rcode> {
+    try {
+      const lookup = await this.#lookUp(question, client, bytesMax);
+      if (typeof lookup === 'number' || !('service' in lookup)) return lookup;
+      const { service, selector, context } = lookup;
+      const principal = { ...client.principal, region: context.region };
+      const state = await this.#options.backend.readService(service, principal);
+      return this.#serviceContent(state, selector, context);
+    } catch (error) {
+      if (isRollcallError(error, 'DENIED')) return RCODE.refused;
+      throw error;
+    }
   }
 
   async #resolveService(
-    { service: name, selector }: ParsedName & { readonly type: 'service' },
+    { service: name, selector, context }: ServiceQuery,
     client: DnsClient,
-    context: QueryContext,
-  ): Promise<Reply | Rcode> {
+  ): Promise<Reply | Aliases | Rcode> {
     const { backend } = this.#options;
     const { question, region, bytesMax } = context;
     const principal = { ...client.principal, region };
     const state = await backend.readService(name, principal);
     const reply = this.#serviceReply(state, selector, context);
+    if ('targets' in reply) return reply;
     const sources = reply.rcode === RCODE.noName ? listSourceRegions(state, selector, context) : [];
     // A region that cannot be reached may have instances. That can change while the list does not,
     // so such a reply is not cached.
@@ -172,25 +251,21 @@ export class Zone {
     return reply;
   }
 
-  #serviceReply(
-    { instances, settings }: ServiceState,
-    selector: string,
-    context: QueryContext,
-  ): Reply {
+  #serviceReply(state: ServiceState, selector: string, context: QueryContext): Reply | Aliases {
+    const { instances } = state;
     const { name, type, end } = context.question;
     const { zone, addressDomain } = context;
-    const getOrEncodeReply = (bytesMax: number): Reply => {
+    const getOrEncodeReply = (bytesMax: number): Reply | Aliases => {
       const key = `dns ${zone} ${addressDomain} ${this.#options.ttl} ${type} ${bytesMax} ${name}`;
-      const cachedReply = responseCache.get<Reply>(instances, key);
+      const cachedReply = responseCache.get<Reply | Aliases>(instances, key);
       if (cachedReply !== undefined) return cachedReply;
-      const format = {
-        versions: parseVersionPolicy(settings),
-        listsWorkers: context.zone === CONSUL_ZONE,
-        isConsulName: context.zone === CONSUL_ZONE,
-        ...(type !== TYPE.SRV && UNWEIGHTED),
-      };
       const sized = { ...context, bytesMax };
-      const content = this.#instanceContent(selectEndpoints(instances, selector, format), sized);
+      const content = this.#serviceContent(state, selector, sized);
+      if ('targets' in content) {
+        const bytes = content.targets.reduce((sum, { length }) => sum + STRING_BYTES + length, 0);
+        responseCache.set(instances, key, content, bytes);
+        return content;
+      }
       const reply = this.#write(sized, content);
       // Do not cache NXDOMAIN replies: there is no limit to the nonexistent tags that clients can
       // query.
@@ -204,7 +279,8 @@ export class Zone {
     const reply = getOrEncodeReply(
       TRUNCATION_SIZES.findLast((size) => size >= context.bytesMax) ?? MESSAGE_BYTES_MAX,
     );
-    if (end + reply.records.length + OPT_BYTES <= context.bytesMax) return reply;
+    if ('targets' in reply || end + reply.records.length + OPT_BYTES <= context.bytesMax)
+      return reply;
     return getOrEncodeReply(
       TRUNCATION_SIZES.find((size) => size <= context.bytesMax) ?? context.bytesMax,
     );
@@ -218,14 +294,31 @@ export class Zone {
     return writeReply(content, { nameBytes, bytesMax, ttl: this.#options.ttl });
   }
 
+  #serviceContent(
+    { instances, settings }: ServiceState,
+    selector: string,
+    context: QueryContext,
+  ): Content {
+    const { question, zone } = context;
+    const selected = selectEndpoints(instances, selector, {
+      versions: parseVersionPolicy(settings),
+      listsWorkers: zone === CONSUL_ZONE,
+      isConsulName: zone === CONSUL_ZONE,
+      ...(question.type !== TYPE.SRV && UNWEIGHTED),
+    });
+    return this.#instanceContent(replaceOwnName(selected, question.name), context);
+  }
+
   #instanceContent(
     instances: readonly Endpoint[],
     { question: { type }, zone, addressDomain, bytesMax }: QueryContext,
-  ): ReplyContent {
+  ): Content {
     if (instances.length === 0) return this.#nxdomain(zone);
     // This many records never fit, so a reply that omits the others is marked as truncated.
     const countMax = Math.ceil(bytesMax / RECORD_BYTES_MIN);
     if (type !== TYPE.SRV) {
+      const targets = listAliasTargets(instances);
+      if (targets.length > 0) return { targets };
       const addresses = listAddresses(instances, countMax, (address) => hasType(address, type));
       return this.#successContent(toAddressRecords(addresses, type), zone);
     }

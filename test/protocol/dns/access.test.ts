@@ -81,3 +81,14 @@ test('a DNS query is authorized against the service in its name, whether or not 
   expect(await responseCodes('WEB', '_grpc_config.web')).toEqual(['NOERROR', 'NOERROR']);
   expect(await responseCodes('_gone._tcp', 'canary.gone')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
 });
+
+test('a host name is not followed into a service that the client may not read', async () => {
+  const { access } = client.admin;
+  const address = 'db.rollcall.internal';
+  await client.register('front', { port: 80, address }, { static: true });
+  const resolve = async () => (await query('front.rollcall.internal', 'A')).answers;
+  await access.setRole('proxies', ['read front', 'read db']);
+  expect(await resolve()).toMatchObject([{ data: address }, { data: '10.0.0.2' }]);
+  await access.setRole('proxies', ['read front']);
+  expect(await resolve()).toMatchObject([{ data: address }]);
+});

@@ -169,13 +169,71 @@ test('a former primary does not regain the name primary by a change of its healt
   await Promise.all([former.close(), current.close()]);
 });
 
-test('an instance with a host name is an SRV target, and has no address record', async () => {
+test('an instance with a host name is an SRV target, and a CNAME record for other types', async () => {
   const registration = await client.register('named', { port: 81, address: 'host.example.com' });
   expect(await query('_named._tcp.consul', 'SRV')).toMatchObject({
     answers: [{ data: { port: 81, target: 'host.example.com' } }],
     additionals: [],
   });
-  expect(await query('named.service.consul', 'A')).toMatchObject({ rcode: 'NOERROR', answers: [] });
+  for (const name of ['named.service.consul', 'named.example.internal'])
+    for (const type of ['A', 'AAAA'] as const)
+      expect(await query(name, type)).toMatchObject({
+        rcode: 'NOERROR',
+        answers: [{ name, type: 'CNAME', data: 'host.example.com' }],
+      });
+  await registration.close();
+});
+
+/** Registers an instance at each address until the end of the test. */
+async function registerAll(service: string, ...addresses: string[]): Promise<void> {
+  for (const address of addresses) {
+    const registration = await client.register(service, { port: 80, address }, { id: address });
+    onTestFinished(() => registration.close());
+  }
+}
+
+test('each response has one of the host names, until an instance has an IP address', async () => {
+  await registerAll('names', 'a.example.com', 'b.example.com');
+  const seen = new Set<string>();
+  for (let i = 0; i < 40; i++)
+    seen.add(recordData(await query('names.service.consul', 'A')).join());
+  expect([...seen].sort()).toEqual(['a.example.com', 'b.example.com']);
+  await registerAll('names', '10.0.7.1');
+  expect(recordData(await query('names.service.consul', 'A'))).toEqual(['10.0.7.1']);
+  expect(recordData(await query('names.service.consul', 'AAAA'))).toEqual([]);
+});
+
+test('a host name in the zone is followed to its current addresses, in the order of the chain', async () => {
+  await registerAll('outer', 'Inner.service.consul');
+  await registerAll('inner', 'leaf.example.internal');
+  const chain = [
+    { name: 'outer.service.consul', type: 'CNAME', data: 'inner.service.consul' },
+    { name: 'inner.service.consul', type: 'CNAME', data: 'leaf.example.internal' },
+  ];
+  expect(await query('outer.service.consul', 'A')).toMatchObject({ answers: chain });
+  await registerAll('leaf', '10.0.8.1', '10.0.8.2');
+  const record = { name: 'leaf.example.internal', type: 'A' };
+  for (let i = 0; i < 10; i++)
+    expect((await query('outer.service.consul', 'A')).answers).toMatchObject([
+      ...chain,
+      record,
+      record,
+    ]);
+});
+
+test('a loop of host names ends', async () => {
+  await registerAll('ping', 'pong.service.consul');
+  await registerAll('pong', 'ping.service.consul');
+  expect(recordData(await query('ping.service.consul', 'A'))).toEqual([
+    'pong.service.consul',
+    'ping.service.consul',
+  ]);
+});
+
+test("an instance that advertises the name of its service has its node's address", async () => {
+  const fields = { port: 80, address: 'vault.service.consul' };
+  const registration = await client.register('vault', fields, { host: '10.0.9.1' });
+  expect(recordData(await query('vault.service.consul', 'A'))).toEqual(['10.0.9.1']);
   await registration.close();
 });
 

@@ -16,6 +16,7 @@ export const OPT_BYTES = 11;
 export const TYPE = {
   A: 1,
   NS: 2,
+  CNAME: 5,
   SOA: 6,
   TXT: 16,
   AAAA: 28,

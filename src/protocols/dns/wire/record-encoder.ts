@@ -22,7 +22,10 @@ export interface Reply {
   /** The number of records in the answer, authority and additional sections. */
   readonly counts: readonly [number, number, number];
   readonly records: Buffer;
-  /** The offset in `records` of each answer record, and then that of the end of the last. */
+  /**
+   * The offset in `records` of each answer record whose order is not significant, and then that of
+   * the end of the last. Resolvers need CNAME records first, and in the order of their chain.
+   */
   readonly answerOffsets: readonly number[];
 }
 
@@ -35,6 +38,7 @@ export type RecordData =
       readonly target: string;
     }
   | { readonly type: 'text'; readonly text: string }
+  | { readonly type: 'alias'; readonly target: string }
   | { readonly type: 'nameserver'; readonly target: string }
   | {
       readonly type: 'authority';
@@ -84,7 +88,8 @@ export function writeReply(
   const writer = new RecordWriter(bytesMax - recordsStart - OPT_BYTES, ttl);
   const answerCount = writer.addAll(content.answers);
   const isTruncated = answerCount < content.answers.length;
-  const answerOffsets = [...writer.offsets];
+  const aliasCount = content.answers.findLastIndex(({ data }) => data.type === 'alias') + 1;
+  const answerOffsets = writer.offsets.slice(aliasCount);
   const authorityCount = isTruncated ? 0 : writer.addAll(content.authority);
   const additionalCount = isTruncated ? 0 : writer.addAll(content.additional);
   return {
@@ -150,6 +155,8 @@ function encodeRecordData(data: RecordData): [number, ArrayLike<number>] {
     }
     case 'text':
       return [TYPE.TXT, encodeText(data.text)];
+    case 'alias':
+      return [TYPE.CNAME, encodeName(data.target)];
     case 'nameserver':
       return [TYPE.NS, encodeName(data.target)];
     case 'authority':

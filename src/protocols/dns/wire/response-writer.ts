@@ -35,7 +35,7 @@ export function writeResponse(
 }
 
 /**
- * Overwrites the answer records at `start` with a random permutation (Fisher-Yates), because most
+ * Overwrites the answer records of the reply at `start` with a random permutation (Fisher-Yates), because most
  * clients use the first one. A rotation would resonate with clients that send several queries for
  * each lookup, as getaddrinfo does for A and AAAA.
  */
@@ -49,7 +49,7 @@ function shuffleAnswers(
   if (count < 2) return;
   const remaining: number[] = [];
   for (let i = 0; i < count; i++) remaining.push(i);
-  for (let offset = start; remaining.length > 0; remaining.pop()) {
+  for (let offset = start + answerOffsets[0]!; remaining.length > 0; remaining.pop()) {
     const choice = random.below(remaining.length);
     const record = remaining[choice]!;
     remaining[choice] = remaining[remaining.length - 1]!;

@@ -1,13 +1,14 @@
 /** Tests that the reply for a large service encodes only the instances that fit into it. */
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../../src/common/catalog/service-view.js';
+import { systemRandom } from '../../../../src/common/lib/system-random.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
 import { TYPE } from '../../../../src/protocols/dns/wire/codes.js';
 import { Zone } from '../../../../src/protocols/dns/zone.js';
 import { instance } from '../../../support/client/disk-cache-setup.js';
 
-const OPTIONS = { zone: 'r', servesConsul: false, ttl: 1, clock: systemTime };
+const OPTIONS = { zone: 'r', servesConsul: false, ttl: 1, clock: systemTime, random: systemRandom };
 
 async function resolve(addresses: readonly string[], type: number, bytesMax: number) {
   const examined = new Set<string>();
