@@ -3,12 +3,14 @@
  * name is reported as nonexistent only if the cluster has just confirmed the list of services.
  */
 
-import type { InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { CatalogState, InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { RegionNames } from '../../common/catalog/region-lookup.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { RollcallError } from '../../common/model/errors.js';
+import { toHostKey } from '../../common/model/hosts.js';
 import type { Principal } from '../../protocols/api/member-fanout.js';
-import type { DnsBackend, ResolvedName } from '../../protocols/dns/backend.js';
+import type { PoolMember } from '../../protocols/consul-common/pool.js';
+import { type DnsBackend, type ResolvedName, WITHOUT_POLL } from '../../protocols/dns/backend.js';
 import { parseName, type ServiceIndex } from '../../protocols/dns/name-parser.js';
 import { ServiceNameTable } from '../../protocols/dns/service-name-table.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
@@ -16,6 +18,10 @@ import type { ClusterInfo } from './cluster-info.js';
 
 const toIndex = memoizeWeak(
   (names: ReadonlySet<string>): ServiceIndex => new ServiceNameTable(names).filter(() => true),
+);
+
+const groupByNode = memoizeWeak((pool: readonly PoolMember[]) =>
+  groupBy(pool, ({ name }) => toHostKey(name)),
 );
 
 export class AgentDnsBackend implements DnsBackend {
@@ -49,6 +55,15 @@ export class AgentDnsBackend implements DnsBackend {
     return this.#catalog.read(service, principal);
   }
 
+  readCatalog(principal: InRegion<Principal>): Promise<CatalogState> {
+    return this.#catalog.waitForAnyChange(principal, WITHOUT_POLL);
+  }
+
+  async listPool(node: string): Promise<readonly PoolMember[]> {
+    const lists = await Promise.all([this.#cluster.getServers(), this.#cluster.getAgents()]);
+    return lists.flatMap((list) => groupByNode(requireKnown(list)).get(node) ?? []);
+  }
+
   getLocalRegion(named: string | undefined): Promise<string> {
     return this.#catalog.regions.getLocalName(named);
   }
@@ -58,9 +73,7 @@ export class AgentDnsBackend implements DnsBackend {
   }
 
   async listMembers(): Promise<readonly string[]> {
-    const members = await this.#cluster.getServers();
-    if (members === undefined)
-      throw new RollcallError('UNAVAILABLE', 'no member has responded yet');
+    const members = requireKnown(await this.#cluster.getServers());
     return members.filter(({ isReachable }) => isReachable).map(({ address }) => address);
   }
 
@@ -74,4 +87,9 @@ export class AgentDnsBackend implements DnsBackend {
     this.#index = toIndex(names);
     return isCurrent;
   }
+}
+
+function requireKnown(pool: readonly PoolMember[] | undefined): readonly PoolMember[] {
+  if (pool === undefined) throw new RollcallError('UNAVAILABLE', 'no member has responded yet');
+  return pool;
 }

@@ -1,9 +1,10 @@
 /** The interface between the DNS adapter and the catalog of a member or an agent. */
 
-import type { InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { CatalogState, InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { RegionNames } from '../../common/catalog/region-lookup.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Principal } from '../api/member-fanout.js';
+import type { PoolMember } from '../consul-common/pool.js';
 import type { ParsedName } from './name-parser.js';
 
 export type ResolvedName = ParsedName | 'absent' | 'denied';
@@ -15,6 +16,12 @@ export interface CachedService {
    */
   readonly instances: readonly Instance[] | undefined;
 }
+
+/**
+ * Makes `waitForAnyChange` return the current catalog. Unlike `readAll`, it does not count as a poll,
+ * which would make the drains of all services wait for a client that resolves only nodes.
+ */
+export const WITHOUT_POLL = { after: 0, waitMs: 0, allowsEmpty: true } as const;
 
 export interface DnsBackend {
   /** Resolves to whether queries can be served, after a short wait if they cannot be yet. */
@@ -34,6 +41,13 @@ export interface DnsBackend {
     principal: InRegion<Principal>,
     instances: readonly Instance[],
   ): CachedService | undefined;
+  /** Returns the services that the client may read. Rejects with DENIED if there are only others. */
+  readCatalog(principal: InRegion<Principal>): Promise<CatalogState>;
+  /**
+   * Returns the members and agents that the client may see and whose lowercase name is `node`.
+   * Rejects with a RollcallError if they are unknown.
+   */
+  listPool(node: string, principal: Principal): Promise<readonly PoolMember[]>;
   /** `named` is the region that the query names. An agent confirms a name that differs from it. */
   getLocalRegion(named: string | undefined): Promise<string>;
   listRegions(): Promise<RegionNames>;

@@ -61,7 +61,7 @@ export class DnsHandler {
     this.clientLimiter = new DnsClientLimiter(parseIpRanges(settings.from ?? PRIVATE_RANGES) ?? []);
     this.#zone = new Zone({
       backend,
-      clock: deps,
+      time: deps,
       random: deps.random,
       zone: (settings.zone ?? DEFAULT_ZONE).toLowerCase(),
       servesConsul: enabledProtocols.includes('consul'),

@@ -1,17 +1,21 @@
 /** The DNS backend of a member, which reads its own tree and applies its access rules. */
 
-import type { InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
+import type { CatalogState, InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
 import { listRegionNames, type RegionNames } from '../../common/catalog/region-lookup.js';
 import { servicePath } from '../../common/codec/instance.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { extractHost } from '../../common/lib/net/address.js';
 import { RollcallError } from '../../common/model/errors.js';
+import { toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
 import { resolveNamespaceRoot } from '../../common/model/namespace.js';
 import type { CatalogCache, ServiceNamesSubscription } from '../api/cache/catalog-cache.js';
+import { withLocalClient } from '../api/local-client.js';
 import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolContext } from '../api/protocol-adapter.js';
-import type { CachedService, DnsBackend, ResolvedName } from './backend.js';
+import { readPoolAgents } from '../consul-common/member-pool.js';
+import { type PoolMember, toPoolServer } from '../consul-common/pool.js';
+import { type CachedService, type DnsBackend, type ResolvedName, WITHOUT_POLL } from './backend.js';
 import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { parseName } from './name-parser.js';
 import { DnsServiceCache } from './service-cache.js';
@@ -22,7 +26,7 @@ const SWEEP_MS = 60_000;
 const getNameTable = memoizeWeak((names: ReadonlySet<string>) => new ServiceNameTable(names));
 
 export class MemberDnsBackend implements DnsBackend {
-  readonly #context: Pick<ProtocolContext, 'service' | 'time'>;
+  readonly #context: Pick<ProtocolContext, 'service' | 'api' | 'time'>;
   readonly #namespace: string;
   readonly #catalogCache: CatalogCache;
   readonly #serviceCache: DnsServiceCache;
@@ -91,6 +95,28 @@ export class MemberDnsBackend implements DnsBackend {
     instances: readonly Instance[],
   ): CachedService | undefined {
     return this.#serviceCache.add(service, { ...principal, namespace: this.#namespace }, instances);
+  }
+
+  async readCatalog(principal: InRegion<Principal>): Promise<CatalogState> {
+    const reader = { ...principal, namespace: this.#namespace };
+    const catalog = await this.#catalogCache.waitForAnyChange(reader, WITHOUT_POLL);
+    // Without `allowsEmpty`, the cache would examine every service for each such query.
+    if (catalog.readerKey !== undefined && catalog.services.size === 0)
+      throw new RollcallError('DENIED', 'this client may not read any of the services');
+    return catalog;
+  }
+
+  async listPool(node: string, { identities }: Principal): Promise<readonly PoolMember[]> {
+    const { service, api, time } = this.#context;
+    const agents = await withLocalClient(
+      { service, onFault: api.onFault, deps: time },
+      { principal: { identities, namespace: this.#namespace }, timeoutMs: DNS_WAIT_MS_MAX },
+      (client) => readPoolAgents(client, node),
+    );
+    const servers = service
+      .members()
+      .map(({ status, reachable }) => toPoolServer(status, reachable));
+    return [...servers, ...agents].filter(({ name }) => toHostKey(name) === node);
   }
 
   async getLocalRegion(): Promise<string> {

@@ -3,7 +3,7 @@
  *
  * ```
  * web.service.consul    web.service.dc1.consul    _web._tcp.consul    0a000001.addr.dc1.consul
- * web.query.consul      web.west.region.ZONE
+ * web.query.consul      h1.node.consul            web.west.region.ZONE
  * ```
  */
 
@@ -20,11 +20,13 @@ export interface LocatedName {
   readonly region?: string | undefined;
   /** The input of `parseName`. Undefined if the zone has no name of this form. */
   readonly relativeName: string | undefined;
+  /** Set if `relativeName` is the name of one of Consul's nodes instead. */
+  readonly isNode?: true;
 }
 
 export const CONSUL_ZONE = 'consul';
 /** Every service is also a prepared query, because its ordinary lookup fails over. */
-const LABELED_NAME = /^(?:(.*)\.)?(?:service|query)$/;
+const LABELED_NAME = /^(?:(.*)\.)?(service|query|node)$/;
 const REGIONAL_NAME = /^(.+)\.([^.]+)\.region$/;
 const REGIONAL_PARENT = /^(?:[^.]+\.)?region$/;
 /** The names that need no `service` label: SRV names (RFC 2782), address names, and the apex. */
@@ -42,20 +44,20 @@ export function locateName(
   }
   const consulName = servesConsul ? removeSuffix(name, CONSUL_ZONE) : undefined;
   if (consulName === undefined) return undefined;
-  const relativeName = parseConsulName(consulName);
-  if (relativeName !== undefined) return { zone: CONSUL_ZONE, relativeName };
+  const localName = parseConsulName(consulName);
+  if (localName.relativeName !== undefined) return localName;
   const region = consulName.split('.').at(-1)!;
-  return {
-    zone: CONSUL_ZONE,
-    region,
-    relativeName: parseConsulName(removeSuffix(consulName, region)!),
-  };
+  return { ...parseConsulName(removeSuffix(consulName, region)!), region };
 }
 
-function parseConsulName(name: string): string | undefined {
-  const match = LABELED_NAME.exec(name);
-  if (match !== null) return match[1] ?? '';
-  return UNLABELED_NAME.test(name) ? name : undefined;
+function parseConsulName(name: string): LocatedName {
+  const zone = CONSUL_ZONE;
+  const [, relativeName = '', label] = LABELED_NAME.exec(name) ?? [];
+  if (label === undefined)
+    return { zone, relativeName: UNLABELED_NAME.test(name) ? name : undefined };
+  return label === 'node' && relativeName !== ''
+    ? { zone, relativeName, isNode: true }
+    : { zone, relativeName };
 }
 
 /** Returns whether names in regions lie below this one. NXDOMAIN would deny them all (RFC 8020). */

@@ -7,7 +7,7 @@ import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { route } from '../../common/catalog/routing.js';
 import { parseVersionPolicy } from '../../common/catalog/version-policy.js';
 import { getFailoverPolicy } from '../../common/codec/balancing-fields.js';
-import type { Clock, Random } from '../../common/lib/environment.js';
+import type { Random, Time } from '../../common/lib/environment.js';
 import type { IpAddress } from '../../common/lib/net/address.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { validateRegionName } from '../../common/model/regions.js';
@@ -27,6 +27,7 @@ import {
 } from './instance-selection.js';
 import { DNS_ALIASES_MAX } from './limits.js';
 import { formatAddressName, type ParsedName } from './name-parser.js';
+import { lookUpNode } from './node-lookup.js';
 import {
   HEADER_BYTES,
   MESSAGE_BYTES_MAX,
@@ -53,7 +54,7 @@ import {
 
 export interface ZoneOptions extends ZoneNames {
   readonly backend: DnsBackend;
-  readonly clock: Clock;
+  readonly time: Time;
   readonly random: Random;
   /** The TTL of records, in seconds. */
   readonly ttl: number;
@@ -157,12 +158,17 @@ export class Zone {
       isRemote && name === `${region}.${zone}` && !(await backend.listRegions()).includes(region);
     if (relativeName === undefined || isUnknownLabel) return this.#nxdomain(zone);
     if (isRemote && validateRegionName(region) !== undefined) return RCODE.failed;
+    const principal = { ...client.principal, region };
+    if (locatedName.isNode) {
+      const query = { node: relativeName, principal, isRemote };
+      return this.#nodeContent(await lookUpNode(query, backend, this.#options.time), context);
+    }
     if (!isRemote && zone === CONSUL_ZONE && SERVER_NAMES.includes(relativeName)) {
       const hosts = await backend.listMembers();
       const members = hosts.map((address) => ({ address, port: SERVER_PORT, weight: 1 }));
       return this.#instanceContent(members, context);
     }
-    const parsedName = await backend.resolveName(relativeName, { ...client.principal, region });
+    const parsedName = await backend.resolveName(relativeName, principal);
     if (parsedName === 'denied') return RCODE.refused;
     if (parsedName === 'absent') {
       // The service is not imported, which does not mean that its region has no instances.
@@ -335,6 +341,16 @@ export class Zone {
     return { ...this.#successContent(answers, zone), additional: additionalRecords };
   }
 
+  #nodeContent(address: string | undefined, { question, zone }: QueryContext): Content {
+    if (address === undefined) return this.#nxdomain(zone);
+    const targets = listAliasTargets([{ address }]);
+    if (targets.length > 0) return { targets };
+    return this.#successContent(
+      toAddressRecords(listAddresses([{ address }]), question.type),
+      zone,
+    );
+  }
+
   #staticContent(
     parsedName: Exclude<ParsedName, { readonly type: 'service' }>,
     context: QueryContext,
@@ -376,8 +392,8 @@ export class Zone {
 
   /** The serial is the time in seconds, which all members and agents agree on. */
   #soa(zone: string): ResourceRecord {
-    const { clock, ttl } = this.#options;
-    const serial = (clock.wallMs() / 1_000) >>> 0;
+    const { time, ttl } = this.#options;
+    const serial = (time.wallMs() / 1_000) >>> 0;
     return { owner: zone, data: { type: 'authority', zone, serial, ttl } };
   }
 

@@ -39,6 +39,7 @@ const QUESTIONS: readonly (readonly [string, RecordType])[] = [
   ['_web._tcp.rollcall.internal', 'SRV'],
   ['local.service.consul', 'SRV'],
   ['primary.db.service.consul', 'A'],
+  ['external.node.consul', 'A'],
 ];
 
 async function put(address: string, path: string, body?: object): Promise<void> {

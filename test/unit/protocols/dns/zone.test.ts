@@ -8,7 +8,7 @@ import { TYPE } from '../../../../src/protocols/dns/wire/codes.js';
 import { Zone } from '../../../../src/protocols/dns/zone.js';
 import { instance } from '../../../support/client/disk-cache-setup.js';
 
-const OPTIONS = { zone: 'r', servesConsul: false, ttl: 1, clock: systemTime, random: systemRandom };
+const OPTIONS = { zone: 'r', servesConsul: false, ttl: 1, time: systemTime, random: systemRandom };
 
 async function resolve(addresses: readonly string[], type: number, bytesMax: number) {
   const examined = new Set<string>();
