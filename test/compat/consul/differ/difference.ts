@@ -19,17 +19,20 @@ export interface Mismatch {
   readonly history: readonly Request[];
 }
 
-export interface Difference {
+export interface DifferenceRow {
   readonly topic: string;
   readonly consul: string;
   readonly rollcall: string;
+}
+
+export interface Difference extends DifferenceRow {
   /** Requests to empty servers, of which the last one shows the difference. */
   readonly example: readonly Request[];
   /** Recognizes the difference as narrowly as possible. Omitted if no workload causes it. */
   readonly covers?: (mismatch: Mismatch) => boolean;
 }
 
-export function formatDifferences(differences: readonly Difference[]): string {
+export function formatDifferences(differences: readonly DifferenceRow[]): string {
   const rows = differences.map(
     ({ topic, consul, rollcall }) => `| ${topic} | ${consul} | ${rollcall} |`,
   );
