@@ -75,7 +75,7 @@ export const SLICES = {
   'compat/operations': { debian: ['iproute2', 'systemd', 'curl'] },
   'compat/packages': {},
   'compat/platforms': { debian: ['wine', 'wine64', 'binutils-mingw-w64-x86-64'] },
-  'compat/primaries': { debian: ['iproute2', 'redis-server'] },
+  'compat/primaries': { debian: ['iproute2', 'redis-server', 'pgbouncer'] },
   'compat/production': {
     debian: [
       'iproute2',
