@@ -20,6 +20,7 @@ const NEUTRAL_FIELDS = [
   'protocol',
   'zone',
   'basePath',
+  'curatorFields',
   'label',
   'problems',
   'refusedService',
