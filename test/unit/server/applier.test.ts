@@ -30,6 +30,7 @@ test('a step ends after an entry that changes a thousand nodes, and the next ste
     sessions: { onActive: ignore },
     counts: view,
     routing: view,
+    omitted: view,
     versions: view,
     recentEvents: view,
     leaderDuties: { eventsApplied: ignore },
