@@ -1,5 +1,5 @@
 /** Whether ZooKeeper's child lists omit an instance, because it must receive no traffic. */
-import type { SessionId } from './id-types.js';
+import type { Revision, SessionId } from './id-types.js';
 
 /**
  * Undefined for a node that every session lists. For an omitted instance, the only session that still
@@ -14,4 +14,12 @@ export interface OmissionChange {
 
 export function isOmittedFor(omission: Omission, session: SessionId): boolean {
   return omission !== undefined && omission !== session;
+}
+
+/** The changes of one service in one revision, except for the nodes that it created or deleted. */
+export interface OmissionBatch {
+  readonly servicePath: string;
+  /** By instance ID. */
+  readonly changes: ReadonlyMap<string, OmissionChange>;
+  readonly revision: Revision;
 }

@@ -1,7 +1,8 @@
 /** State shared by all connections of the ZooKeeper adapter. */
 
 import type { Cancel } from '../../common/lib/environment.js';
-import type { MemberApi, OmissionObserver } from '../../server/member/member-api.js';
+import type { OmissionBatch } from '../../common/model/omission.js';
+import type { MemberApi } from '../../server/member/member-api.js';
 import type { CallContext } from '../api/fault-isolation.js';
 import type { ProtocolMetrics } from '../api/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
@@ -15,8 +16,10 @@ export interface OpenConnection {
   readonly watchCount: number;
   readonly watcher: WatcherStats;
   resetCounts(): void;
-  /** Fires the client's watches for the instances that have left its child lists or returned. */
-  onOmissionsChanged(...change: Parameters<OmissionObserver>): void;
+  /** Queues the batch if it concerns the client's watches, and returns whether it does. */
+  queueOmissions(batch: OmissionBatch): boolean;
+  /** Sends the watch events of the queued batches, unless the client has to read first. */
+  sendOmissions(): void;
   end(): void;
 }
 

@@ -7,6 +7,7 @@
 import { encodeBody } from '../../common/codec/command.js';
 import { parseDuration } from '../../common/lib/duration.js';
 import type { Cancel } from '../../common/lib/environment.js';
+import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
 import type { Create } from '../../common/model/command.js';
 import { NO_INDEX } from '../../common/model/id-types.js';
 import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
@@ -20,6 +21,7 @@ import type { ProtocolContext } from '../api/protocol-adapter.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import {
   canServe,
+  type OpenConnection,
   StaleConnectionCloser,
   TrafficStats,
   type ZooKeeperContext,
@@ -63,10 +65,7 @@ export class ZooKeeperConnectionFactory {
   start(): void {
     this.#context.metrics.registerListener('zookeeper', () => countOpen(this.#context));
     this.#stopEnsuring = ensureReservedNodes(this.#context);
-    const { service, connections } = this.#context;
-    this.#stopObserving = service.omissions.observe(ROOT, (...change) => {
-      for (const connection of connections) connection.onOmissionsChanged(...change);
-    });
+    this.#stopObserving = notifyOfOmissions(this.#context);
   }
 
   open(transport: ZooKeeperTransport): ZooKeeperConnection {
@@ -83,6 +82,31 @@ export class ZooKeeperConnectionFactory {
     this.#stopObserving();
     this.endAll();
   }
+}
+
+/**
+ * Notifies the clients of instances that leave their lists or return. It does so in time slices,
+ * because one failover can give each of thousands of clients thousands of events.
+ */
+function notifyOfOmissions({ service, connections, deps, onFault }: ZooKeeperContext): Cancel {
+  const due = new Set<OpenConnection>();
+  let isRunning = false;
+  function* sendAll(): Steps {
+    try {
+      for (const connection of due) {
+        due.delete(connection);
+        yield connection.sendOmissions();
+      }
+    } finally {
+      isRunning = false;
+    }
+  }
+  return service.omissions.observe(ROOT, (batch) => {
+    for (const connection of connections) if (connection.queueOmissions(batch)) due.add(connection);
+    if (isRunning || due.size === 0) return;
+    isRunning = true;
+    deps.defer(() => void runInSlices(sendAll(), deps).catch(onFault));
+  });
 }
 
 function countOpen({ connections }: ZooKeeperContext) {

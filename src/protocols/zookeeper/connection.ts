@@ -12,13 +12,9 @@ import type { Cancel } from '../../common/lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
 import { NO_SESSION } from '../../common/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../common/model/limits.js';
+import type { OmissionBatch } from '../../common/model/omission.js';
 import { ROOT } from '../../common/model/path.js';
-import type {
-  Attachment,
-  Delivery,
-  OmissionObserver,
-  Sink,
-} from '../../server/member/member-api.js';
+import type { Attachment, Delivery, Sink } from '../../server/member/member-api.js';
 import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './adapter-context.js';
 import { collectStats, FourLetterWriter } from './four-letter/collect-stats.js';
 import {
@@ -33,7 +29,11 @@ import { Identity } from './identity.js';
 import { FrameDecoder } from './jute/framing.js';
 import { prepareNames } from './jute/reply-writer.js';
 import { decodeConnect } from './jute/request-decoder.js';
-import { UNAUTHORIZED_FRAME_BYTES_MAX, ZOOKEEPER_FRAME_BYTES_MAX } from './limits.js';
+import {
+  QUEUED_OMISSIONS_MAX,
+  UNAUTHORIZED_FRAME_BYTES_MAX,
+  ZOOKEEPER_FRAME_BYTES_MAX,
+} from './limits.js';
 import { RequestProcessor } from './request-processor.js';
 
 /** A client's socket, or a substitute for one. */
@@ -104,6 +104,9 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   #isAuthorized = false;
   /** Responses and events that are queued behind a large response that is still being encoded. */
   #deferredDeliveries: Delivery[] = [];
+  /** The batches that have not fired the watches yet. All connections share them. */
+  readonly #omissions: OmissionBatch[] = [];
+  #omissionCount = 0;
   /** Writes the response to a four-letter word, after which the connection closes. */
   #fourLetterWriter: FourLetterWriter | undefined;
   readonly #counts = new TrafficStats();
@@ -150,9 +153,17 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#counts.reset();
   }
 
-  onOmissionsChanged(...change: Parameters<OmissionObserver>): void {
-    if (this.#processor?.state.watches.onOmissionsChanged(...change))
-      this.#context.deps.defer(() => this.deliver([]));
+  queueOmissions(batch: OmissionBatch): boolean {
+    if (this.#isClosing || !this.#processor?.state.watches.isAffectedBy(batch)) return false;
+    this.#omissions.push(batch);
+    this.#omissionCount += batch.changes.size;
+    return true;
+  }
+
+  sendOmissions(): void {
+    if (this.#omissions.length === 0) return;
+    if (this.unsentBytes() <= ATTACHMENT_UNSENT_BYTES_MAX) this.deliver([]);
+    else if (this.#omissionCount > QUEUED_OMISSIONS_MAX) this.end();
   }
 
   receive(chunk: Uint8Array): void {
@@ -164,6 +175,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
   drained(): void {
     this.#fourLetterWriter?.drained();
     this.#attachment?.drained();
+    this.sendOmissions();
     this.#advance();
   }
 
@@ -194,6 +206,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     if (this.#isClosing) return;
     const nowMs = this.#context.deps.nowMs();
     try {
+      this.#applyOmissions();
       for (let i = 0; i < batch.length && !this.#isClosing; i++) {
         if (!isPrepared(batch[i]!)) {
           this.#deferDeliveries(batch.slice(i));
@@ -206,6 +219,14 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
       this.#fail(error);
     }
     this.#flush();
+  }
+
+  /** Must precede every delivery, because a client gets an event before a response that shows it. */
+  #applyOmissions(): void {
+    if (this.#omissions.length === 0) return;
+    for (const batch of this.#omissions.splice(0))
+      this.#processor!.state.watches.onOmissionsChanged(batch);
+    this.#omissionCount = 0;
   }
 
   /**

@@ -16,3 +16,8 @@ export const ZOOKEEPER_REQUESTS_BYTES_MAX = 4 * 1024 * 1024;
  * and the watches of a reconnecting client.
  */
 export const UNAUTHORIZED_FRAME_BYTES_MAX = 128 * 1024;
+/**
+ * A client that does not read is disconnected once this many instances have left its lists or
+ * returned. That is about a megabyte of events, and it reads the lists again when it reconnects.
+ */
+export const QUEUED_OMISSIONS_MAX = 10_000;

@@ -34,7 +34,7 @@ import type { Revision, SessionId } from '../../common/model/id-types.js';
 import type { LogLine } from '../../common/model/log-buffer.js';
 import type { MembershipRequest, MembershipResponse } from '../../common/model/membership.js';
 import type { TreeNode } from '../../common/model/node.js';
-import type { Omission, OmissionChange } from '../../common/model/omission.js';
+import type { Omission, OmissionBatch } from '../../common/model/omission.js';
 import type { ForwardedRequest, MemberStatus } from '../../common/model/peer-messages.js';
 import type { RegionReader } from '../../common/model/regions.js';
 import type { ServiceHistory } from '../../common/model/service-history.js';
@@ -135,15 +135,10 @@ export interface ManagedInstanceObserver {
 }
 
 /**
- * Receives the changes of a service's instances by ID, except those that the same revision created
- * or deleted. It is called while the member applies an entry, before the entry's events are
- * delivered, so it must neither throw nor submit requests.
+ * Called while the member applies an entry, before the entry's events are delivered, so it must
+ * neither throw nor submit requests.
  */
-export type OmissionObserver = (
-  servicePath: string,
-  changes: ReadonlyMap<string, OmissionChange>,
-  revision: Revision,
-) => void;
+export type OmissionObserver = (batch: OmissionBatch) => void;
 
 /** Paths are in the namespace with the root `root`. */
 export interface OmissionReader {

@@ -72,7 +72,7 @@ test('the index omits exactly the instances without traffic, reports each change
     driver.checksInvariants = false;
     const index = new OmittedInstances(driver);
     let reported: string[] = [];
-    index.observe(ROOT, (_, changes) => reported.push(...changes.keys()));
+    index.observe(ROOT, ({ changes }) => reported.push(...changes.keys()));
     const apply = (body: CommandBody) => index.onApplied(driver.apply(body).events, driver.time);
     for (const path of ['/services', WEB]) apply(create(path));
     for (const step of steps) {

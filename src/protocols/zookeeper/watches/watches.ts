@@ -9,7 +9,7 @@
 import { isInstanceOrCopyPath } from '../../../common/codec/instance.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../../common/model/event.js';
 import type { Revision, SessionId } from '../../../common/model/id-types.js';
-import { isOmittedFor, type OmissionChange } from '../../../common/model/omission.js';
+import { isOmittedFor, type OmissionBatch } from '../../../common/model/omission.js';
 import { childPath, parentPath } from '../../../common/model/path.js';
 import type { Request, WatchScope, WatchStart } from '../../../server/member/member-api.js';
 import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
@@ -255,18 +255,22 @@ export class Watches {
     return isReplayed ? 'changed' : undefined;
   }
 
+  /** Returns whether a watch may concern one of these instances. */
+  isAffectedBy({ servicePath, changes }: OmissionBatch): boolean {
+    if (this.#byPath.size === 0) return false;
+    if (this.#listFeedsAbove(servicePath).length > 0) return true;
+    if (changes.size <= this.#byPath.size)
+      return [...changes.keys()].some((id) => this.#byPath.has(childPath(servicePath, id)));
+    return [...this.#byPath.keys()].some((path) => parentPath(path) === servicePath);
+  }
+
   /**
    * Fires the watches as if the instances that have left the client's child list were deleted, and
-   * those that have returned were created. Returns whether there are events to send.
+   * those that have returned were created.
    */
-  onOmissionsChanged(
-    servicePath: string,
-    changes: ReadonlyMap<string, OmissionChange>,
-    revision: Revision,
-  ): boolean {
-    if (this.#byPath.size === 0) return false;
+  onOmissionsChanged({ servicePath, changes, revision }: OmissionBatch): void {
     const { session, canRead } = this.#view;
-    const feeds = this.#listFeedsAbove(servicePath);
+    let feeds = this.#listFeedsAbove(servicePath);
     let ordinal = OMISSION_ORDINAL_BASE;
     for (const [id, { before, after }] of changes) {
       const hasLeft = isOmittedFor(after, session);
@@ -282,9 +286,10 @@ export class Watches {
       if (!hasLeft) ordinal++;
       if (watchedPath) fire({ watchedPath, scope: 'subtree' }, hasLeft ? 'deleted' : 'created');
       for (const feed of feeds) fire(feed, hasLeft ? 'deleted' : 'created');
+      // The list changes once, however many instances leave or return.
+      feeds = feeds.filter(({ scope }) => scope !== 'names');
       ordinal++;
     }
-    return this.#queuedEvents.length > 0;
   }
 
   /** Returns the feeds of a service's node and of its ancestors that concern its children. */

@@ -285,7 +285,7 @@ export class OmittedInstances {
       if (changes.size === 0) continue;
       for (const [observer, root] of this.#observers)
         if (root === extractNamespaceRoot(path))
-          observer(toClientPath(path), changes, events[0]!.revision);
+          observer({ servicePath: toClientPath(path), changes, revision: events[0]!.revision });
     }
     for (const [service, since] of this.#unusedSince) {
       if (time - since < RELEASE_AFTER_MS) break;

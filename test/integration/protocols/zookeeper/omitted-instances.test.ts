@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, Registration } from '../../../../src/client/index.js';
 import { toSplitFields } from '../../../../src/common/catalog/traffic-split.js';
+import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
 import {
   type ProtocolServerFactory,
   scopeToNamespace,
@@ -17,6 +18,7 @@ import {
   OK,
 } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
+import { QUEUED_OMISSIONS_MAX } from '../../../../src/protocols/zookeeper/limits.js';
 import { startZooKeeperServer } from '../../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../../support/client/connect.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
@@ -74,6 +76,7 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
   let harness: Harness;
   let client: Client;
   let port = 8_000;
+  const root = toNamespaceRoot(namespace);
 
   beforeAll(async () => {
     const startAdapter: ProtocolServerFactory = (context) =>
@@ -247,6 +250,36 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     await Promise.all(ids.map(register));
     const names = await listNames(await connectZooKeeper(), '/services/large');
     expect(names).toEqual(ids.filter((_, i) => i % 2 === 1));
+  });
+
+  test('a switch of versions changes the list once, and disconnects only a client that stays far behind', async () => {
+    const [parent, count] = ['/services/switched', 250];
+    const register = (_: unknown, i: number) => {
+      const tags = { version: `${7 + (i % 2)}` };
+      return client.register('switched', { ...nextTarget(), tags }, { static: true });
+    };
+    await Promise.all(Array.from({ length: count }, register));
+    const split = { tag: 'version', value: '8', oldValues: ['7'], seed: 's' };
+    const setWeight = (weight: number) =>
+      client.admin.setService('switched', { fields: toSplitFields({ ...split, weight }) });
+    await setWeight(100);
+    const [persistent, recursive] = [await connectZooKeeper(), await connectZooKeeper()];
+    await persistent.do(...addWatch(parent, false));
+    await recursive.pipeline([addWatch(parent, true), create('/large', 'x'.repeat(1_000_000))]);
+    recursive.pause();
+    recursive.sendRequests(...Array.from({ length: 30 }, () => get('/large')));
+    const { sendBufferBudget } = harness.member.service.connections;
+    await expect.poll(() => sendBufferBudget.used, { timeout: 10_000 }).toBeGreaterThan(500_000);
+    const isConnected = () => harness.member.service.countSubscribers(root, 'switched') === 2;
+    let changes = 0;
+    for (; isConnected() && changes < 10 * QUEUED_OMISSIONS_MAX; changes += count) {
+      await setWeight(((changes / count) % 2) * 100);
+      expect(await takeEvents(persistent)).toEqual([
+        `childrenChanged ${parent}`,
+        `dataChanged ${parent}`,
+      ]);
+    }
+    expect([isConnected(), changes > QUEUED_OMISSIONS_MAX]).toEqual([false, true]);
   });
 
   const id = fc.constantFrom('a', 'b', 'c', 'd');
