@@ -59,7 +59,7 @@ async function runLifecycle(
 test(
   'Micronaut starts with its properties, registers, is called, and deregisters',
   async (context) => {
-    const start = await compileApplication(context, 'micronaut');
+    const start = await compileApplication(context, 'consul/micronaut');
     const { consul, port: consulPort } = await startMember();
     await runLifecycle(consul, (name, port, properties) =>
       start({
@@ -79,7 +79,7 @@ test(
 test(
   'Spring Cloud starts with its properties, registers, is called, deregisters, and sees a change',
   async (context) => {
-    const start = await compileApplication(context, 'spring');
+    const start = await compileApplication(context, 'consul/spring');
     const { consul, port: consulPort } = await startMember();
     const remaining = await runLifecycle(consul, (name, port, properties) =>
       start({

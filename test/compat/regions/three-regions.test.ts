@@ -227,7 +227,7 @@ test(
     );
     const xdsClient = await buildGoProgram(temporaryDirectory(), 'load');
     if (typeof xdsClient === 'string') return context.skip(xdsClient);
-    const startSpring = await compileApplication(context, 'spring');
+    const startSpring = await compileApplication(context, 'consul/spring');
     const site = await startSite();
     const { east, west, callers } = site;
     await startThirdPartyCallers(site, startSpring, xdsClient);

@@ -1,4 +1,4 @@
-/** Builds the Micronaut and Spring Cloud applications in programs/consul. */
+/** Builds JVM applications that have a pom.xml and the main class `example.App`. */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished, type TestContext } from 'vitest';
@@ -8,13 +8,13 @@ import { Program, runOrThrow } from '../system/languages.js';
 import { FAST_STARTUP_FLAGS } from '../zookeeper/java.js';
 import { fetchJars, findMissingMavenTools } from '../zookeeper/maven.js';
 
-const SOURCES = fileURLToPath(new URL('../programs/consul', import.meta.url));
+const SOURCES = fileURLToPath(new URL('../programs', import.meta.url));
 
 export type Properties = Readonly<Record<string, string | number | boolean>>;
 /** `prefix` is a command that runs the JVM, for example in a network namespace. */
 export type StartApplication = (properties: Properties, prefix?: readonly string[]) => Program;
 
-/** Compiles the application in the directory `name`, and returns a function that starts it. */
+/** Compiles the application in `programs/NAME`, and returns a function that starts it. */
 export async function compileApplication(
   context: TestContext,
   name: string,
@@ -24,7 +24,7 @@ export async function compileApplication(
   const jars = await fetchJars(join(SOURCES, name, 'pom.xml'), dir);
   if (jars.missing !== undefined) return context.skip(jars.missing);
   const flags = FAST_STARTUP_FLAGS.map((flag) => `-J${flag}`).join(' ');
-  runOrThrow(`javac ${flags} -proc:full -parameters -d ${dir} -cp ${jars.classPath} App.java`, {
+  runOrThrow(`javac ${flags} -proc:full -parameters -d ${dir} -cp ${jars.classPath} *.java`, {
     cwd: join(SOURCES, name),
   });
   return (properties, prefix = []) => {

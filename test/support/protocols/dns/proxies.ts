@@ -14,6 +14,8 @@ export interface ProxyOptions {
   readonly dnsPorts: readonly number[];
   /** The port that all backend servers listen on. */
   readonly serverPort: number;
+  /** A command that runs the proxy, for example in a network namespace. */
+  readonly prefix?: readonly string[];
 }
 
 export interface DnsProxy {
@@ -21,8 +23,10 @@ export interface DnsProxy {
   readonly port: number;
 }
 
-export function describeMissingProxies(): string | undefined {
-  const missing = ['haproxy', 'nginx', 'caddy', 'dig'].filter(
+export function describeMissingProxies(
+  tools = ['haproxy', 'nginx', 'caddy', 'dig'],
+): string | undefined {
+  const missing = tools.filter(
     (tool) => spawnSync(tool, ['-v'], { env: envWithSbin }).error !== undefined,
   );
   return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`;
@@ -31,7 +35,7 @@ export function describeMissingProxies(): string | undefined {
 /** The environment with /usr/sbin added to PATH, where Debian installs HAProxy and nginx. */
 const envWithSbin = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
 
-export function startHaproxy({ dir, port, dnsPorts }: ProxyOptions): DnsProxy {
+export function startHaproxy({ dir, port, dnsPorts, prefix }: ProxyOptions): DnsProxy {
   const file = join(dir, 'haproxy.cfg');
   const members = dnsPorts.map((dns, i) => `  nameserver r${i + 1} 127.0.0.1:${dns}`).join('\n');
   writeFileSync(
@@ -62,10 +66,10 @@ backend web
   server-template web 20 _web._tcp.rollcall.internal resolvers rollcall init-addr none check inter 1s fall 2 rise 1
 `,
   );
-  return spawnProxy('haproxy', ['-db', '-f', file], port);
+  return spawnProxy('haproxy', ['-db', '-f', file], port, prefix);
 }
 
-export function startNginx({ dir, port, dnsPorts, serverPort }: ProxyOptions): DnsProxy {
+export function startNginx({ dir, port, dnsPorts, serverPort, prefix }: ProxyOptions): DnsProxy {
   const file = join(dir, 'nginx.conf');
   const tempPathDirectives = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
     .map((name) => `  ${name}_temp_path ${join(dir, name)};`)
@@ -93,10 +97,10 @@ ${tempPathDirectives}
 }
 `,
   );
-  return spawnProxy('nginx', ['-p', dir, '-c', file], port);
+  return spawnProxy('nginx', ['-p', dir, '-c', file], port, prefix);
 }
 
-export function startCaddy({ dir, port, dnsPorts }: ProxyOptions): DnsProxy {
+export function startCaddy({ dir, port, dnsPorts, prefix }: ProxyOptions): DnsProxy {
   const file = join(dir, 'Caddyfile');
   const members = dnsPorts.map((dns) => `udp/127.0.0.1:${dns}`).join(' ');
   writeFileSync(
@@ -124,11 +128,24 @@ http://127.0.0.1:${port} {
   );
   // Caddy saves its config and instance ID, so point it at the test's directory.
   const env = { XDG_CONFIG_HOME: dir, XDG_DATA_HOME: dir };
-  return spawnProxy('caddy', ['run', '--adapter', 'caddyfile', '--config', file], port, env);
+  return spawnProxy(
+    'caddy',
+    ['run', '--adapter', 'caddyfile', '--config', file],
+    port,
+    prefix,
+    env,
+  );
 }
 
-function spawnProxy(name: string, args: readonly string[], port: number, env = {}): DnsProxy {
-  const child = spawn(name, args, { env: { ...envWithSbin, ...env }, stdio: 'ignore' });
+function spawnProxy(
+  name: string,
+  args: readonly string[],
+  port: number,
+  prefix: readonly string[] = [],
+  env = {},
+): DnsProxy {
+  const [file, ...rest] = [...prefix, name, ...args];
+  const child = spawn(file!, rest, { env: { ...envWithSbin, ...env }, stdio: 'ignore' });
   onTestFinished(async () => {
     if (child.exitCode !== null) return;
     const exited = new Promise((resolve) => child.once('exit', resolve));
