@@ -54,6 +54,9 @@ export const SLICES = {
   'compat/agent': {
     debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server', 'systemd'],
   },
+  'compat/callers': {
+    debian: [...JAVA, 'golang-go', 'iproute2', 'haproxy', 'nginx-light', 'curl'],
+  },
   'compat/consul': { debian: ['golang-go'] },
   'compat/consul-locks': { debian: ['iproute2'] },
   'compat/consul-migration': { debian: ['iproute2', 'systemd', 'curl', 'jq'] },
