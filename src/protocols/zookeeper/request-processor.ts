@@ -19,7 +19,6 @@ import type {
 } from '../../server/member/member-api.js';
 import type { Query } from '../../server/member/read-query-types.js';
 import type { TrafficStats, ZooKeeperContext } from './adapter-context.js';
-import { disableIfOmitted } from './disabled-data.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';
 import {
@@ -38,6 +37,7 @@ import type { RequestType, SetWatchesRequest, ZooKeeperRequest } from './jute/me
 import { PING_XID } from './jute/opcodes.js';
 import { decodeRequest } from './jute/request-decoder.js';
 import { ZOOKEEPER_REQUESTS_BYTES_MAX, ZOOKEEPER_REQUESTS_MAX } from './limits.js';
+import { OmittedReads } from './omitted-reads.js';
 import { type ExtendedRequest, RecursiveDeletes } from './recursive-deletes.js';
 import {
   createNoOpRead,
@@ -191,6 +191,7 @@ export class RequestProcessor {
     }
     const id = ++this.#lastId;
     const position = { id, seq: this.#seq + 1, floor: this.#client.lastZxidSeen };
+    if (request) this.state.reads.onRequest(request);
     const extended = request && this.state.deletes.extend(request);
     const translatedRequest =
       'request' in packet
@@ -385,9 +386,8 @@ export class RequestProcessor {
     const { result } = delivery;
     if (request?.type === 'getChildren' && result.type === 'names' && !request.watch)
       this.state.deletes.onListed(request.path, result.omitted);
-    if (result.type === 'batch')
-      return { ...delivery, result: { ...result, results: result.results.map(disableIfOmitted) } };
-    return { ...delivery, result: disableIfOmitted(result) };
+    const clientResult = this.state.reads.apply(request!, result, this.state.watches);
+    return clientResult === result ? delivery : { ...delivery, result: clientResult };
   }
 
   #reply(pendingRequest: PendingRequest, delivery: RequestResult): number | undefined {
@@ -412,6 +412,7 @@ export class RequestProcessor {
 class ClientState {
   readonly identity: Identity;
   readonly watches: Watches;
+  readonly reads: OmittedReads;
   readonly deletes: RecursiveDeletes;
   readonly #context: ZooKeeperContext;
   #restorer: WatchRestorer | undefined;
@@ -423,7 +424,9 @@ class ClientState {
     const isOmitted = (path: string) => isOmittedFor(omissions.get(ROOT, path), session);
     const canRead = (path: string) =>
       access.allows(identity.names, 'read', path) && access.isVisibleByAcl(identity.names, path);
-    this.watches = new Watches({ session, isOmitted, canRead });
+    this.reads = new OmittedReads(isOmitted);
+    const isHidden = (path: string) => this.reads.isHiddenFromWatches(path);
+    this.watches = new Watches({ session, isOmitted: isHidden, canRead });
     this.deletes = new RecursiveDeletes(isOmitted);
   }
 
@@ -457,7 +460,7 @@ class ClientState {
     this.watches.replayRevision = Number.POSITIVE_INFINITY;
     for (const path of persistent) this.watches.resume(path, PERSISTENT, start, requests);
     for (const path of recursive) this.watches.resume(path, RECURSIVE, start, requests);
-    this.#restorer = new WatchRestorer(request, this.watches, start);
+    this.#restorer = new WatchRestorer(request, this.watches);
     return this.#restorer.next(requests);
   }
 

@@ -13,7 +13,6 @@ import { type AclEntry, PERMISSIONS_ALL } from '../../common/model/node.js';
 import { validatePath } from '../../common/model/path.js';
 import type { ReadRequest, WriteRequest } from '../../server/member/member-api.js';
 import type { PointRead, Query } from '../../server/member/read-query-types.js';
-import { toStoredVersion } from './disabled-data.js';
 import {
   BAD_ARGUMENTS,
   INVALID_ACL,
@@ -185,21 +184,21 @@ function toTransactOperation(request: Operation): TransactOperation | number {
       return validateOrCode({
         kind: 'delete',
         path,
-        version: toExpectedVersion(toStoredVersion(path, request.version)),
+        version: toExpectedVersion(request.version),
       });
     case 'setData':
       return validateOrCode({
         kind: 'set',
         path,
         data: request.data,
-        version: toExpectedVersion(toStoredVersion(path, request.version)),
+        version: toExpectedVersion(request.version),
       });
     case 'check':
       if (validatePath(path) !== undefined) return BAD_ARGUMENTS;
       return {
         kind: 'check',
         path,
-        version: toExpectedVersion(toStoredVersion(path, request.version)),
+        version: toExpectedVersion(request.version),
       };
     default:
       return unreachable(request);

@@ -196,6 +196,7 @@ export type QueryResult =
       /** The parent's stat, or undefined if it does not exist. */
       readonly stat: NodeStat | undefined;
       readonly names: NameList;
+      readonly isOmitted?: true;
       /** The instances that `names` omits because they receive no traffic, if there are any. */
       readonly omitted?: ReadonlySet<string>;
     }

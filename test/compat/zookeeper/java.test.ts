@@ -162,7 +162,7 @@ test(
     await client.admin.drain('web', 'b', { force: true });
     const before = curator.lines.length;
     proxy.heal();
-    await curator.until(/^\{a=\S+ true \S+(, b=\S+ false \S+)?\}$/, before);
+    await curator.until(/^\{a=\S+ true \S+\}$/, before);
   },
   TIMEOUT_MS,
 );

@@ -3,18 +3,10 @@ import { Client, credentials, status } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { SubscribeResponse } from '../../../src/common/gen/index.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
-import { BAD_VERSION, OK } from '../../../src/protocols/zookeeper/jute/error-codes.js';
 import { callOn, MessageQueue } from '../../support/protocols/grpc/harness.js';
 import { EventStream } from '../../support/protocols/http/harness.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
-import {
-  check,
-  children,
-  get,
-  remove,
-  transaction,
-  ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/wire-client.js';
+import { children, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import { createLookups, openLookups, SERVERS } from '../../support/regions/lookups.js';
 import { poll, startPair } from '../../support/regions/region.js';
 
@@ -181,49 +173,16 @@ test('a Eureka delta replaces one region with the other, even if their instances
   await expectDelta(local, copy);
 });
 
-test('ZooKeeper clients list only the selected region, and read the others as disabled', async () => {
+test('ZooKeeper clients list only the selected region', async () => {
   const { east } = await startPair();
   const zookeeper = await ZooKeeperWireClient.begin(east.listeners.zookeeper, {
     timeoutMs: 40_000,
   });
   onTestFinished(() => zookeeper.close());
-  const mzxids = new Map<string, number>();
   for (const fields of [RESTORED, EVACUATED, RESTORED]) {
     await east.set('web', fields);
-    const list = (await zookeeper.do(...children('/services/web'))).body;
-    const names = Array.from({ length: list.int() }, () => list.text());
-    for (const { id, region } of [LOCAL, COPY]) {
-      const enabled = fields.regions.startsWith(region || 'east');
-      expect(names.includes(id), id).toBe(enabled);
-      const { body } = await zookeeper.do(...get(`/services/web/${id}`));
-      expect(JSON.parse(Buffer.from(body.bytes()).toString())).toMatchObject({ id, enabled });
-      const [, mzxid] = [body.long(), Number(body.long())];
-      expect(mzxid, id).not.toBe(mzxids.get(id));
-      mzxids.set(id, mzxid);
-    }
+    const { body } = await zookeeper.do(...children('/services/web'));
+    const names = Array.from({ length: body.int() }, () => body.text());
+    expect(names).toEqual([(fields === RESTORED ? LOCAL : COPY).id]);
   }
-});
-
-test('a disabled instance has another ZooKeeper version, which a conditional write accepts', async () => {
-  const { east } = await startPair();
-  const zookeeper = await ZooKeeperWireClient.begin(east.listeners.zookeeper, {
-    timeoutMs: 40_000,
-  });
-  onTestFinished(() => zookeeper.close());
-  const checked = await zookeeper.do(...transaction(check('/services/web/@west:w1', 2 ** 30)));
-  expect(checked.body.int(), 'the type of the result, or -1 for an error').not.toBe(-1);
-  await east.set('web', EVACUATED);
-  const path = '/services/web/e1';
-  const { body } = await zookeeper.do(...get(path));
-  const [, , , , , version] = [
-    body.bytes(),
-    body.long(),
-    body.long(),
-    body.long(),
-    body.long(),
-    body.int(),
-  ];
-  expect(version).not.toBe((await east.client.get(path))!.stat.version);
-  expect((await zookeeper.do(...remove(path, version + 1))).code).toBe(BAD_VERSION);
-  expect((await zookeeper.do(...remove(path, version))).code).toBe(OK);
 });

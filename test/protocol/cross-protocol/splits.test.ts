@@ -22,7 +22,6 @@ import {
   children,
   create,
   exists,
-  get,
   set,
   setWatches,
   ZooKeeperWireClient,
@@ -138,9 +137,9 @@ const UNWEIGHTED_READERS: Readonly<Record<string, () => Promise<string[]>>> = {
 const connectZooKeeper = (greeting?: ConnectRequest): Promise<ZooKeeperWireClient> =>
   ZooKeeperWireClient.begin(listenerAddress(5), greeting);
 
-async function isEnabled(zkClient: ZooKeeperWireClient, id: string): Promise<boolean> {
-  const { body } = await zkClient.do(...get(`/services/web/${id}`, true));
-  return JSON.parse(Buffer.from(body.bytes()).toString()).enabled;
+/** Returns whether a client that watches the instance finds it. */
+async function isVisible(zkClient: ZooKeeperWireClient, id: string): Promise<boolean> {
+  return (await zkClient.do(...exists(`/services/web/${id}`, true))).code === 0;
 }
 
 test.each([
@@ -205,7 +204,7 @@ test('an SSE subscriber sees a version leave at weight 0, and join when the spli
   await reader.cancel();
 });
 
-test('ZooKeeper watches fire when a split disables an instance, also for a client that reconnects later', async () => {
+test('ZooKeeper watches fire when a split omits an instance, also for a client that reconnects later', async () => {
   await setSplitWeight(undefined);
   const path = `/services/web/${NEW_ADDRESS}`;
   const [zkClient, cache, disconnectedClient] = [
@@ -214,7 +213,7 @@ test('ZooKeeper watches fire when a split disables an instance, also for a clien
     await connectZooKeeper(),
   ];
   await cache.do(...addWatch('/services/web', true));
-  expect(await isEnabled(zkClient, NEW_ADDRESS)).toBe(true);
+  expect(await isVisible(zkClient, NEW_ADDRESS)).toBe(true);
   const { zxid } = await disconnectedClient.do(...exists(path));
   disconnectedClient.close();
   await setSplitWeight(0);
@@ -223,7 +222,7 @@ test('ZooKeeper watches fire when a split disables an instance, also for a clien
     `deleted ${path}`,
     'dataChanged /services/web',
   ]);
-  expect(await isEnabled(zkClient, NEW_ADDRESS)).toBe(false);
+  expect(await isVisible(zkClient, NEW_ADDRESS)).toBe(false);
   const reconnectedClient = await connectZooKeeper({
     ...disconnectedClient.connectResponse,
     lastZxid: zxid,
@@ -233,16 +232,13 @@ test('ZooKeeper watches fire when a split disables an instance, also for a clien
   for (const connection of [zkClient, cache, reconnectedClient]) connection.close();
 });
 
-test('an instance registered through ZooKeeper reads its own node as enabled even when a traffic split disables it for callers', async () => {
+test('an instance registered through ZooKeeper finds its own node even when a traffic split hides it from callers', async () => {
   await setSplitWeight(0);
   const [server, caller] = [await connectZooKeeper(), await connectZooKeeper()];
   const instanceData = { address: '10.0.0.9', port: 80, enabled: true, tags: { version: '8' } };
   await server.do(...create('/services/web/own', JSON.stringify(instanceData), 1));
-  await until(
-    async () => !(await isEnabled(caller, 'own')),
-    'callers see the instance as disabled',
-  );
-  expect(await isEnabled(server, 'own')).toBe(true);
+  await until(async () => !(await isVisible(caller, 'own')), 'callers do not find the instance');
+  expect(await isVisible(server, 'own')).toBe(true);
   for (const connection of [server, caller]) connection.close();
 });
 
@@ -287,31 +283,29 @@ test('ZooKeeper watches fire on drain and undrain, also for a client that reconn
   const path = `/services/web/${NEW_ADDRESS}`;
   const [zkClient, cache] = [await connectZooKeeper(), await connectZooKeeper()];
   await cache.do(...addWatch('/services/web', true));
-  const observations = [await isEnabled(zkClient, NEW_ADDRESS)];
+  const observations = [await isVisible(zkClient, NEW_ADDRESS)];
   const applyAndExpectEvents = async (action: 'drain' | 'undrain'): Promise<void> => {
     const disconnectedClient = await connectZooKeeper();
     const { zxid } = await disconnectedClient.do(...exists(path));
     disconnectedClient.close();
     await client.admin[action]('web', NEW_ADDRESS, action === 'drain' ? { force: true } : {});
-    const event = `${action === 'drain' ? 'deleted' : 'dataChanged'} ${path}`;
-    expect(await zkClient.event()).toBe(event);
-    expect(await cache.event()).toBe(action === 'drain' ? event : `created ${path}`);
+    const event = `${action === 'drain' ? 'deleted' : 'created'} ${path}`;
+    for (const connection of [zkClient, cache]) expect(await connection.event()).toBe(event);
     const reconnectedClient = await connectZooKeeper({
       ...disconnectedClient.connectResponse,
       lastZxid: zxid,
     });
-    reconnectedClient.sendRequests(setWatches(zxid, { data: [path] }));
+    const kind = action === 'drain' ? 'data' : 'exist';
+    reconnectedClient.sendRequests(setWatches(zxid, { [kind]: [path] }));
     expect(await reconnectedClient.event()).toBe(event);
     reconnectedClient.close();
-    observations.push(await isEnabled(zkClient, NEW_ADDRESS));
+    observations.push(await isVisible(zkClient, NEW_ADDRESS));
   };
   await applyAndExpectEvents('drain');
-  // The server updates its node while drained, so the node's revision is newer than the operator's
-  // override.
+  // An update of the drained instance fires no watch.
   const server = await connectZooKeeper();
   await server.do(...set(path, JSON.stringify({ address: NEW_ADDRESS, port: 80, enabled: true })));
-  expect(await zkClient.event()).toBe(`dataChanged ${path}`);
-  observations.push(await isEnabled(zkClient, NEW_ADDRESS));
+  observations.push(await isVisible(zkClient, NEW_ADDRESS));
   await applyAndExpectEvents('undrain');
   expect(observations).toEqual([true, false, false, true]);
   for (const connection of [zkClient, cache, server]) connection.close();

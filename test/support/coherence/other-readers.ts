@@ -149,16 +149,12 @@ export const dnsLookup = (service: string): Reader => ({
   },
 });
 
-/**
- * Follows a child list like Curator's PathChildrenCache: it reads a listed node again only when its
- * watch fires, and restores the watches when it reconnects.
- */
+/** Reads a node again only when its watch fires, and restores the watches when it reconnects. */
 class ZooKeeperCache {
   readonly #path: string;
   readonly #data = new Map<string, string>();
   /** The paths that have no watch. */
   readonly #unread = new Set<string>();
-  #listed: readonly string[] = [];
   #session: zk.ConnectRequest = {};
   #lastZxid = 0;
 
@@ -200,7 +196,6 @@ class ZooKeeperCache {
 
   async #read(client: zk.ZooKeeperWireClient, path: string): Promise<void> {
     const isService = path === this.#path;
-    if (!isService && !this.#listed.includes(path)) return void this.#unread.delete(path);
     const { code, body } = await this.#request(
       client,
       (isService ? zk.children : zk.get)(path, true),
@@ -208,12 +203,9 @@ class ZooKeeperCache {
     if (code === OK || !isService) this.#unread.delete(path);
     if (code === NO_NODE) this.#data.delete(path);
     else if (!isService) this.#data.set(path, Buffer.from(body.bytes()).toString());
-    else {
-      this.#listed = Array.from({ length: body.int() }, () => `${path}/${body.text()}`);
-      for (const child of this.#data.keys())
-        if (!this.#listed.includes(child)) this.#data.delete(child);
-      for (const child of this.#listed) if (!this.#data.has(child)) this.#unread.add(child);
-    }
+    else
+      for (const child of Array.from({ length: body.int() }, () => `${path}/${body.text()}`))
+        if (!this.#data.has(child)) this.#unread.add(child);
   }
 
   async #request(client: zk.ZooKeeperWireClient, request: zk.Request): Promise<zk.ReplyFrame> {

@@ -6,7 +6,6 @@
  *
  * Invariant: a feed is running for every ZooKeeper watch that is set or pending on a path.
  */
-import { isInstanceOrCopyPath } from '../../../common/codec/instance.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../../common/model/event.js';
 import type { Revision, SessionId } from '../../../common/model/id-types.js';
 import { isOmittedFor, type OmissionBatch } from '../../../common/model/omission.js';
@@ -27,6 +26,8 @@ export const ONE_SHOT = DATA | CHILDREN;
 /** The scopes of the service watches (feeds) that ZooKeeper watches are built on. */
 export const SCOPES = ['node', 'names', 'subtree'] as const satisfies readonly WatchScope[];
 type FeedScope = (typeof SCOPES)[number];
+/** The scopes that cover the watched node itself. */
+const OWN_SCOPES = ['node', 'subtree'] as const;
 
 /** For each scope of internal watch, a bit mask of the ZooKeeper watch kinds that need it. */
 const KINDS_BY_SCOPE: Readonly<Record<FeedScope, number>> = {
@@ -137,7 +138,7 @@ interface Change extends Pick<TreeEvent, 'path' | 'revision' | 'ordinal'> {
 /** The current state of the tree, for the client whose watches these are. */
 export interface ClientView {
   readonly session: SessionId;
-  /** Returns whether the node is an instance that the client's child lists omit. */
+  /** Returns whether the node is an omitted instance, which the client's watches must not see. */
   isOmitted(path: string): boolean;
   canRead(path: string): boolean;
 }
@@ -171,13 +172,8 @@ export class Watches {
    * Adds a ZooKeeper watch that becomes active when its read is answered, and starts the internal
    * watches that it needs.
    */
-  addPending(
-    path: string,
-    kind: number,
-    requests: Request[],
-    start: WatchStart['start'] = 'now',
-  ): PendingWatch {
-    const watchedPath = this.#ensureFeeds(path, kind, start, requests);
+  addPending(path: string, kind: number, requests: Request[]): PendingWatch {
+    const watchedPath = this.#ensureFeeds(path, kind, 'now', requests);
     const pendingWatch: PendingWatch = { watchedPath, kind, missed: undefined, isDenied: false };
     watchedPath.pending.push(pendingWatch);
     return pendingWatch;
@@ -235,7 +231,7 @@ export class Watches {
     const feed = this.#feeds.get(id);
     if (feed === undefined) return;
     for (const event of events) {
-      const type = this.#toChangeType(feed.scope, event);
+      const type = this.#toChangeType(event);
       const { path, revision, ordinal } = event;
       if (type !== undefined) this.#handleChange(feed, { type, path, revision, ordinal });
     }
@@ -245,11 +241,11 @@ export class Watches {
    * Returns what an event is to the client, or undefined if it gets none. A drain or a check matters
    * only if it changes an omission, but a client that was disconnected has missed those changes.
    */
-  #toChangeType(scope: FeedScope, event: TreeEvent): Change['type'] | undefined {
+  #toChangeType(event: TreeEvent): Change['type'] | undefined {
     const type = visibleEventType(event);
     if (type === undefined || type === 'deleted') return type;
     const isReplayed = event.revision <= this.replayRevision;
-    if (scope !== 'node' && this.#view.isOmitted(event.path))
+    if (this.#view.isOmitted(event.path))
       return isReplayed && type !== 'created' ? 'deleted' : undefined;
     if (type === 'created' || type === 'changed') return type;
     return isReplayed ? 'changed' : undefined;
@@ -277,15 +273,10 @@ export class Watches {
       if (hasLeft === isOmittedFor(before, session)) continue;
       const path = childPath(servicePath, id);
       const watchedPath = this.#byPath.get(path);
-      const fire = (feed: Feed, type: Change['type']) => {
-        if (canRead(feed.scope === 'names' ? servicePath : path))
-          this.#handleChange(feed, { type, path, revision, ordinal });
-      };
-      // A watch of the node itself has read it by path, and Curator's TreeCache throws on `created`.
-      if (watchedPath) fire({ watchedPath, scope: 'node' }, hasLeft ? 'deleted' : 'changed');
-      if (!hasLeft) ordinal++;
-      if (watchedPath) fire({ watchedPath, scope: 'subtree' }, hasLeft ? 'deleted' : 'created');
-      for (const feed of feeds) fire(feed, hasLeft ? 'deleted' : 'created');
+      const ownFeeds = watchedPath ? OWN_SCOPES.map((scope) => ({ watchedPath, scope })) : [];
+      const change = { type: hasLeft ? 'deleted' : 'created', path, revision, ordinal } as const;
+      for (const feed of [...ownFeeds, ...feeds])
+        if (canRead(feed.scope === 'names' ? servicePath : path)) this.#handleChange(feed, change);
       // The list changes once, however many instances leave or return.
       feeds = feeds.filter(({ scope }) => scope !== 'names');
       ordinal++;
@@ -301,6 +292,14 @@ export class Watches {
       if (watchedPath?.names && path === servicePath) feeds.push({ watchedPath, scope: 'names' });
     }
     return feeds;
+  }
+
+  /** Returns whether a persistent or recursive watch reports the changes of this node. */
+  isWatchedPersistently(path: string): boolean {
+    if (this.kindsAt(path) & PERSISTENT) return true;
+    for (let above: string | undefined = path; above !== undefined; above = parentPath(above))
+      if (this.kindsAt(above) & RECURSIVE) return true;
+    return false;
   }
 
   /** Returns and clears the queued watch events, in order and without duplicates. */
@@ -452,11 +451,6 @@ interface RestoredWatch {
   readonly kind: number;
   /** Whether the watch is waiting for the node to be created. */
   readonly isAbsent: boolean;
-  /**
-   * Whether the node is an instance. The end of a drain or of a failed check changes its visible
-   * data without changing the node's stat.
-   */
-  readonly isInstance?: boolean;
 }
 
 /**
@@ -467,28 +461,16 @@ interface RestoredWatch {
 export class WatchRestorer {
   readonly #watches: Watches;
   readonly #lastSeenZxid: number;
-  readonly #start: WatchStart['start'];
   readonly #toRestore: readonly RestoredWatch[];
   /** The number of watches processed so far. */
   #processedCount = 0;
   #pending: PendingWatch[] = [];
 
-  /**
-   * `start` is the client's last seen revision, or 'now' if the event history does not reach back
-   * that far.
-   */
-  constructor(
-    { relativeZxid, data, exist, child }: SetWatchesRequest,
-    watches: Watches,
-    start: WatchStart['start'],
-  ) {
+  constructor({ relativeZxid, data, exist, child }: SetWatchesRequest, watches: Watches) {
     this.#watches = watches;
-    this.#start = start;
     this.#lastSeenZxid = relativeZxid;
     this.#toRestore = [
-      ...data.map((path) => {
-        return { path, kind: DATA, isAbsent: false, isInstance: isInstanceOrCopyPath(path) };
-      }),
+      ...data.map((path) => ({ path, kind: DATA, isAbsent: false })),
       ...exist.map((path) => ({ path, kind: DATA, isAbsent: true })),
       ...child.map((path) => ({ path, kind: CHILDREN, isAbsent: false })),
     ];
@@ -505,9 +487,7 @@ export class WatchRestorer {
       this.#processedCount,
       this.#processedCount + RESTORE_CHUNK_SIZE,
     );
-    this.#pending = chunk.map(({ path, kind, isInstance }) => {
-      return this.#watches.addPending(path, kind, requests, isInstance ? this.#start : 'now');
-    });
+    this.#pending = chunk.map(({ path, kind }) => this.#watches.addPending(path, kind, requests));
     return { type: 'batch', queries: chunk.map(({ path }) => ({ type: 'stat', path })) };
   }
 
@@ -520,20 +500,13 @@ export class WatchRestorer {
     for (const [i, pendingWatch] of this.#pending.entries()) {
       const watch = this.#toRestore[this.#processedCount++]!;
       const result = pendingWatch.isDenied ? undefined : results[i];
-      const mayHaveChanged = watch.isInstance && this.#mayHaveChanged(pendingWatch, revision);
-      const type =
-        detectChange(watch, result, this.#lastSeenZxid) ??
-        (mayHaveChanged ? 'dataChanged' : undefined);
+      const type = detectChange(watch, result, this.#lastSeenZxid);
       const isStillSet = type === undefined && !this.#watches.wasDropped(pendingWatch);
       this.#watches.settlePending(pendingWatch, isStillSet, revision);
       if (type !== undefined) events.push({ type, path: watch.path, zxid: revision });
     }
     if (this.isDone) this.#watches.endRestore();
     return events;
-  }
-
-  #mayHaveChanged({ missed }: PendingWatch, revision: Revision): boolean {
-    return this.#start === 'now' || (missed !== undefined && missed.zxid <= revision);
   }
 }
 
@@ -548,11 +521,10 @@ function detectChange(
 ): EventType | undefined {
   // The node may no longer be readable. Fire the watch, so that the client finds out when it reads.
   if (result?.type !== 'stat') return kind === CHILDREN ? 'childrenChanged' : 'dataChanged';
-  const { stat } = result;
+  const stat = result.isOmitted ? undefined : result.stat;
   if (isAbsent) return stat === undefined ? undefined : 'created';
   if (stat === undefined) return 'deleted';
   if (kind === CHILDREN)
     return stat.childrenRevision > lastSeenZxid ? 'childrenChanged' : undefined;
-  if (stat.modifyRevision <= lastSeenZxid) return undefined;
-  return result.isOmitted ? 'deleted' : 'dataChanged';
+  return stat.modifyRevision > lastSeenZxid ? 'dataChanged' : undefined;
 }

@@ -4,7 +4,7 @@ import { isInServicesTree, isInstancePath } from '../../../common/codec/instance
 import { UNPAGED_RESPONSE_BYTES_MAX } from '../../../common/model/limits.js';
 import { NO_NAMES, type NodeStat } from '../../../common/model/node.js';
 import { isOmittedFor } from '../../../common/model/omission.js';
-import { lastPathSegment, parentPath } from '../../../common/model/path.js';
+import { parentPath } from '../../../common/model/path.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { PointRead, QueryResult } from '../read-query-types.js';
@@ -85,11 +85,8 @@ function applyOmissions(
   if (stat === undefined) return result;
   const service = omitted!.getService(path);
   if (service === undefined) {
-    if (result.type === 'names') return result;
-    const parent = omitted!.getParent(path);
-    if (!isOmittedFor(parent?.getOmission(lastPathSegment(path)), session)) return result;
-    // The client's data changes when it is omitted, and caches ignore data with an old revision.
-    return withStat({ ...result, isOmitted: true }, { ...stat, modifyRevision: parent!.revision });
+    const omission = omitted!.getOmission(path);
+    return isOmittedFor(omission, session) ? { ...result, isOmitted: true } : result;
   }
   const adjusted = withStat(result, service.adjustStat(stat, session));
   const ids = service.listOmitted(session);

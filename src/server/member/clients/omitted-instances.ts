@@ -247,13 +247,9 @@ export class OmittedInstances {
     return service;
   }
 
-  /** Returns the index of the service that contains this path, if it can be that of an instance. */
-  getParent(path: string): ServiceOmissions | undefined {
-    return isInstanceOrCopyPath(path) ? this.getService(parentPath(path)!) : undefined;
-  }
-
   getOmission(path: string): Omission {
-    return this.getParent(path)?.getOmission(lastPathSegment(path));
+    if (!isInstanceOrCopyPath(path)) return undefined;
+    return this.getService(parentPath(path)!)?.getOmission(lastPathSegment(path));
   }
 
   /** Takes a short step to index the service of this path, if any. Returns true once it is done. */

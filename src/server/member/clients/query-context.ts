@@ -20,7 +20,7 @@ export interface PointReadContext extends Registrant {
   readonly root: string;
   readonly hidesSuspects?: boolean;
   /** Present for a client whose lists of names omit the instances that receive no traffic. */
-  readonly omitted?: Pick<OmittedInstances, 'getService' | 'getParent'> | undefined;
+  readonly omitted?: Pick<OmittedInstances, 'getService' | 'getOmission'> | undefined;
 }
 
 export interface QueryContext extends PointReadContext {

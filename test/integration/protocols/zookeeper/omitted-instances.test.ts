@@ -117,17 +117,32 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     const { parent, path, server, other } = await prepareDrained('listed');
     expect(await list(other, parent)).toMatchObject({ names: ['a'], numChildren: 1 });
     expect(await list(server, parent)).toMatchObject({ names: ['a', 'b'], numChildren: 2 });
-    const readEnabled = async (zkClient: ZooKeeperWireClient) =>
-      JSON.parse((await zkClient.do(...get(path))).body.text()!).enabled;
-    expect([await readEnabled(other), await readEnabled(server)]).toEqual([false, undefined]);
+    const [ownData, otherData] = await Promise.all(
+      [server, other].map((it) => it.do(...get(path))),
+    );
+    expect(otherData!.body.text()).toBe(ownData!.body.text());
     expect((await other.do(...exists(path))).code).toBe(OK);
   });
 
-  test('the data of an omitted instance keeps the text of its payload', async () => {
-    const { path, server, other } = await prepareDrained('payload');
-    const fields = '"address":"10.0.0.1","port":80,"payload":{"id":9007199254740993}';
-    await server.do(...set(path, `{${fields}}`));
-    expect((await other.do(...get(path))).body.text()).toBe(`{${fields},"enabled":false}`);
+  test('a read that a watch covers finds no drained instance, so that a cache drops it after a reconnect', async () => {
+    const { parent, path, server, other } = await prepareDrained('cached');
+    const getCodes = async (zkClient: ZooKeeperWireClient, ...requests: Request[]) =>
+      (await zkClient.pipeline(requests)).map(({ code }) => code);
+    const watchedReads = [get, exists, children].map((read) => read(path, true));
+    expect(await getCodes(other, ...watchedReads)).toEqual([NO_NODE, NO_NODE, NO_NODE]);
+    expect(await getCodes(server, ...watchedReads)).toEqual([OK, OK, OK]);
+    for (const watch of [addWatch(parent, true), addWatch(path, false)]) {
+      const codes = await getCodes(await connectZooKeeper(), watch, get(path), exists(path));
+      expect(codes).toEqual([OK, NO_NODE, OK]);
+    }
+  });
+
+  test('a server that has restarted can watch its drained old node until that is deleted', async () => {
+    const { path, server, other } = await prepareDrained('waiting');
+    const responses = await other.pipeline([createInstance(path), exists(path, true)]);
+    expect(responses.map(({ code }) => code)).toEqual([NODE_EXISTS, OK]);
+    await server.do(...CLOSE);
+    expect(await takeEvents(other)).toEqual([`deleted ${path}`]);
   });
 
   test('each kind of watch sees a drained instance leave and return, except in its own session', async () => {
@@ -137,7 +152,7 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     await persistent.do(...addWatch(parent, false));
     for (const zkClient of [recursive, server]) await zkClient.do(...addWatch('/', true));
     const observe = async (change: () => Promise<unknown>) => {
-      await other.pipeline([get(path, true), children(parent, true)]);
+      await other.pipeline([exists(path, true), children(parent, true)]);
       await change();
       return Promise.all([other, persistent, recursive, server].map(takeEvents));
     };
@@ -149,14 +164,9 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
       [],
     ]);
     const update = () => client.set(path, JSON.stringify(nextTarget()));
-    expect(await observe(update)).toEqual([
-      [`dataChanged ${path}`],
-      [],
-      [],
-      [`dataChanged ${path}`],
-    ]);
+    expect(await observe(update)).toEqual([[], [], [], [`dataChanged ${path}`]]);
     expect(await observe(() => client.admin.undrain('watched', 'a'))).toEqual([
-      [`dataChanged ${path}`, listChanged],
+      [`created ${path}`, listChanged],
       [listChanged],
       [`created ${path}`],
       [],
