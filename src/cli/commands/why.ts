@@ -599,9 +599,13 @@ interface RecordCoverage {
   readonly ids: readonly string[];
 }
 
+/** An instance that keeps leaving and joining is described from the last of this many reads. */
+const READ_ATTEMPTS_MAX = 5;
+
 export async function fetchInstanceDetails(
   client: Client,
   name: InstanceName,
+  attemptsLeft = READ_ATTEMPTS_MAX,
 ): Promise<InstanceDetails> {
   const { service, id } = name;
   const [node, snapshot, [traffic], overrides, serviceDepartures] = await Promise.all([
@@ -614,10 +618,10 @@ export async function fetchInstanceDetails(
   const instance = node && snapshot.instances.find((it) => it.id === id);
   const suspectRecord = snapshot.suspects.find((it) => it.instance.id === id);
   const suspect = suspectRecord && { ...suspectRecord, service: snapshot };
-  const isEnd = (it: DepartureView) => it.id === id && it.incarnation === instance?.incarnation;
+  const isEnd = (it: DepartureView) => it.id === id && it.revision > instance!.revision;
   // The instance left or joined between the concurrent reads, so they are inconsistent. Read again.
-  if (instance && (traffic === undefined || serviceDepartures.some(isEnd)))
-    return fetchInstanceDetails(client, name);
+  if (instance && (traffic === undefined || serviceDepartures.some(isEnd)) && attemptsLeft > 1)
+    return fetchInstanceDetails(client, name, attemptsLeft - 1);
   const currentInstance =
     node && instance && (await fetchCurrentInstance(client, node, instance, snapshot));
   const knownInstance = instance ?? suspect?.instance;

@@ -171,3 +171,12 @@ it.each(['web/b', '--host 10.1.0.1'])(
     expect(await rollcall(`drain ${target} --dry-run`)).toContain('web/b is a Dubbo provider');
   },
 );
+
+it('`rollcall why` ends for a node that a ZooKeeper client has deleted and created again', async () => {
+  await using client = connect(harness.address);
+  const create = () => client.create('/services/web/b', '{"address":"10.1.0.1","port":80}');
+  await create();
+  await client.delete('/services/web/b');
+  await create();
+  expect(await rollcall('why web/b')).toMatch(/^web\/b receives traffic\./);
+});
