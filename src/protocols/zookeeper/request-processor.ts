@@ -38,7 +38,6 @@ import { PING_XID } from './jute/opcodes.js';
 import { decodeRequest } from './jute/request-decoder.js';
 import { ZOOKEEPER_REQUESTS_BYTES_MAX, ZOOKEEPER_REQUESTS_MAX } from './limits.js';
 import { OmittedReads } from './omitted-reads.js';
-import { type ExtendedRequest, RecursiveDeletes } from './recursive-deletes.js';
 import {
   createNoOpRead,
   createRead,
@@ -77,8 +76,6 @@ interface PendingRequest {
    */
   readonly code: number;
   readonly watch: PendingWatch | undefined;
-  /** What was submitted in place of the request, if that differs. */
-  readonly extended: ExtendedRequest | undefined;
 }
 
 /** Requests that must complete before any later request is read. */
@@ -191,18 +188,14 @@ export class RequestProcessor {
     }
     const id = ++this.#lastId;
     const position = { id, seq: this.#seq + 1, floor: this.#client.lastZxidSeen };
-    if (request) this.state.reads.onRequest(request);
-    const extended = request && this.state.deletes.extend(request);
     const translatedRequest =
-      'request' in packet
-        ? this.#translate(extended?.multi ?? packet.request, position)
-        : packet.code;
+      'request' in packet ? this.#translate(packet.request, position) : packet.code;
     const isRefused = typeof translatedRequest === 'number';
     const watch = isRefused ? undefined : this.state.beginWatch(request!, this.#batch);
     this.#enqueue(isRefused ? createNoOpRead(position) : translatedRequest);
     const bytes = frame.length;
     const code = isRefused ? translatedRequest : OK;
-    this.#pending.push({ id, xid: packet.xid, request, bytes, startedMs, code, watch, extended });
+    this.#pending.push({ id, xid: packet.xid, request, bytes, startedMs, code, watch });
     this.#pendingBytes += bytes;
     this.#isExclusivePending = request !== undefined && EXCLUSIVE_REQUESTS.has(request.type);
   }
@@ -378,16 +371,10 @@ export class RequestProcessor {
     return true;
   }
 
-  /** Converts the parts of a result that concern omitted instances. */
-  #toClientResult({ request, extended }: PendingRequest, delivery: RequestResult): RequestResult {
-    if (delivery.type === 'outcome' && extended !== undefined)
-      return { ...delivery, outcome: extended.toClientOutcome(delivery.outcome) };
+  #applyOmissions(request: ZooKeeperRequest, delivery: RequestResult): RequestResult {
     if (delivery.type !== 'queryResult') return delivery;
-    const { result } = delivery;
-    if (request?.type === 'getChildren' && result.type === 'names' && !request.watch)
-      this.state.deletes.onListed(request.path, result.omitted);
-    const clientResult = this.state.reads.apply(request!, result, this.state.watches);
-    return clientResult === result ? delivery : { ...delivery, result: clientResult };
+    const result = this.state.reads.apply(request, delivery.result, this.state.watches);
+    return result === delivery.result ? delivery : { ...delivery, result };
   }
 
   #reply(pendingRequest: PendingRequest, delivery: RequestResult): number | undefined {
@@ -398,7 +385,8 @@ export class RequestProcessor {
       return writeError(reply, pendingRequest.code);
     const code =
       this.state.respondLocally(reply, request, watch) ??
-      writeResponse(reply, request, this.#toClientResult(pendingRequest, delivery));
+      writeResponse(reply, request, this.#applyOmissions(request, delivery));
+    if (code !== OK) this.state.reads.onRejected(request, code);
     if (watch !== undefined && code !== undefined)
       this.state.settleWatch(watch, request, code, this.#zxid);
     return code;
@@ -413,7 +401,6 @@ class ClientState {
   readonly identity: Identity;
   readonly watches: Watches;
   readonly reads: OmittedReads;
-  readonly deletes: RecursiveDeletes;
   readonly #context: ZooKeeperContext;
   #restorer: WatchRestorer | undefined;
 
@@ -427,7 +414,6 @@ class ClientState {
     this.reads = new OmittedReads(isOmitted);
     const isHidden = (path: string) => this.reads.isHiddenFromWatches(path);
     this.watches = new Watches({ session, isOmitted: isHidden, canRead });
-    this.deletes = new RecursiveDeletes(isOmitted);
   }
 
   /** Starts the watch that a request would set, if any. */

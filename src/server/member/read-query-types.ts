@@ -197,8 +197,8 @@ export type QueryResult =
       readonly stat: NodeStat | undefined;
       readonly names: NameList;
       readonly isOmitted?: true;
-      /** The instances that `names` omits because they receive no traffic, if there are any. */
-      readonly omitted?: ReadonlySet<string>;
+      /** Set if `names` omits instances because they receive no traffic. It includes them. */
+      readonly allNames?: NameList;
     }
   | {
       readonly type: 'count';

@@ -168,7 +168,7 @@ test(
 );
 
 test(
-  "zkCli's and Curator's recursive deletions remove a service that has a drained instance",
+  "Curator's recursive deletion removes a service that has a drained instance, and so does zkCli's second",
   async (context) => {
     skipIfMissing(context, skipReason);
     const cluster = await startTestCluster({ zookeeper: true });
@@ -189,6 +189,7 @@ test(
     const program = new Program(command, process.cwd());
     onTestFinished(() => program.kill());
     await program.until(/^done$/);
+    expect(program.lines).toEqual(['false', 'true', 'done']);
     expect(await Promise.all(paths.map((path) => client.get(path)))).toEqual([
       undefined,
       undefined,

@@ -89,9 +89,9 @@ function applyOmissions(
     return isOmittedFor(omission, session) ? { ...result, isOmitted: true } : result;
   }
   const adjusted = withStat(result, service.adjustStat(stat, session));
-  const ids = service.listOmitted(session);
-  if (adjusted.type !== 'names' || ids.size === 0) return adjusted;
-  return { ...adjusted, names: service.filterNames(adjusted.names, session), omitted: ids };
+  if (adjusted.type !== 'names') return adjusted;
+  const names = service.filterNames(adjusted.names, session);
+  return names === adjusted.names ? adjusted : { ...adjusted, names, allNames: adjusted.names };
 }
 
 function withStat(result: PointResult, stat: NodeStat): PointResult {

@@ -206,29 +206,25 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
   test.each([
     ['one by one', 'single', (requests: Request[]) => requests],
     ['in a multi', 'multi', (requests: Request[]) => [transaction(...requests)]],
-  ])('a recursive deletion %s also deletes the omitted instances', async (_, service, group) => {
-    const { parent, other } = await prepareDrained(service);
-    const paths = [...(await listNames(other, parent)).map((id) => `${parent}/${id}`), parent];
-    const responses = await other.pipeline(group(paths.map((path) => remove(path))));
-    expect(responses.map(({ code }) => code)).toEqual(responses.map(() => OK));
-    expect((await other.do(...exists(parent))).code).toBe(NO_NODE);
-    const { body } = responses[0]!;
-    const opcodes: number[] = [];
-    for (; body.remaining > 0; body.flag(), body.int()) opcodes.push(body.int());
-    expect(opcodes).toEqual(service === 'multi' ? [op.DELETE, op.DELETE, -1] : []);
+  ])('a recursive deletion %s succeeds on its second attempt', async (_, service, group) => {
+    const { parent, path, other } = await prepareDrained(service);
+    const attempt = async () => {
+      const paths = [...(await listNames(other, parent)).map((id) => `${parent}/${id}`), parent];
+      await other.pipeline(group(paths.map((path) => remove(path))));
+      return (await other.pipeline([exists(parent), exists(path)])).map(({ code }) => code);
+    };
+    expect(await attempt()).toEqual([OK, OK]);
+    expect(await attempt()).toEqual([NO_NODE, NO_NODE]);
   });
 
-  test('any other deletion of the service fails with NotEmpty, and loses no instance', async () => {
-    const { parent, path, other } = await prepareDrained('kept');
-    const tryDelete = async () => (await other.do(...remove(parent))).code;
-    await list(other, parent);
-    expect(await tryDelete(), 'a listed instance remains').toBe(NOT_EMPTY);
-    await other.do(...remove(`${parent}/a`));
-    expect(await tryDelete(), 'no list precedes it').toBe(NOT_EMPTY);
-    await list(other, parent);
-    await client.admin.undrain('kept', 'b');
-    expect(await tryDelete(), 'the instance has returned').toBe(NOT_EMPTY);
-    expect((await other.do(...exists(path))).code).toBe(OK);
+  test('a client that deletes a service that looks empty gets NotEmpty, and one complete list', async () => {
+    const { parent, other } = await prepareDrained('swept');
+    await drain('swept', 'a');
+    expect(await listNames(other, parent)).toEqual([]);
+    expect((await other.do(...remove(parent))).code).toBe(NOT_EMPTY);
+    expect((await list(other, parent, true)).names).toEqual([]);
+    expect(await list(other, parent)).toMatchObject({ names: ['a', 'b'], numChildren: 2 });
+    expect(await listNames(other, parent)).toEqual([]);
   });
 
   test('nodes that a ZooKeeper client has disabled, and nodes that are not instances, stay listed', async () => {
