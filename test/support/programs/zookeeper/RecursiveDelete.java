@@ -8,9 +8,10 @@ import org.apache.zookeeper.ZKUtil;
 final class RecursiveDelete {
   public static void main(String[] args) throws Exception {
     try (CuratorFramework client = CuratorClient.open(args[0], Plain.TIMEOUT_MS)) {
-      for (int attempt = 0; attempt < 2; attempt++)
-        System.out.println(
-            ZKUtil.deleteRecursive(client.getZookeeperClient().getZooKeeper(), args[1], 1000));
+      for (int attempt = 0; attempt < 2; attempt++) {
+        ZKUtil.deleteRecursive(client.getZookeeperClient().getZooKeeper(), args[1], 1000);
+        System.out.println(client.checkExists().forPath(args[1]) == null);
+      }
       client.delete().deletingChildrenIfNeeded().forPath(args[2]);
     }
     System.out.println("done");
