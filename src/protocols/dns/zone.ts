@@ -297,7 +297,10 @@ export class Zone {
     content: ReplyContent,
   ): Reply {
     const nameBytes = question.end - HEADER_BYTES - 4;
-    return writeReply(content, { nameBytes, bytesMax, ttl: this.#options.ttl });
+    // dnsmasq takes a final CNAME record to mean that its target has no records, and would answer
+    // so for the target's own name until the TTL ends.
+    const ttl = content.answers.at(-1)?.data.type === 'alias' ? 0 : this.#options.ttl;
+    return writeReply(content, { nameBytes, bytesMax, ttl });
   }
 
   #serviceContent(

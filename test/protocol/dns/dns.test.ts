@@ -179,7 +179,7 @@ test('an instance with a host name is an SRV target, and a CNAME record for othe
     for (const type of ['A', 'AAAA'] as const)
       expect(await query(name, type)).toMatchObject({
         rcode: 'NOERROR',
-        answers: [{ name, type: 'CNAME', data: 'host.example.com' }],
+        answers: [{ name, type: 'CNAME', ttl: 0, data: 'host.example.com' }],
       });
   await registration.close();
 });

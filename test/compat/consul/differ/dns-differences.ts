@@ -244,11 +244,12 @@ export const DNS_DIFFERENCES: readonly DnsDifference[] = [
   {
     topic: 'TTL',
     consul: 'It is 0 by default.',
-    rollcall: 'It is one second by default, so that a caching resolver absorbs bursts.',
+    rollcall:
+      'It is one second by default, so that a caching resolver absorbs bursts, unless the response ends with a CNAME record.',
     apply: (response) =>
       mapRecords(response, (it) => ({
         ...it,
-        ttl: it.ttl + 1,
+        ttl: response.answers.at(-1)?.type === 'CNAME' ? 0 : 1,
         data: it.type === 'SOA' ? it.data.replace(/ 0$/, ' 1') : it.data,
       })),
   },
