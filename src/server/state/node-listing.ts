@@ -154,8 +154,7 @@ export interface ServicesRequest {
 }
 
 export function readServices(state: TreeState, request: ServicesRequest) {
-  const services: { name: string; count: number; expected: number; rollout?: RolloutSummary }[] =
-    [];
+  const services: { name: string; expected: number; rollout?: RolloutSummary }[] = [];
   const subtreeRoot = state.nodes.get(qualifyPath(request.root ?? ROOT, SERVICES_ROOT));
   const nextService =
     subtreeRoot === undefined ? () => undefined : iterateByName(subtreeRoot, request.after);
@@ -163,7 +162,7 @@ export function readServices(state: TreeState, request: ServicesRequest) {
     const name = lastPathSegment(node.path);
     if (name === HOSTS_SERVICE || request.isVisible?.(name) === false) continue;
     if (services.length >= Math.max(1, request.limit)) return { services, more: true };
-    services.push({ name, count: state.regions.countLocal(node.path), ...summarizeSettings(node) });
+    services.push({ name, ...summarizeSettings(node) });
   }
   return { services, more: false };
 }

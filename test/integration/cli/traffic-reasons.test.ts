@@ -180,3 +180,10 @@ it('`rollcall why` ends for a node that a ZooKeeper client has deleted and creat
   await create();
   expect(await rollcall('why web/b')).toMatch(/^web\/b receives traffic\./);
 });
+
+it('a node that is not an instance is not counted as one', async () => {
+  await using client = connect(harness.address);
+  await client.create('/services/web/lock', '');
+  expect(await client.services()).toMatchObject([{ service, instances: 1 }]);
+  expect(await client.admin.service(service)).toMatchObject({ instances: 1 });
+});

@@ -219,13 +219,13 @@ describe('services', () => {
     }
     expect(driver.tree.services({ limit: 2 })).toEqual({
       services: [
-        { name: 'api', count: 1, expected: 0 },
-        { name: 'db', count: 1, expected: 0 },
+        { name: 'api', expected: 0 },
+        { name: 'db', expected: 0 },
       ],
       more: true,
     });
     expect(driver.tree.services({ limit: 2, after: 'db' })).toEqual({
-      services: [{ name: 'web', count: 2, expected: 0 }],
+      services: [{ name: 'web', expected: 0 }],
       more: false,
     });
     expect(new Driver().tree.services({ limit: 2 })).toEqual({ services: [], more: false });

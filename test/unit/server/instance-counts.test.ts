@@ -116,7 +116,7 @@ test('every service with an expected instance count is reported, even one with n
   ]);
   const { services } = driver.tree.services({ limit: 1000 });
   expect(services.filter(({ expected }) => expected > 0)).toEqual([
-    { name: 'none', count: 0, expected: 3 },
-    { name: 'web', count: 1, expected: 10 },
+    { name: 'none', expected: 3 },
+    { name: 'web', expected: 10 },
   ]);
 });

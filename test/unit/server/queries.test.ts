@@ -226,7 +226,8 @@ describe('the service query', () => {
     } as const;
     const { revision } = driver.apply({ ...set, data }).applied!;
     const query = { type: 'service', service: 'web' } as const;
-    expect(executeQuery(driver.tree, query, anonymousContext)).toMatchObject({
+    const context = { ...anonymousContext, counts: new InstanceCounts(driver) };
+    expect(executeQuery(driver.tree, query, context)).toMatchObject({
       service: {
         exists: true,
         settings: { policy: 'p2c', minimumHealthy: 50 },

@@ -49,7 +49,7 @@ describe('a first registration', () => {
     driver.execute(register('web', 'b'), { session, epoch: 1 });
     expect(driver.tree.get('/services/web/b')!.stat.sequence).toBe(1);
     expect(driver.tree.services({ limit: 10 })).toEqual({
-      services: [{ name: 'web', count: 2, expected: 0 }],
+      services: [{ name: 'web', expected: 0 }],
       more: false,
     });
   });

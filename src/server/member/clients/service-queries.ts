@@ -12,7 +12,7 @@ import {
   INSTANCES_COUNTED_PER_PAGE_MAX,
   PAGE_SUMMARIES_MAX,
 } from '../limits.js';
-import type { Query, QueryResult } from '../read-query-types.js';
+import type { Query, QueryResult, StateCounts } from '../read-query-types.js';
 import type { InstanceCounts } from './instance-counts.js';
 import { pageLimit, type QueryContext, type QueryOfType } from './query-context.js';
 
@@ -74,19 +74,24 @@ export function listServices(
     const summary = versions.summarize(qualifyName(root, name));
     if (summary !== undefined) rolloutBytes += Buffer.byteLength(JSON.stringify(summary));
   }
-  const summaries = services.slice(0, length).map(({ name, count, ...settings }) => {
+  const summaries = services.slice(0, length).map(({ name, ...settings }) => {
     const qualifiedName = qualifyName(root, name);
     const health = healthOf(qualifiedName);
     return {
       name,
-      instances: count,
       ...settings,
-      counts: counts.getCounts(qualifiedName, health.reason),
+      ...withTotal(counts.getCounts(qualifiedName, health.reason)),
       health,
       versions: versions.summarize(qualifiedName),
     };
   });
   return { type: 'services', services: summaries, more: more || length < services.length };
+}
+
+/** The number of children would include the other nodes that clients store beside instances. */
+function withTotal(counts: StateCounts) {
+  const { up, starting, draining, down, suspect } = counts;
+  return { instances: up + starting + draining + down + suspect, counts };
 }
 
 export function viewService(
@@ -103,8 +108,7 @@ export function viewService(
     settings: storedSettings?.settings ?? NO_SETTINGS,
     version: storedSettings?.version ?? 0,
     settingsRevision: storedSettings?.revision ?? NO_INDEX,
-    instances: tree.regions.countLocal(servicePath(service)),
-    counts: counts.getCounts(service, health.reason),
+    ...withTotal(counts.getCounts(service, health.reason)),
     health,
   };
   return { type: 'service', service: view };
