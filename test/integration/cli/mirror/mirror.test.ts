@@ -73,12 +73,17 @@ const waitForIds = (client: Client, expectedIds: string, service?: string): Prom
     `${expectedIds || 'no instance'} in the catalog`,
   );
 
-test.each<[string, (testCluster: TestCluster) => MirrorSource]>([
-  ['a watch', createClusterSource],
-  ["ZooKeeper's protocol", (testCluster) => createZooKeeperSource(testCluster, '/services')],
+// ZooKeeper's child lists omit an instance that is not UP, so it has no copy.
+test.each<[string, (testCluster: TestCluster) => MirrorSource, string | undefined]>([
+  ['a watch', createClusterSource, 'DRAINING'],
+  [
+    "ZooKeeper's protocol",
+    (testCluster) => createZooKeeperSource(testCluster, '/services'),
+    undefined,
+  ],
 ])(
   'the mirror copies registrations, updates and deregistrations through %s',
-  async (_, createSource) => {
+  async (_, createSource, drainingState) => {
     const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
     const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
     const serverSpec = { port: 8001, address: '10.0.0.1', zone: 'a', weight: 50, protocol: 'grpc' };
@@ -93,12 +98,13 @@ test.each<[string, (testCluster: TestCluster) => MirrorSource]>([
     });
     const two = await source.register('api', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
     await waitForIds(target, 'old-two', 'api');
-    await one.set({ state: 'DRAINING', weight: 10 });
-    const isChanged = async (): Promise<boolean> => {
-      const [instance] = (await target.instances('web')).instances;
-      return instance?.state === 'DRAINING' && instance.weight === 10;
-    };
-    await until(isChanged, 'the change');
+    const readCopy = async () => (await target.instances('web')).instances[0];
+    await one.set({ weight: 10 });
+    await until(async () => (await readCopy())?.weight === 10, 'the new weight');
+    await one.set({ state: 'DRAINING' });
+    await until(async () => (await readCopy())?.state === drainingState, 'the new state');
+    await one.set({ state: 'UP' });
+    await until(async () => (await readCopy())?.state === 'UP', 'the return');
     await two.close();
     await waitForIds(target, '', 'api');
     expect(await target.admin.departures('api')).toMatchObject([
