@@ -87,6 +87,7 @@ import {
 import { explainCopy, explainRegions } from '../explain-regions.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
+import { warnAboutDubboProviders } from '../hints/dubbo-providers.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
 import {
   toEventJson,
@@ -212,6 +213,7 @@ async function explainInstance(client: Client, name: InstanceName, output: Outpu
   if (isDataFormat(output)) return printObject(toWhyJson(details, now), output);
   const regionLines = await explainRegions(client, name.service);
   for (const line of [...describeWhy(details, now), ...regionLines]) printText(line);
+  if (details.traffic?.receivesTraffic === false) await warnAboutDubboProviders(client, [name]);
 }
 
 async function createUnknownInstanceError(client: Client, details: InstanceDetails): Promise<Exit> {

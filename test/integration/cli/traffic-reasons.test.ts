@@ -168,7 +168,8 @@ it.each(['web/b', '--host 10.1.0.1'])(
       JSON.stringify({ address: '10.1.0.1', port: 80, payload }),
     );
     expect(await rollcall('drain web/a --dry-run --force')).not.toContain('Dubbo');
-    expect(await rollcall(`drain ${target} --dry-run`)).toContain('web/b is a Dubbo provider');
+    expect(await rollcall(`drain ${target} --reason x`)).toContain('web/b is a Dubbo provider');
+    expect(await rollcall('why web/b')).toContain('web/b is a Dubbo provider');
   },
 );
 
