@@ -18,7 +18,7 @@ export function splitFields(text: string): JsonFields {
     else if (character === '{' || character === '[') depth++;
     else if (depth > 0) depth -= Number(character === '}' || character === ']');
     else if (character === ':') {
-      name = JSON.parse(text.slice(start, i));
+      name = parseName(text.slice(start, i).trim());
       start = i + 1;
     } else if (name !== undefined && (character === ',' || character === '}')) {
       fields.set(name, text.slice(start, i).trim());
@@ -26,6 +26,11 @@ export function splitFields(text: string): JsonFields {
     }
   }
   return fields;
+}
+
+/** Avoids the parser for a name without escapes, because a mass expiry splits every instance. */
+function parseName(quoted: string): string {
+  return quoted.includes('\\') ? JSON.parse(quoted) : quoted.slice(1, -1);
 }
 
 function findClosingQuote(text: string, openingIndex: number): number {
