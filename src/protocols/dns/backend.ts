@@ -18,8 +18,8 @@ export interface CachedService {
 }
 
 /**
- * Makes `waitForAnyChange` return the current catalog. Unlike `readAll`, it does not count as a poll,
- * which would make the drains of all services wait for a client that resolves only nodes.
+ * Options with which `waitForAnyChange` returns the current catalog at once. `readAll` would record a
+ * poll of every service, and all drains would then wait for a client that resolves only nodes.
  */
 export const WITHOUT_POLL = { after: 0, waitMs: 0, allowsEmpty: true } as const;
 

@@ -100,7 +100,7 @@ export class MemberDnsBackend implements DnsBackend {
   async readCatalog(principal: InRegion<Principal>): Promise<CatalogState> {
     const reader = { ...principal, namespace: this.#namespace };
     const catalog = await this.#catalogCache.waitForAnyChange(reader, WITHOUT_POLL);
-    // Without `allowsEmpty`, the cache would examine every service for each such query.
+    // Deny the query here: the cache's own check would examine every service for each query.
     if (catalog.readerKey !== undefined && catalog.services.size === 0)
       throw new RollcallError('DENIED', 'this client may not read any of the services');
     return catalog;

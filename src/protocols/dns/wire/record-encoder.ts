@@ -104,7 +104,7 @@ export function writeReply(
 class RecordWriter {
   readonly #bytesMax: number;
   readonly #ttl: number;
-  /** The offset of each record, and then that of the next one. */
+  /** The start offset of each record, followed by the end offset of the last one. */
   readonly offsets = [0];
   length = 0;
 
