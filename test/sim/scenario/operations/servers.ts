@@ -1,5 +1,6 @@
 /** The operations on servers and their callers. */
 
+import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../../src/common/model/limits.js';
 import { describeCaller, isListed } from '../invariants.js';
 import { getServiceName, type Kind, type ServerSpec } from '../scenario.js';
 import { startCaller } from '../system/callers.js';
@@ -8,7 +9,8 @@ import { createRegistrant } from '../system/registrants.js';
 import { getFields } from '../system/session-registrants.js';
 import { ADMIN_TOKEN, type System } from '../system/system.js';
 import { getEndpoint, getName, getPeriod, type Server, TRAITS } from '../truth/servers.js';
-import { NOTICE_MS, TIMEOUT_MS } from '../truth/timing.js';
+import { NOTICE_MS, SETTLE_MS, TIMEOUT_MS } from '../truth/timing.js';
+import type { Truth } from '../truth/truth.js';
 import { claimByTag, isEstablished } from './claims.js';
 import { type Definitions, formatSeconds } from './definition.js';
 
@@ -218,9 +220,11 @@ async function runBeside(
 /** Records that a server which begins to stop has left, if nothing disturbs its deregistration. */
 function confirmDeparture({ truth, world }: System, server: Server): void {
   if (!truth.isClusterIntact || !isListed(truth, server) || server.isHung) return;
-  // To a rollout, a stream whose connection closes has crashed, and may return.
+  // A stream's server closes its connection without deregistering. To a rollout it has crashed,
+  // and in a mass disconnect it times out (guarantee G3). Either way, it may return.
   const looksCrashed = () =>
-    server.kind === 'stream' && truth.getVersions(server.service).rolloutInProgress;
+    server.kind === 'stream' &&
+    (truth.getVersions(server.service).rolloutInProgress || hasMassDisconnect(truth));
   if (looksCrashed()) return;
   const { history, host } = server;
   const { changedAtMs } = host;
@@ -228,6 +232,12 @@ function confirmDeparture({ truth, world }: System, server: Server): void {
     if (truth.isClusterIntact && host.changedAtMs === changedAtMs && server.history === history)
       server.hasLeft = !looksCrashed();
   });
+}
+
+function hasMassDisconnect(truth: Truth): boolean {
+  const sinceMs = truth.nowMs() - SETTLE_MS;
+  const exited = truth.servers.filter(({ exitedAtMs }) => exitedAtMs > sinceMs);
+  return exited.length >= MASS_DISCONNECT_SESSIONS_MIN;
 }
 
 function setVersion(server: Server, version: number): void {
@@ -269,6 +279,7 @@ export function startProcess(system: System, server: Server): void {
 export function exitProcess(system: System, server: Server, mode: 'exit' | 'vanish'): void {
   if (!server.isRunning) return;
   Object.assign(server, { isRunning: false, isHung: false, isFailing: false });
+  if (mode === 'exit') server.exitedAtMs = system.truth.nowMs();
   system.truth.changeService(server.service);
   system.registrants.get(server)!.exit?.(mode);
 }

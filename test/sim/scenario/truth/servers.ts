@@ -67,6 +67,8 @@ export interface Server {
   isLeaving: boolean;
   /** True once a graceful stop is certain to have removed its registration. */
   hasLeft: boolean;
+  /** When its process last exited, which closed its connections. */
+  exitedAtMs: number;
   isHung: boolean;
   isFailing: boolean;
   /** The last request that the cluster has acknowledged, for kinds without a session. */

@@ -99,6 +99,7 @@ export class Truth {
       versions: new Set([spec.version]),
       requestCount: 0,
       hasLeft: false,
+      exitedAtMs: LONG_AGO_MS,
       roleChangedAtMs: this.nowMs(),
       isEnabled: true,
       isRunning: false,
