@@ -23,6 +23,19 @@ const uiFixture = useUiFixture();
 const SHORT_LIFETIME_S = 4;
 const LONG_TEST_MS = 180_000;
 
+/** Lets other tabs see a write to `localStorage` late, as if they ran in other processes. */
+const DELAY_STORAGE_WRITES = `{
+  const { getItem, setItem } = Storage.prototype;
+  const pending = new Map();
+  Storage.prototype.getItem = function (name) {
+    return pending.get(name) ?? getItem.call(this, name);
+  };
+  Storage.prototype.setItem = function (name, value) {
+    pending.set(name, value);
+    setTimeout(() => pending.delete(name) && setItem.call(this, name, value), 200);
+  };
+}`;
+
 let provider: TestProvider;
 let adminToken: string;
 let uiUrl: string;
@@ -186,6 +199,8 @@ test(
     await register('c');
     const page = await signInToUi('bo', '#services/web');
     await instanceRow(page, 'c').waitFor();
+    await page.context().addInitScript(DELAY_STORAGE_WRITES);
+    await page.evaluate(DELAY_STORAGE_WRITES);
     const tabs = [page, await page.context().newPage(), await page.context().newPage()];
     const { cli } = await signInToCli('bo');
     const watch = cli.start('rollcall watch web --context prod');
