@@ -22,6 +22,8 @@ const KEYS = ['service', 'port', 'protocol', 'base-path', 'weight'];
 /** The length to which engines abbreviate container IDs. */
 const SHORT_ID_LENGTH = 12;
 const SIGRTMIN = 34;
+/** The exit code of a process that a signal has ended is this plus the signal's number. */
+const SIGNAL_EXIT_BASE = 128;
 
 type Settings = Pick<AgentSettings, 'host' | 'address' | 'containers'>;
 
@@ -48,11 +50,37 @@ export function isRunning(
   signalTimes: ReadonlyMap<number, number>,
   nowMs: number,
 ): boolean {
-  if (hasEnded(container)) return false;
-  const { State, Config } = container;
-  const sinceMs = Math.max(Date.parse(State.StartedAt), nowMs - STOPPING_MS_MAX);
-  const stopSignals = [Config.StopSignal || 'TERM', 'KILL'].map(toSignalNumber);
-  return !stopSignals.some((signal) => (signalTimes.get(signal) ?? 0) > sinceMs);
+  return !hasEnded(container) && !wasSignaledToStop(container, signalTimes, nowMs);
+}
+
+/**
+ * Describes the exit of a container that has crashed. Returns undefined if it has succeeded or was
+ * stopped. Podman has no event for a stop, so the stop signal in an exit code counts as one.
+ */
+export function describeCrash(
+  container: Container,
+  signalTimes: ReadonlyMap<number, number>,
+  nowMs: number,
+): string | undefined {
+  const { ExitCode } = container.State;
+  const isExpected = ExitCode === 0 || ExitCode === SIGNAL_EXIT_BASE + getStopSignal(container);
+  if (!hasEnded(container) || isExpected || wasSignaledToStop(container, signalTimes, nowMs))
+    return undefined;
+  return `the container ${getName(container)} exited with ${ExitCode}`;
+}
+
+function wasSignaledToStop(
+  container: Container,
+  signalTimes: ReadonlyMap<number, number>,
+  nowMs: number,
+): boolean {
+  const sinceMs = Math.max(Date.parse(container.State.StartedAt), nowMs - STOPPING_MS_MAX);
+  const stopSignals = [getStopSignal(container), constants.signals.SIGKILL];
+  return stopSignals.some((signal) => (signalTimes.get(signal) ?? 0) > sinceMs);
+}
+
+function getStopSignal({ Config }: Container): number {
+  return toSignalNumber(Config.StopSignal || 'TERM');
 }
 
 function toSignalNumber(text: string): number {

@@ -7,7 +7,14 @@ import { runPeriodically } from '../../common/health/check-loop.js';
 import { isRollcallError, messageWithoutCode } from '../../common/model/errors.js';
 import type { AgentContext } from '../context.js';
 import type { ContainerServices } from '../registry/container-services.js';
-import { getName, hasEnded, isOneOff, isRunning, toService } from './container-definition.js';
+import {
+  describeCrash,
+  getName,
+  hasEnded,
+  isOneOff,
+  isRunning,
+  toService,
+} from './container-definition.js';
 import {
   type Container,
   type ContainerEvent,
@@ -35,7 +42,7 @@ interface WatchedContainer {
   readonly id: string;
   /** The Unix time in milliseconds at which the engine last sent each signal. */
   readonly signalTimes: Map<number, number>;
-  /** The result of the last successful inspection, unless the container has exited since. */
+  /** The result of the last successful inspection, and the container's exit if one has followed. */
   details?: Container | undefined;
   isListed?: boolean;
   /** The number of lists after which it is inspected again. */
@@ -129,9 +136,10 @@ export class ContainerWatcher {
         void this.#apply(container);
     }
     // Docker gives the address to the next container, which would pass this one's port check.
-    const startedAt = container.details?.State.StartedAt;
-    if (Action === 'die' && startedAt !== undefined && timeNano / 1e6 > Date.parse(startedAt)) {
-      container.details = undefined;
+    const { details } = container;
+    if (Action === 'die' && details && timeNano / 1e6 > Date.parse(details.State.StartedAt)) {
+      const ExitCode = Number(Actor.Attributes.exitCode ?? 0);
+      container.details = { ...details, State: { ...details.State, Status: 'exited', ExitCode } };
       void this.#apply(container);
     }
     // It is inspected now and after the next list, because an event may precede its change.
@@ -184,7 +192,8 @@ export class ContainerWatcher {
       ) {
         const service = toService(details, settings);
         await services.set(id, { ...service, file: socketPath, token: this.#token });
-      } else await services.remove(id);
+      } else
+        await services.remove(id, details && describeCrash(details, signalTimes, time.wallMs()));
       container.rejection = undefined;
     } catch (error) {
       this.#logRejection(container, error as Error);

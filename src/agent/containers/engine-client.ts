@@ -18,6 +18,7 @@ const CONTAINER = v.object({
   State: v.object({
     Status: v.string(),
     StartedAt: v.string(),
+    ExitCode: v.number(),
     Health: v.nullish(v.object({ Status: v.string() })),
   }),
   Config: v.object({
@@ -31,7 +32,7 @@ const CONTAINER = v.object({
   }),
 });
 /** An event's attributes include the container's labels, so another value is not an error. */
-const SIGNAL = v.fallback(v.optional(v.pipe(v.string(), v.digits(), v.maxLength(2))), undefined);
+const NUMBER = v.fallback(v.optional(v.pipe(v.string(), v.digits(), v.maxLength(3))), undefined);
 const EVENT = v.object({
   Type: v.string(),
   Action: v.string(),
@@ -40,7 +41,8 @@ const EVENT = v.object({
     ID: v.string(),
     Attributes: v.nullish(
       v.object({
-        signal: SIGNAL,
+        signal: NUMBER,
+        exitCode: NUMBER,
         container: v.optional(v.string()),
         [SERVICE_LABEL]: v.optional(v.string()),
       }),

@@ -60,8 +60,9 @@ export class ContainerServices {
     });
   }
 
-  remove(id: string): Promise<void> {
-    return this.#table.change(() => this.#discard(id));
+  /** With `failure`, which says how the container has failed, its instance counts as lost. */
+  remove(id: string, failure?: string): Promise<void> {
+    return this.#table.change(() => this.#discard(id, failure));
   }
 
   #toRecord(
@@ -85,9 +86,9 @@ export class ContainerServices {
     return entry?.record.container?.id === id ? entry : undefined;
   }
 
-  #discard(id: string): void {
+  #discard(id: string, failure?: string): void {
     const entry = this.#findEntry(id);
-    if (entry !== undefined) void this.#table.discard(entry);
+    if (entry !== undefined) void this.#table.discard(entry, failure);
     this.#records.delete(id);
   }
 }

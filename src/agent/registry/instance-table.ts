@@ -146,7 +146,7 @@ export class InstanceTable {
     this.#incarnation = Math.max(this.#incarnation, record.incarnation);
     entry.record = record;
     this.#write(entry);
-    if (isTakeover) this.#unregister(previous, entry.lastWrite);
+    if (isTakeover) this.#unregister(previous, '', entry.lastWrite);
     entry.checks.update(record);
     this.#applyRefusedHostChecks(entry);
     return entry;
@@ -158,9 +158,12 @@ export class InstanceTable {
     this.#unregister(entry);
   }
 
-  /** Like `delete`, but the instance is deregistered even if its file cannot be removed. */
-  discard(entry: Entry): Promise<void> {
-    this.#unregister(entry);
+  /**
+   * Like `delete`, but the instance is deregistered even if its file cannot be removed. With
+   * `failure`, which says how its server has failed, it counts as lost.
+   */
+  discard(entry: Entry, failure = ''): Promise<void> {
+    this.#unregister(entry, failure);
     return this.#deps.instanceFiles.tryWrite(toKey(entry.record.spec), undefined);
   }
 
@@ -359,17 +362,17 @@ export class InstanceTable {
       { event: 'agent.registration_ended', service: spec.service, id: spec.id, file, reason },
       `${toKey(spec)} is no longer registered: ${detail}; to restore it, ${hint}`,
     );
-    void this.discard(entry);
+    void this.discard(entry, reason === 'critical' ? detail : '');
   }
 
   /** The instance outlasts the attempt `takeover` only, because its checks no longer run. */
-  #unregister(entry: Entry, takeover?: Promise<unknown>): void {
+  #unregister(entry: Entry, failure = '', takeover?: Promise<unknown>): void {
     const { record, session, pendingRegistration, checks } = entry;
     const key = toKey(record.spec);
     if (this.#entries.get(key) === entry) this.#entries.delete(key);
     checks.stop();
     this.#applyRefusedHostChecks(entry);
-    const remove = () => session.remove(pendingRegistration);
+    const remove = () => session.remove(pendingRegistration, failure);
     const removal = (takeover?.then(remove) ?? remove()).then(() => {
       if (this.#removals.get(key) === removal) this.#removals.delete(key);
       this.#deps.sessions.closeIfUnused(record.token);

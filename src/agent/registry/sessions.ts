@@ -105,8 +105,9 @@ export class IdentitySession {
     return registration;
   }
 
-  async remove(registration: PendingRegistration): Promise<void> {
-    await (await registration)?.close();
+  /** `failure` says how the server has failed, and is empty if it was stopped on purpose. */
+  async remove(registration: PendingRegistration, failure: string): Promise<void> {
+    await (await registration)?.closeAsLost(failure);
     this.#registrations.delete(registration);
   }
 

@@ -296,6 +296,12 @@ export interface Registration extends AsyncDisposable {
   shutdown(): Promise<void>;
   /** Deregisters the instance immediately, without draining. */
   close(): Promise<void>;
+  /**
+   * Like `close`, for a server in another process that has failed. The instance counts as lost, so
+   * that alerts do not take the failure for a scale-in. `failure` is a phrase for `rollcall why`.
+   * @internal
+   */
+  closeAsLost(failure: string): Promise<void>;
   /** Returns a plain-data snapshot of the registration, for logs and tests. */
   describe(): RegistrationDescription;
 }

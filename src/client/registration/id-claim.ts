@@ -118,10 +118,14 @@ export class IdClaim {
   }
 
   /** Removes this incarnation, unless a later register request has left that to `rollBack`. */
-  async deregister(connection: Connection, incarnation: Instance['incarnation']): Promise<void> {
+  async deregister(
+    connection: Connection,
+    incarnation: Instance['incarnation'],
+    failure: string,
+  ): Promise<void> {
     if (this.mayBeRegistered || connection.endError !== undefined) return;
     const { service, static: isStatic } = this.options;
-    const target = { service, id: this.id, incarnation, inSession: true };
+    const target = { service, id: this.id, incarnation, inSession: true, reason: failure };
     try {
       // Ignore errors that mean that the instance is already gone or replaced.
       await connection

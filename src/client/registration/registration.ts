@@ -274,12 +274,16 @@ export class ServiceRegistration implements api.Registration {
    * Deregisters the instance. Rejects if a static instance could not be removed, in which case this
    * registration stays open.
    */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return this.closeAsLost('');
+  }
+
+  async closeAsLost(failure: string): Promise<void> {
     if (this.#isEnded) return this.#endPromise;
     this.#isClosing = true;
     this.#stopListening();
     try {
-      await this.#remove();
+      await this.#remove(failure);
     } catch (error) {
       // An ephemeral instance is removed with its session. A static one would stay registered
       // unnoticed, so report the error.
@@ -293,10 +297,14 @@ export class ServiceRegistration implements api.Registration {
     await this.#end('CLOSED');
   }
 
-  async #remove(): Promise<void> {
+  async #remove(failure: string): Promise<void> {
     if (this.#connection === undefined || this.#registered === undefined) return;
     if (this.state !== 'REPLACED')
-      await this.#claim.deregister(this.#connection, this.#registered.instance.incarnation);
+      await this.#claim.deregister(
+        this.#connection,
+        this.#registered.instance.incarnation,
+        failure,
+      );
   }
 
   /** Ends the registration, but leaves the instance in the catalog. */

@@ -30,11 +30,15 @@ const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
   },
   disconnected: {
     describe: (departure) =>
-      `its connection closed and it did not reconnect within its grace period of ` +
-      `${describeDuration(departure.graceMs)}${sessionNote(departure)}`,
+      departure.actorReason === ''
+        ? `its connection closed and it did not reconnect within its grace period of ` +
+          `${describeDuration(departure.graceMs)}${sessionNote(departure)}`
+        : `its server failed: ${departure.actorReason}${sessionNote(departure)}`,
     hint: (departure) =>
-      `its process crashed or was killed: check the log and exit code of the process at ${formatAddress(departure)}; ` +
-      'if it is just slow to restart, use a longer --grace',
+      departure.actorReason === ''
+        ? `its process crashed or was killed: check the log and exit code of the process at ${formatAddress(departure)}; ` +
+          'if it is just slow to restart, use a longer --grace'
+        : `check the log of the server at ${formatAddress(departure)}`,
   },
   expired: {
     describe: (departure) =>

@@ -85,7 +85,7 @@ export interface Departure {
    * there was no actor.
    */
   readonly actor: string;
-  /** The operator's reason, or `TOKEN_EXPIRED`. */
+  /** The operator's reason, how the server failed, or `TOKEN_EXPIRED`. */
   readonly actorReason: string;
 }
 

@@ -128,6 +128,32 @@ test.for(ENGINES)(
 );
 
 test.for(ENGINES)(
+  '%s: a service whose containers crash is down, and one whose containers are stopped is empty',
+  TIMEOUT,
+  async (name, context) => {
+    skipIfMissing(context, describeMissingEngine(name));
+    const { engine, cli, startAgent, listStates } = await setUp(name);
+    startAgent();
+    const script = 'trap "exit 0" TERM; httpd; until [ -e /crash ]; do sleep 0.1; done; exit 3';
+    const run = (container: string) =>
+      engine.run(
+        `run -d --rm --name ${container} -l rollcall.service=web -p 80 ${IMAGE} /bin/sh -c '${script}'`,
+      );
+    const readHealth = () => cli('services -o json');
+    await run('stopped');
+    await poll(listStates).toEqual(['UP']);
+    await engine.run('stop stopped');
+    await poll(listStates).toEqual([]);
+    expect(await readHealth()).not.toContain('none_up');
+
+    await run('crashed');
+    await poll(listStates).toEqual(['UP']);
+    await engine.run('exec -d crashed /bin/touch /crash');
+    await poll(readHealth).toContain('none_up');
+  },
+);
+
+test.for(ENGINES)(
   '%s: bad containers, clients and engines do not affect a service',
   TIMEOUT,
   async (name, context) => {

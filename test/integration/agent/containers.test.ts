@@ -319,3 +319,31 @@ test('a container that exits is deregistered while its address is reused and ins
   engine.emit({ ...docker.kill, Action: 'die' });
   await poll(readStates).toEqual([]);
 });
+
+test.each<[string, { exitCode: number; signal?: string; hasEvent?: false }, string, string]>([
+  ['crashes', { exitCode: 3 }, 'disconnected', 'exited with 3'],
+  ['crashes without an event', { exitCode: 3, hasEvent: false }, 'disconnected', 'exited with 3'],
+  ['runs out of memory', { exitCode: 137 }, 'disconnected', 'exited with 137'],
+  ['succeeds', { exitCode: 0 }, 'closed', ''],
+  ['is stopped by Podman, without an event', { exitCode: 143 }, 'closed', ''],
+  ['fails after its stop signal', { exitCode: 1, signal: '15' }, 'closed', ''],
+])(
+  'a container that %s counts as lost only if it was not stopped',
+  async (_, { exitCode, signal, hasEvent }, reason, text) => {
+    if (signal !== undefined) sendSignal(signal);
+    const Actor = {
+      ...docker.kill.Actor,
+      Attributes: { ...docker.kill.Actor.Attributes, exitCode: `${exitCode}` },
+    };
+    if (hasEvent === false)
+      put({ ...docker.stopped, State: { ...docker.stopped.State, ExitCode: exitCode } });
+    else {
+      engine.fault = { path: /json$/, respond: () => {} };
+      engine.emit({ ...docker.kill, Action: 'die', Actor });
+    }
+    await poll(readStates).toEqual([]);
+    expect(await client.admin.departures('web')).toMatchObject([
+      { reason, actorReason: expect.stringContaining(text) },
+    ]);
+  },
+);

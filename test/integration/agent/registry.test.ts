@@ -129,6 +129,10 @@ describe('checks', () => {
     await poll(readStates).toEqual([]);
     expect(agent.logs).toMatchObject([{ event: 'agent.registration_ended', reason: 'critical' }]);
     await poll(() => listStateFiles('instances')).toEqual([]);
+    // It counts as lost, as on a member, so the alert for its service does not resolve.
+    expect(await client.admin.departures('web')).toMatchObject([
+      { reason: 'disconnected', actorReason: 'its check "beat" was critical for too long' },
+    ]);
   });
 
   test('a check without a response gets no additional time, and the removal is final', async () => {

@@ -19,14 +19,18 @@ const DAEMONS = {
   podman: 'podman system service --time 0',
 };
 const UNSHARE = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
-/** The defaults need systemd and the permission to raise limits, and store networks in /etc. */
+/**
+ * The defaults need systemd and the permission to raise limits, and store networks in /etc. If crun
+ * is installed, it is preferred, and fails with hybrid cgroups.
+ */
 const PODMAN_CONFIG = `[containers]
 default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
 [network]
 network_config_dir = "/run/networks"
 [engine]
 events_logger = "file"
-cgroup_manager = "cgroupfs"`;
+cgroup_manager = "cgroupfs"
+runtime = "runc"`;
 const INIT = `for dir in /run /var/lib /dev/shm; do mount -t tmpfs none $dir || exit; done
 mkdir -p /run/image/bin && cp /bin/busybox /run/image/bin && /run/image/bin/busybox --install /run/image/bin
 echo hello >/run/image/index.html; echo ready; sleep 900 & wait`;

@@ -189,7 +189,8 @@ function buildUpdatedExtension(
 
 /**
  * Deregisters an instance. Subscribers see the cause `close` if its own session did so, `operator`
- * for an operator, and `client` for any other client.
+ * for an operator, and `client` for any other client. If its own session gives a reason, the server
+ * has failed: the cause is then `grace`, as after the crash of a server that had its own session.
  */
 export function applyDeregister(body: Deregister, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
@@ -210,11 +211,11 @@ export function applyDeregister(body: Deregister, context: ApplyContext): Outcom
   if (node.childCount > 0) return rejected('NOT_EMPTY', path);
   if (isOperator) {
     context.audit('deregister', `${body.service}/${body.id}`, body);
-  }
-  context.delete(
-    node,
-    isOperator ? 'operator' : isOwnedBySender(node, context) ? 'close' : 'client',
-  );
+    context.delete(node, 'operator');
+  } else if (isOwnedBySender(node, context)) {
+    context.author = { actor: '', reason: body.reason };
+    context.delete(node, body.reason === '' ? 'close' : 'grace');
+  } else context.delete(node, 'client');
   return { type: 'deleted' };
 }
 
