@@ -251,6 +251,8 @@ export class EndpointSliceCache {
   readonly #allNamespaces: boolean;
   /** Parsed slices by namespace and name. An unchanged slice keeps its instance objects. */
   #slices = new Map<string, ParsedSlice>();
+  /** The listed pods that have been ready, as SERVICE/ID. */
+  #startedPods = new Set<string>();
 
   /** If `allNamespaces` is true, service names are qualified with their namespace. */
   constructor(allNamespaces: boolean) {
@@ -292,7 +294,22 @@ export class EndpointSliceCache {
         instancesByAddress.set(addressKey, instance);
     }
     const errors = new Set(selectedSlices.flatMap(({ error }) => error ?? []));
-    return { instances: [...instancesByAddress.values()], unusable: [...errors] };
+    return { instances: this.#markFailed([...instancesByAddress.values()]), unusable: [...errors] };
+  }
+
+  /**
+   * Marks a pod DOWN if it is no longer ready. A slice shows a crashed pod like one that starts, and
+   * no alert pages for STARTING instances.
+   */
+  #markFailed(instances: readonly InstanceSpec[]): InstanceSpec[] {
+    const previous = this.#startedPods;
+    this.#startedPods = new Set();
+    return instances.map((instance) => {
+      const key = `${instance.service}/${instance.id}`;
+      if (instance.state === 'STARTING' && !previous.has(key)) return instance;
+      this.#startedPods.add(key);
+      return instance.state === 'STARTING' ? { ...instance, state: 'DOWN' } : instance;
+    });
   }
 
   #set(slice: EndpointSlice): void {

@@ -72,6 +72,19 @@ test('each pod gets a unique instance ID, including a restarted StatefulSet pod'
   expect(next.instances[0]!.id).toBe('web-0-99aa00ff');
 });
 
+test('a pod that is no longer ready is DOWN, and its replacement is STARTING', () => {
+  const NOT_READY = { ready: false, serving: false, terminating: false };
+  const cache = new EndpointSliceCache(false);
+  const apply = (conditions: object, uid?: string) => {
+    const object = slice('web-x', [pod('web-0', '10.0.0.1', conditions, uid)]);
+    cache.applyEvent({ type: 'MODIFIED', object });
+    return cache.list().instances[0]!.state;
+  };
+  const states = [NOT_READY, UP, NOT_READY, NOT_READY, UP].map((conditions) => apply(conditions));
+  expect(states).toEqual(['STARTING', 'UP', 'DOWN', 'DOWN', 'UP']);
+  expect(apply(NOT_READY, '99aa00ff-12')).toBe('STARTING');
+});
+
 test.each<[string, object | null, string]>([
   ['is ready', UP, 'UP'],
   ['is starting', { ready: false, serving: false, terminating: false }, 'STARTING'],
