@@ -135,7 +135,9 @@ agent:
     requests: { cpu: 100m, memory: 128Mi }
     limits: { memory: 512Mi }
   podLabels: {}
-  podAnnotations: {}
+  podAnnotations:
+    # A scale-in would otherwise evict the agent while the pods of its node still call through it.
+    cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
   extraEnv: []
 
 # Registers the pods of Kubernetes Services. See docs/compatibility/mirror.md.

@@ -325,6 +325,14 @@ test('an upgrade of the members does not change the agents, which are replaced o
   expect(renderAgents()).toHaveProperty('spec.updateStrategy', { type: 'OnDelete' });
 });
 
+test("the Cluster Autoscaler does not evict an agent before its node's callers", () => {
+  const agent = { ...AGENT, podAnnotations: { owner: 'platform' } };
+  const annotations = { 'cluster-autoscaler.kubernetes.io/enable-ds-eviction': 'false' };
+  expect(findManifest(render({ agent }), 'DaemonSet', 'rollcall-agent')).toMatchObject({
+    spec: { template: { metadata: { annotations } } },
+  });
+});
+
 test('the Service for DNS forwarders has the client ports of the ready members only', () => {
   const findSpec = (name: string) => findManifest(render(ALL_FEATURES), 'Service', name).spec;
   expect(findSpec('rollcall-ready')).not.toHaveProperty('publishNotReadyAddresses');
