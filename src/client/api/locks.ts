@@ -159,7 +159,8 @@ export interface Election {
   /**
    * Runs `fn` when elected. If leadership is lost, the signal passed to `fn` aborts; `fn` should
    * then return, and `run` campaigns again. If `fn` finishes while still leader, `run` resigns and
-   * settles with its result or error.
+   * settles with its result or error. Rejects with CLOSED when the client closes, as it does in a
+   * graceful shutdown.
    */
   run<T>(fn: (leadership: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
   /** Returns the current leader, or undefined if there is none. */
