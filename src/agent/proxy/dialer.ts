@@ -11,7 +11,7 @@ import {
   parseHostPort,
   parseIp,
 } from '../../common/lib/net/address.js';
-import { startRunningTimer } from '../../common/lib/time/running-time.js';
+import { startConnectTimer } from '../../common/lib/net/connect-timer.js';
 import { appendResourceLimitHint } from '../../common/model/error-classification.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';
@@ -55,17 +55,16 @@ export class Dialer {
     const settle = (result?: Socket | ProxyError): void => {
       if (isSettled) return;
       isSettled = true;
-      cancelTimer();
       if (result !== socket) socket?.destroy();
       if (result !== undefined) callback(result);
     };
-    const cancelTimer = startRunningTimer(this.#time, timeoutMs, () =>
-      settle(new ProxyError('timeout', `cannot connect to ${address} within ${timeoutMs} ms`)),
-    );
     // This listener stays, so that a later error only closes the socket.
     const onError = (error: Error): void => settle(toConnectError(error, address));
     try {
       socket = this.#open(endpoint).on('error', onError);
+      startConnectTimer(this.#time, socket, timeoutMs, (limitMs) =>
+        settle(new ProxyError('timeout', `cannot connect to ${address} within ${limitMs} ms`)),
+      );
       socket.once(endpoint.isSecure ? 'secureConnect' : 'connect', () => {
         settle(socket!.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS));
       });

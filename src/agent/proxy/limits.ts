@@ -32,7 +32,7 @@ export const QUEUE_AGING_MS = 1_500;
 /** A connection is rejected after it has waited this long. The burst after a restart takes less. */
 export const QUEUE_TIMEOUT_MS = 5_000;
 
-/** Timeout for connecting to an instance, including the TLS handshake. It equals the SDK's. */
+/** Timeout for connecting to an instance, without the TLS handshake. It equals the SDK's. */
 export const CONNECT_TIMEOUT_MS = 2_000;
 /** Timeout for connecting to a host that is not a service, which may be far away. */
 export const EXTERNAL_CONNECT_TIMEOUT_MS = 30_000;

@@ -10,6 +10,7 @@ import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
 import { isAssignedToNewVersion } from '../../../src/common/catalog/traffic-split.js';
+import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../src/common/lib/net/connect-timer.js';
 import {
   connectRaw,
   echoRequest,
@@ -427,13 +428,18 @@ describe('load balancing', () => {
     expect((await result).status).toBe(200);
   });
 
-  test('a stall of the agent does not count towards the connect timeout', async () => {
-    const endpoint = { host: '127.0.0.1', port: await listen(net.createServer()), isSecure: true };
+  test('neither a stall of the agent nor a TLS handshake counts towards the connect timeout', async () => {
+    const server = net.createServer();
+    const endpoint = { host: '127.0.0.1', port: await listen(server), isSecure: true };
     const results: unknown[] = [];
+    const hello = once(server, 'connection').then(([socket]) => once(socket, 'data'));
     getRuntime(fixture.context).dialer.connect(endpoint, 2_000, (result) => results.push(result));
     await fixture.time.stall(3_000);
+    await hello;
+    await fixture.time.stall(2 * TLS_HANDSHAKE_TIMEOUT_MS);
+    await fixture.time.advance(TLS_HANDSHAKE_TIMEOUT_MS / 2);
     expect(results).toEqual([]);
-    await fixture.time.advance(2_000);
+    await fixture.time.advance(TLS_HANDSHAKE_TIMEOUT_MS / 2);
     expect(results).toMatchObject([{ reason: 'timeout' }]);
   });
 

@@ -3,9 +3,11 @@
  * drains, moves or changes its role, its pool is retired: it gets no new requests and closes after
  * its last one. The caller's requests in flight therefore bound the number of retired pools.
  */
-import type { Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { type buildConnector, Client, errors, Pool } from 'undici';
-import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
+import { startConnectTimer } from '../../../common/lib/net/connect-timer.js';
+import { afterNextPoll, systemTime } from '../../../common/lib/time/system-clock.js';
+import { CONNECT_TIMEOUT_MS } from '../../../common/model/client-limits.js';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';
 import { getDeadPeerDetector } from '../shared/dead-peer-detector.js';
 import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './address.js';
@@ -71,6 +73,11 @@ export class Pools {
   }
 }
 
+/** Returns whether the application has chosen a connect timeout, or connects by itself. */
+function hasConnectTimeout({ connect, connectTimeout }: Pool.Options): boolean {
+  return typeof connect === 'function' || (connect?.timeout ?? connectTimeout) !== undefined;
+}
+
 function createPool(instance: Instance, options: Pool.Options, onSocket?: SocketListener): Pool {
   /** Fails the queue of a retired pool, in which each request would take its own connect timeout. */
   let connectError: Error | null = null;
@@ -78,11 +85,17 @@ function createPool(instance: Instance, options: Pool.Options, onSocket?: Socket
   const factory = (origin: URL, clientOptions: Client.Options) => {
     const connect: buildConnector.connector = (target, callback) => {
       if (connectError !== null) return process.nextTick(callback, connectError, null);
-      (clientOptions.connect as buildConnector.connector)(target, (...result) => {
+      const connector = clientOptions.connect as buildConnector.connector;
+      const socket: unknown = connector(target, (...result) => {
         if (result[1]) onSocket?.(instance, result[1]);
         else if (pool.closed) connectError = result[0];
         callback(...result);
       });
+      if (socket instanceof Socket && !hasConnectTimeout(options))
+        startConnectTimer(systemTime, socket, CONNECT_TIMEOUT_MS, (limitMs) => {
+          const text = `cannot connect to ${origin.host} within ${limitMs} ms`;
+          socket.destroy(new errors.ConnectTimeoutError(text));
+        });
     };
     const withConnector = { ...clientOptions, connect };
     return options.factory?.(origin, withConnector) ?? new Client(origin, withConnector);

@@ -19,7 +19,7 @@ export interface DispatcherOptions {
   readonly attemptTimeoutMs?: number | undefined;
   /**
    * undici options for the connection pool of each instance: TLS, connection count and timeouts.
-   * The connect timeout defaults to 2 s. Node.js only.
+   * The connect timeout defaults to 2 s, plus up to 10 s for a TLS handshake. Node.js only.
    */
   readonly pool?: Pool.Options | undefined;
 }

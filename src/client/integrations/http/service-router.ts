@@ -1,10 +1,7 @@
 /** Maps origins such as `http://web.rollcall` to services and their connection pools. */
 import type { Pool } from 'undici';
 import { LruCache } from '../../../common/lib/collections/lru-cache.js';
-import {
-  CONNECT_TIMEOUT_MS,
-  DISPATCHER_SERVICES_MAX,
-} from '../../../common/model/client-limits.js';
+import { DISPATCHER_SERVICES_MAX } from '../../../common/model/client-limits.js';
 import type { Client, Discovery } from '../../index.js';
 import { parseOriginHost, parseServiceOrigin, validateViewHost } from './address.js';
 import { type PoolWatcher, ServicePools } from './connection-pools.js';
@@ -53,10 +50,9 @@ export class ServiceRouter {
 
   #open(name: string): ServicePools {
     const source = this.#source;
-    const poolOptions: Pool.Options = { connectTimeout: CONNECT_TIMEOUT_MS, ...this.#poolOptions };
     const servicePools = new ServicePools(
       isClient(source) ? source.discover(name) : source,
-      poolOptions,
+      this.#poolOptions ?? {},
       this.#onOpen,
     );
     const evictedPools = this.#services.set(name, servicePools);

@@ -5,7 +5,7 @@
  */
 import type { ClientRequest } from 'node:http';
 import type { Socket } from 'node:net';
-import { startRunningTimer } from '../../../../common/lib/time/running-time.js';
+import { startConnectTimer } from '../../../../common/lib/net/connect-timer.js';
 import { afterNextPoll, realTimers, systemTime } from '../../../../common/lib/time/system-clock.js';
 import { CONNECT_TIMEOUT_MS } from '../../../../common/model/client-limits.js';
 import { detachSocket, holdWrites } from './node-internals.js';
@@ -28,14 +28,13 @@ export class SocketGuard {
   constructor(socket: Socket, authority: string, onEstablished: () => void) {
     this.#socket = socket;
     guardBySocket.set(socket, this);
-    const cancelTimeout = startRunningTimer(systemTime, CONNECT_TIMEOUT_MS, () => {
-      const error = new Error(`cannot connect to ${authority} within ${CONNECT_TIMEOUT_MS} ms`);
+    startConnectTimer(systemTime, socket, CONNECT_TIMEOUT_MS, (limitMs) => {
+      const error = new Error(`cannot connect to ${authority} within ${limitMs} ms`);
       socket.destroy(Object.assign(error, { code: 'ETIMEDOUT' }));
     });
     socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => {
       if (socket.destroyed) return;
       this.isConnecting = false;
-      cancelTimeout();
       onEstablished();
       this.#releaseAfterPoll?.();
     });
@@ -49,7 +48,6 @@ export class SocketGuard {
     const fail = (error?: Error): void => {
       const onFailure = this.#onFailure;
       this.#onFailure = undefined;
-      cancelTimeout();
       destroy.call(socket, error && onFailure?.(error) ? undefined : error);
     };
     socket.destroy = (error) => {
