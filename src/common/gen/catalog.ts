@@ -934,6 +934,10 @@ export interface DeregisterRequest {
    * actor.
    */
   readonly actor: string;
+  /**
+   * The operator's reason. Without an actor, the session that owns the instance sets it to say how
+   * the server has failed. The instance then counts as lost, like one that has disconnected.
+   */
   readonly reason: string;
 }
 
