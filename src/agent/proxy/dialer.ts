@@ -11,7 +11,7 @@ import {
   parseHostPort,
   parseIp,
 } from '../../common/lib/net/address.js';
-import { startConnectTimer } from '../../common/lib/net/connect-timer.js';
+import { startConnectTimer } from '../../common/lib/time/connect-timer.js';
 import { appendResourceLimitHint } from '../../common/model/error-classification.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';

@@ -10,7 +10,7 @@ import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
 import { isAssignedToNewVersion } from '../../../src/common/catalog/traffic-split.js';
-import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../src/common/lib/net/connect-timer.js';
+import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../src/common/lib/time/connect-timer.js';
 import {
   connectRaw,
   echoRequest,

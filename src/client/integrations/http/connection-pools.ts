@@ -5,7 +5,7 @@
  */
 import { Socket } from 'node:net';
 import { type buildConnector, Client, errors, Pool } from 'undici';
-import { startConnectTimer } from '../../../common/lib/net/connect-timer.js';
+import { startConnectTimer } from '../../../common/lib/time/connect-timer.js';
 import { afterNextPoll, systemTime } from '../../../common/lib/time/system-clock.js';
 import { CONNECT_TIMEOUT_MS } from '../../../common/model/client-limits.js';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';

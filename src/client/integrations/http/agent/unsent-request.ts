@@ -5,7 +5,7 @@
  */
 import type { ClientRequest } from 'node:http';
 import type { Socket } from 'node:net';
-import { startConnectTimer } from '../../../../common/lib/net/connect-timer.js';
+import { startConnectTimer } from '../../../../common/lib/time/connect-timer.js';
 import { afterNextPoll, realTimers, systemTime } from '../../../../common/lib/time/system-clock.js';
 import { CONNECT_TIMEOUT_MS } from '../../../../common/model/client-limits.js';
 import { detachSocket, holdWrites } from './node-internals.js';

@@ -1,11 +1,15 @@
 /** The timeout of an outgoing connection, for the HTTP integrations and the agent's proxy. */
 
-import type { Socket } from 'node:net';
 import type { Time } from '../environment.js';
-import { startRunningTimer } from '../time/running-time.js';
+import { startRunningTimer } from './running-time.js';
 
 /** The minimum timeout of a TLS handshake. It equals the defaults of undici and of Go's transport. */
 export const TLS_HANDSHAKE_TIMEOUT_MS = 10_000;
+
+/** A socket of `node:net` or `node:tls`. Only the latter has the property `encrypted`. */
+interface ConnectingSocket {
+  once(event: 'connect' | 'secureConnect' | 'close', listener: () => void): this;
+}
 
 /**
  * Calls back with the limit that was exceeded, unless the socket is established or closed first.
@@ -14,7 +18,7 @@ export const TLS_HANDSHAKE_TIMEOUT_MS = 10_000;
  */
 export function startConnectTimer(
   time: Pick<Time, 'after'>,
-  socket: Socket,
+  socket: ConnectingSocket,
   timeoutMs: number,
   onTimeout: (limitMs: number) => void,
 ): void {
