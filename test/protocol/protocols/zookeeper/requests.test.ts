@@ -1,5 +1,6 @@
 /** Tests ZooKeeper requests, and the responses and error codes that client libraries depend on. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../../../src/common/model/limits.js';
 import * as code from '../../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 import { startTestCluster, type TestCluster } from '../../../support/clusters/in-process.js';
@@ -38,7 +39,7 @@ beforeEach(async () => {
 afterAll(() => cluster.close());
 
 const connectZooKeeper = (): Promise<ZooKeeperWireClient> =>
-  ZooKeeperWireClient.begin(cluster.zookeeper);
+  ZooKeeperWireClient.begin(cluster.zookeeper, { timeoutMs: ZOOKEEPER_SESSION_TIMEOUT_MS_MAX });
 
 /** Sends all requests in one socket write and returns their responses. */
 const pipeline = (requests: readonly Request[], sender = zkClient) => sender.pipeline(requests);
