@@ -7,6 +7,7 @@ import type { Writable } from 'node:stream';
 import crossSpawn from 'cross-spawn';
 import { note } from '../output.js';
 import { IS_WINDOWS } from '../windows.js';
+import { signalSession, trySignal } from './remaining-children.js';
 import { defaultSignalEffect, ignoresHangup } from './signals.js';
 
 /** A program with its arguments, or one string that the shell interprets. */
@@ -16,8 +17,8 @@ type Stdin = 'inherit' | 'pipe';
 
 /**
  * Shell script that starts a watchdog and then execs COMMAND. Descriptor 3 is the watchdog's pipe,
- * which COMMAND does not inherit. `$$` is the PID that COMMAND will have. pkill, if it is installed,
- * also reaches the children that have left COMMAND's process group.
+ * which reports its PID, and which COMMAND does not inherit. `$$` is the PID that COMMAND will have.
+ * pkill, if it is installed, also reaches the children that have left COMMAND's process group.
  */
 const WATCHDOG_SCRIPT = [
   // Node.js resets signal dispositions for child processes, so ignore SIGHUP again under nohup.
@@ -27,6 +28,7 @@ const WATCHDOG_SCRIPT = [
   '  pkill -TERM -s $$ || kill -s TERM -- "-$$"',
   '  sleep 2; pkill -KILL -s $$; kill -s KILL -- "-$$"',
   ') </dev/null >/dev/null 2>&1 &',
+  'echo $! >&3',
   'exec 3<&-',
   'exec "$@"',
 ].join('\n');
@@ -43,7 +45,7 @@ export interface GuardedCommand {
   readonly exitSignal: NodeJS.Signals | undefined;
   /**
    * Sends a signal to COMMAND only, as a shell or init would. With `toProcessGroup`, its children
-   * get the signal too.
+   * get the signal too. They always get SIGSTOP and SIGCONT, as the processes of a shell's job do.
    */
   signal(name: NodeJS.Signals, toProcessGroup?: boolean): void;
 }
@@ -59,6 +61,10 @@ export function startGuarded(
   // Ignore write errors: the command does not have to read its input.
   child.stdin?.on('error', () => {});
   child.stdin?.end(input);
+  let watchdogPid = 0;
+  child.stdio[3]?.once('data', (line: Buffer) => {
+    watchdogPid = Number(line.toString());
+  });
   return {
     pid: child.pid,
     exited: waitForExit(child, typeof command === 'string' ? command : command[0]!),
@@ -68,7 +74,11 @@ export function startGuarded(
     signal: (name, toProcessGroup = false) => {
       if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
       if (IS_WINDOWS) signalOnWindows(child, name);
-      else if (toProcessGroup) process.kill(-child.pid, name);
+      else if (name === 'SIGSTOP' || name === 'SIGCONT') {
+        signalSession(child.pid, name);
+        // The watchdog must keep running, because this process may be killed while it is stopped.
+        if (watchdogPid > 0) trySignal(watchdogPid, 'SIGCONT');
+      } else if (toProcessGroup) process.kill(-child.pid, name);
       else child.kill(name);
     },
   };

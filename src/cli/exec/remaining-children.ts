@@ -1,6 +1,6 @@
 /**
- * Terminates the children of a command that has exited. A shell script dies of SIGTERM at once,
- * while its current step keeps running.
+ * Signals the children of a command. A shell script dies of SIGTERM at once, or stops, while its
+ * current step keeps running.
  */
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
@@ -19,8 +19,7 @@ export async function terminateRemainingChildren(
   killSignal?: AbortSignal,
 ): Promise<void> {
   if (pid === undefined || IS_WINDOWS) return;
-  const signalAll = (signal: NodeJS.Signals | 0) =>
-    listProcessGroups(pid).filter((group) => signalGroup(group, signal)).length > 0;
+  const signalAll = (signal: NodeJS.Signals | 0) => signalSession(pid, signal);
   const deadlineMs = performance.now() + GRACE_MS;
   for (let isRunning = signalAll('SIGTERM'); isRunning; isRunning = signalAll(0)) {
     if (killSignal?.aborted || performance.now() >= deadlineMs) return void signalAll('SIGKILL');
@@ -28,10 +27,15 @@ export async function terminateRemainingChildren(
   }
 }
 
-/** Returns false if the group is empty, or belongs to another user. */
-function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
+/** Signals the processes in the POSIX session that `pid` leads or led. Returns false if there are none. */
+export function signalSession(pid: number, signal: NodeJS.Signals | 0): boolean {
+  return listProcessGroups(pid).filter((group) => trySignal(-group, signal)).length > 0;
+}
+
+/** Returns false if the process or group has ended, or belongs to another user. */
+export function trySignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
-    return process.kill(-group, signal);
+    return process.kill(pid, signal);
   } catch {
     return false;
   }

@@ -5,7 +5,7 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect as dial } from 'node:net';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -142,15 +142,19 @@ describe('signals', () => {
     expect(performance.now() - drainsAtMs).toBeGreaterThan(POLL_INTERVAL_MS / 2);
   });
 
-  it('SIGTSTP stops both `register` and the wrapped program, and SIGCONT resumes both', async () => {
-    const registrar = wrap('stops', 'sh', '-c', 'echo pid $$; while :; do sleep 0.1; done');
-    const pid = Number((await waitForLine(registrar, 'pid ')).split(' ')[1]);
-    const states = () => [getProcessState(registrar.pid), getProcessState(pid)];
+  it('SIGTSTP stops `register`, the wrapped program and its children, until SIGCONT or its end', async () => {
+    const registrar = wrap('stops', 'sh', '-c', 'sleep 600 & echo pid $$ $!; wait');
+    const pids = (await waitForLine(registrar, 'pid ')).split(' ').slice(1).map(Number);
+    const states = () => [registrar.pid, ...pids].map(getProcessState);
     registrar.kill('SIGTSTP');
-    await expect.poll(states, POLL_OPTIONS).toEqual(['T', 'T']);
+    await expect.poll(states, POLL_OPTIONS).toEqual(['T', 'T', 'T']);
     registrar.kill('SIGCONT');
     await expect.poll(() => states().includes('T'), POLL_OPTIONS).toBe(false);
+    registrar.kill('SIGTSTP');
+    await expect.poll(states, POLL_OPTIONS).toEqual(['T', 'T', 'T']);
     registrar.kill('SIGKILL');
+    const isRunning = (pid: number) => existsSync(`/proc/${pid}`) && getProcessState(pid) !== 'Z';
+    await expect.poll(() => pids.some(isRunning), POLL_OPTIONS).toBe(false);
     await registrar.ended;
   });
 });
