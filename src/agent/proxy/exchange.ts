@@ -92,6 +92,8 @@ export class Exchange implements CallHandler {
   #progressAtMs = 0;
   #progressBytes = 0;
   #hasContinued = false;
+  /** True if the request cannot be retried, and failed on a connection that may have been stale. */
+  #wasConnectionStale = false;
 
   constructor(
     runtime: ProxyRuntime,
@@ -157,11 +159,16 @@ export class Exchange implements CallHandler {
     else this.#send(socket, true);
   }
 
-  /** Responds with the error, or resets the connection if the response has already begun. */
+  /**
+   * Responds with the error, or resets the connection if the response has already begun. A stale
+   * connection resets it too: the caller then decides whether to send its request again, as it does
+   * without a proxy.
+   */
   fail(error: ProxyError): void {
     this.end();
     this.#runtime.metrics.countError(error.reason);
-    if (this.#response.headersSent) resetConnection(this.#request.socket);
+    if (this.#response.headersSent || this.#wasConnectionStale)
+      resetConnection(this.#request.socket);
     else this.#response.writeHead(error.status, error.statusText, error.headers).end(error.body);
   }
 
@@ -299,10 +306,9 @@ export class Exchange implements CallHandler {
 
   /** Handles an error before the response. `mayBeStale`: a reused connection returned no byte. */
   #onError(error: NodeJS.ErrnoException, mayBeStale: boolean): void {
-    const isRepeatable =
-      this.#isIdempotent &&
-      this.#body?.isReplayable !== false &&
-      CONNECTION_BROKEN_CODES.includes(error.code ?? '');
+    const isBroken = CONNECTION_BROKEN_CODES.includes(error.code ?? '');
+    const isRepeatable = isBroken && this.#isIdempotent && this.#body?.isReplayable !== false;
+    this.#wasConnectionStale = isBroken && mayBeStale && !isRepeatable;
     if (isRepeatable && mayBeStale && !this.#pool!.isRetired) {
       // The instance probably closed the idle connection, which is not a failure.
       this.#dropUpstream();

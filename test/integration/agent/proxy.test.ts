@@ -298,6 +298,15 @@ describe('connection reuse', () => {
       expect(await send(method), method).toBe(200);
   });
 
+  // Apache closes idle connections in a graceful reload. libcurl then repeats a POST, but not after a 502.
+  test("a POST on a connection that the instance has closed ends the caller's connection too", async () => {
+    await addClosingInstance(({ url }) => url === '/201');
+    const send = connectCaller();
+    for (const path of ['/', '/', '/201']) await send('GET', path);
+    await expect(send('POST')).rejects.toMatchObject({ code: 'ECONNRESET' });
+    expect(await send('POST')).toBe(200);
+  });
+
   // uvicorn closes a connection after an unhandled exception.
   test.each([500, 503])('a connection is not reused after status %d', async (status) => {
     await addClosingInstance(({ url }) => url !== '/');
