@@ -7,16 +7,23 @@
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { InternalClient } from '../../../client/api/internal.js';
 import type { Client } from '../../../client/index.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
 import { exponentialDelayMs } from '../../../common/lib/backoff.js';
 import { ignoreNotFound, writeFileAtomic } from '../../../common/lib/fs/atomic-write.js';
 import { systemTime } from '../../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../../common/lib/time/timeout.js';
+import { POLLER_IDLE_TIMEOUT_MS } from '../../../common/model/limits.js';
 import { describeCause, Failure } from '../../errors.js';
 import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';
-import { coalesceLatest, describeFailedHook, runHook } from '../watch/hooks.js';
+import {
+  coalesceLatest,
+  DEBOUNCE_ROUNDS_MAX,
+  describeFailedHook,
+  runHook,
+} from '../watch/hooks.js';
 import { type ServiceUpdate, watchService } from '../watch/service-updates.js';
 import { HostResolver, LOOKUP_TTL_MS, type Resolutions } from './host-resolver.js';
 import { isHostName, type Template, toTemplateServers, validateServer } from './template.js';
@@ -43,6 +50,8 @@ type ServiceData = Map<string, ServiceUpdate>;
 
 /** Delay before the first retry. It doubles after each further failure. */
 const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 };
+/** The time that a proxy is given to load its file. A reload command only signals it. */
+const RELOAD_MS = 1_000;
 const DEFAULT_FILE_MODE = 0o644;
 const PERMISSION_BITS = 0o7777;
 
@@ -64,6 +73,12 @@ export async function runRenderLoop(
   const refreshes = tick(serviceData, () => resolver.hasNames && failures === 0, signal);
   const updates = coalesceLatest([...sources, refreshes], plan.debounceMs, isComplete);
   const renderer = new Renderer(client, plan, resolver);
+  const reportDelay = (): void => {
+    for (const service of services)
+      (client as InternalClient).reportPoll(service, renderer.delayMs);
+  };
+  const reportTimer = setInterval(reportDelay, POLLER_IDLE_TIMEOUT_MS / 4).unref();
+  signal.addEventListener('abort', () => clearInterval(reportTimer));
   let pendingUpdate: ReturnType<typeof updates.next> | undefined;
   while (!signal.aborted) {
     // Keep one `next()` call pending: the iterator delivers updates only on demand.
@@ -78,6 +93,7 @@ export async function runRenderLoop(
       if (error !== undefined) throw new Failure(error);
       return;
     }
+    reportDelay();
     failures = error === undefined ? 0 : failures + 1;
     if (error !== undefined) note(`rollcall: ${error}; retrying until it succeeds`);
   }
@@ -140,11 +156,22 @@ class Renderer {
   #reportedWarnings: ReadonlySet<string> = new Set();
   #isFirst = true;
   #isCommandDue = true;
+  /** The duration of the command's last successful run. */
+  #commandMs = 0;
 
   constructor(client: Client, plan: RenderPlan, resolver: HostResolver) {
     this.#client = client;
     this.#plan = plan;
     this.#resolver = resolver;
+  }
+
+  /**
+   * The time that a change may take to reach the proxy: it waits for a run in progress, the debounce
+   * and its own run. It is reported as a poll interval, so that draining servers wait for it.
+   */
+  get delayMs(): number {
+    const delayMs = DEBOUNCE_ROUNDS_MAX * this.#plan.debounceMs + 2 * this.#commandMs + RELOAD_MS;
+    return Math.min(delayMs, POLLER_IDLE_TIMEOUT_MS);
   }
 
   /**
@@ -194,7 +221,9 @@ class Renderer {
   async #runCommand(): Promise<string | undefined> {
     const { command, timeoutMs } = this.#plan;
     if (command === undefined || !this.#isCommandDue) return undefined;
+    const startMs = systemTime.nowMs();
     const code = await runHook(command, {}, timeoutMs);
+    if (code === 0) this.#commandMs = systemTime.nowMs() - startMs;
     this.#isCommandDue = code !== 0;
     return code === 0 ? undefined : describeFailedHook(command, code, timeoutMs);
   }

@@ -111,7 +111,7 @@ export interface LatestValue<T> {
  * Maximum number of debounce intervals to wait. After that, the latest value is delivered even if
  * changes keep arriving.
  */
-const DEBOUNCE_ROUNDS_MAX = 10;
+export const DEBOUNCE_ROUNDS_MAX = 10;
 
 /**
  * Yields the latest value from any of the sources. The first value is yielded immediately; each

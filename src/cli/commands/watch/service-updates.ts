@@ -31,8 +31,10 @@ export interface ServiceUpdate extends InstanceList {
   readonly time: number;
 }
 
-/** How long the first list may take before the user is notified of the delay. */
-const FIRST_LIST_NOTE_MS = 3_000;
+/** How long the list may be missing or stale before the user is notified. */
+const NOTE_DELAY_MS = 3_000;
+const OUTDATED_TEXT =
+  'the instance list may be outdated, because no member confirms it: run `rollcall status` with the same endpoints and credentials';
 const RESYNC: ServiceEvent = { type: 'snapshot', resync: true };
 
 /**
@@ -51,13 +53,22 @@ export async function* watchService(
   let latest: ServiceUpdate | undefined;
   let error: InstanceSet['error'];
   let hasStartedEmpty = false;
+  let isOutdated = false;
   const noteTimer = setTimeout(() => {
     if (latest === undefined)
-      note(`rollcall: ${service}: waiting for the cluster to confirm the instance list`);
-  }, FIRST_LIST_NOTE_MS);
+      return note(`rollcall: ${service}: waiting for the cluster to confirm the instance list`);
+    if (discovery.state !== 'STALE' || isOutdated) return;
+    isOutdated = true;
+    note(`rollcall: ${service}: ${OUTDATED_TEXT}`);
+  }, NOTE_DELAY_MS);
   discovery.subscribe((instanceSet) => {
     error ??= instanceSet.error;
     notifier.notify();
+    if (latest !== undefined && instanceSet.state === 'STALE') noteTimer.refresh();
+    else if (isOutdated && instanceSet.state !== 'CLOSED') {
+      isOutdated = false;
+      note(`rollcall: ${service}: the instance list is current again`);
+    }
     if (latest === undefined) {
       // A member that starts without the instances has partial lists until it has caught up.
       hasStartedEmpty ||= instanceSet.instances.length === 0;

@@ -96,6 +96,34 @@ it('`render` retries a failed reload command until it succeeds, with the latest 
   expect((await renderProcess.ended).code).toBe(143);
 });
 
+it('a draining server waits until `render` has run its reload command', async () => {
+  const server = await register('slow', 'a');
+  await register('slow', 'b');
+  const reloadCommand = `sleep 0.5; cp ${pathOf('slow')} ${pathOf('loaded')}`;
+  processes.start('render', writeTemplate('slow'), '--exec', reloadCommand);
+  await expect.poll(() => read('loaded'), POLL_OPTIONS).toBe('a b ');
+  const probe = await register('slow', 'c');
+  const readDrainWait = async () => {
+    await probe.setState('UP');
+    await probe.setState('DRAINING');
+    return probe.drainWaitMs;
+  };
+  await expect.poll(readDrainWait, POLL_OPTIONS).toBeGreaterThan(3_000);
+  await server.shutdown();
+  expect(read('loaded')).toBe('b ');
+});
+
+it('`render` warns while it cannot update its files', async () => {
+  await register('stale', 'a');
+  const renderProcess = processes.start('render', writeTemplate('stale'));
+  await expect.poll(() => read('stale'), POLL_OPTIONS).toBe('a ');
+  const { name } = rig.cluster.members[0]!;
+  await rig.cluster.kill(name);
+  await renderProcess.until(({ err }) => err.includes('may be outdated') || undefined);
+  rig.cluster.start(name);
+  await renderProcess.until(({ err }) => err.includes('is current again') || undefined);
+});
+
 it('`render` treats an unknown service as empty and prints a warning with a suggestion', async () => {
   await register('shop', 'a');
   const { code, out, err } = await processes.run(
