@@ -45,6 +45,8 @@ export const INTERNAL_ENVELOPE: Envelope = {
 interface PlaceholderSpec {
   readonly id: SessionId;
   readonly placeholderKind: PlaceholderKind;
+  /** When the owner was last known to be authenticated. Default: the current revision. */
+  readonly lastRevision?: SessionRecord['lastRevision'];
 }
 
 export interface PlaceholderOptions extends PlaceholderSpec {
@@ -84,7 +86,13 @@ export function endAllSessions(state: TreeState, context: EntryContext): ApplyCo
   for (const session of [...state.sessions.values()])
     endSessionKeepingInstances(
       session,
-      { id: session.id, placeholderKind: 'restore', cause: 'restore', getRetainedData },
+      {
+        id: session.id,
+        lastRevision: session.lastRevision,
+        placeholderKind: 'restore',
+        cause: 'restore',
+        getRetainedData,
+      },
       applyContext,
     );
   return applyContext;
@@ -96,7 +104,7 @@ export function endAllSessions(state: TreeState, context: EntryContext): ApplyCo
  */
 export function endSessionKeepingInstances(
   session: SessionRecord,
-  { id, placeholderKind, cause, getRetainedData }: PlaceholderOptions,
+  { cause, getRetainedData, ...spec }: PlaceholderOptions,
   applyContext: ApplyContext,
 ): boolean {
   const { state } = applyContext;
@@ -108,9 +116,9 @@ export function endSessionKeepingInstances(
   }
   state.removeSession(session, applyContext.time, diagnoseAgentLoss(session, cause, applyContext));
   if (retainedNodes.length === 0) return false;
-  createPlaceholderSession(session, { id, placeholderKind }, applyContext);
+  createPlaceholderSession(session, spec, applyContext);
   for (const { node, data } of retainedNodes)
-    applyContext.transferOwnership(node, { owner: id, data }, placeholderKind);
+    applyContext.transferOwnership(node, { owner: spec.id, data }, spec.placeholderKind);
   return true;
 }
 
@@ -123,7 +131,7 @@ type OriginalOwner = Pick<SessionRecord, 'member' | 'namespace' | 'quotaKey' | '
  */
 export function createPlaceholderSession(
   { member, namespace, quotaKey, identities }: OriginalOwner,
-  { id, placeholderKind }: PlaceholderSpec,
+  { id, placeholderKind, lastRevision }: PlaceholderSpec,
   applyContext: ApplyContext,
 ): void {
   const placeholder = new SessionRecord({
@@ -140,7 +148,7 @@ export function createPlaceholderSession(
     graceMs: 0,
     detached: true,
     lastSeq: 0,
-    lastRevision: applyContext.revision,
+    lastRevision: lastRevision ?? applyContext.revision,
   });
   applyContext.state.addSession(placeholder);
 }

@@ -51,8 +51,10 @@ export function findRevokedResources(
   // For all other sessions, the member closes the connection when the token becomes invalid.
   const isConnectionless =
     session.placeholderKind !== undefined || isTtlSessionName(session.secretHash);
+  // A restored session may have resumed with a token's new secret after it was opened.
+  const revision = session.placeholderKind === undefined ? session.id : session.lastRevision;
   const isUnauthenticated =
-    isConnectionless && hasInvalidToken({ identities, revision: session.id }, policy, time);
+    isConnectionless && hasInvalidToken({ identities, revision }, policy, time);
   if (isUnauthenticated || !policy.hasAnyRole(identities, toNamespaceRoot(namespace)))
     return { isSessionRevoked: true, nodes: [...ephemerals] };
   const nodes: NodeRecord[] = [];

@@ -3,8 +3,9 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../../src/common/model/access.js';
+import { asTerm } from '../../../../src/common/model/id-types.js';
 import { mentioning } from '../../../support/assertions/errors.js';
-import { bytes, create, openBody, register } from '../../../support/state/driver.js';
+import { bytes, create, openBody, register, rev, sid } from '../../../support/state/driver.js';
 import {
   AUDIT_INFO,
   createEnforcingDriver,
@@ -47,6 +48,25 @@ describe('a change of access rules', () => {
     const [departure] = driver.tree.departures('web');
     expect(departure).toMatchObject({ reason: 'revoked', actorReason: mentioning('cert:web') });
   });
+
+  it.each([true, false])(
+    'after a restore, the instance of a leaked token stays only if its session had resumed (%s)',
+    (hasResumed) => {
+      const token = (digit: string): Rule => {
+        return { kind: 'token', hash: digit.repeat(64), roles: ['service'], expiresAt: 0 };
+      };
+      const driver = createEnforcingDriver({ web: token('a') });
+      const { secretHash } = openBody({ secret: 7 });
+      driver.executeAs('token:web', openBody({ secret: 7 }));
+      const session = sid(driver.tree.revision);
+      expect(driver.executeAs('token:web', register('web', 'a'), session)).toBe('registered');
+      driver.execute(setRule('web', token('b')));
+      if (hasResumed) driver.executeAs('token:web', { kind: 'attachSession', session, secretHash });
+      driver.tree.applyRestore({ revision: rev(100), term: asTerm(1), time: driver.time });
+      driver.apply({ kind: 'reviewSession', session });
+      expect(driver.names('/services/web')).toEqual(hasResumed ? ['a'] : []);
+    },
+  );
 
   it('a client that loses all its roles has its session ended', () => {
     const { driver, session, review } = registerAs();
