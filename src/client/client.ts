@@ -293,6 +293,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return this.#context.connection.watches.unconfirmedMs;
   }
 
+  getEpochAgeMs(): number {
+    return this.#context.connection.watches.epochAgeMs;
+  }
+
   get connectionFault(): InternalClient['connectionFault'] {
     const { isUnauthenticated, disconnectError } = this.#context.clientState;
     if (isUnauthenticated) return 'unauthenticated';

@@ -47,6 +47,7 @@ function createBackend({ client }: AgentContext, options: XdsOptions): XdsBacken
     watchService: (service, { principal }, onChange) =>
       options.catalog.watch(service, principal, onChange),
     waitForCatalog: ({ principal }, wait) => options.catalog.waitForAnyChange(principal, wait),
+    getEpochAgeMs: () => client.getEpochAgeMs(),
     // Reports are sent with the client's token, so that the member checks its `report` permission.
     openCallReporter({ principal }) {
       const authorizer = options.catalog.acquireAuthorizer(principal);

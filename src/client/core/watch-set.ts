@@ -37,6 +37,7 @@ const OVERTAKES_MAX = 2;
 
 export class WatchSet implements WatchConnection {
   readonly #options: WatchSetOptions;
+  #epochStartMs: number | undefined;
   readonly #pending = new Set<TreeWatch>();
   /**
    * Watches that are backing off after a temporary rejection. A call's response must not be
@@ -144,6 +145,7 @@ export class WatchSet implements WatchConnection {
   receive(id: number, response: wire.WatchResponse): void {
     const isConfirmed = response.bookmark !== undefined || response.live !== undefined;
     this.#recordRevision(getWatchRevision(response), isConfirmed);
+    if (response.snapshot !== undefined) this.#recordEpochAge(response.snapshot.epochAgeMs);
     this.onResponse(id);
     const watch = this.#byRequestId.get(id);
     if (watch === undefined) return;
@@ -151,6 +153,15 @@ export class WatchSet implements WatchConnection {
     // events.
     watch.overtakeCount = 0;
     watch.receive(response);
+  }
+
+  #recordEpochAge(ageMs: number): void {
+    this.#epochStartMs = ageMs > 0 ? this.#options.time.nowMs() - ageMs : undefined;
+  }
+
+  /** The time since the cluster's last restore or recovery, or 0 if the last snapshot named none. */
+  get epochAgeMs(): number {
+    return this.#epochStartMs === undefined ? 0 : this.#options.time.nowMs() - this.#epochStartMs;
   }
 
   /**

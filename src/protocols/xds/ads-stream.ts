@@ -34,6 +34,7 @@ import {
 import { formatResourceName, parseResourceName, WILDCARD } from './resources.js';
 import { ServiceWatches } from './service-watches.js';
 import {
+  type Elapsed,
   formatVersion,
   isSameOrLater,
   mayReplace,
@@ -319,7 +320,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     const { previous } = typeState;
     if (
       previous &&
-      !mayReplaceCatalog(catalog, previous.version, this.#getWaitedMs(catalog, previous))
+      !mayReplaceCatalog(catalog, previous.version, this.#getElapsed(catalog, previous))
     ) {
       this.#wildcard?.refresh();
       this.#pollLater();
@@ -330,11 +331,10 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     return true;
   }
 
-  /** Returns the time since the client's request, or 0 if the state is not current. */
-  #getWaitedMs({ staleMs }: Pick<ServiceState, 'staleMs'>, previous: PreviousVersion): number {
+  #getElapsed({ staleMs }: Pick<ServiceState, 'staleMs'>, previous: PreviousVersion): Elapsed {
     const { time, backend } = this.#context;
-    const isCurrent = staleMs === undefined && backend.isIsolated?.() !== true;
-    return isCurrent ? time.nowMs() - previous.requestedAtMs : 0;
+    if (staleMs !== undefined || backend.isIsolated?.()) return { waitedMs: 0, epochAgeMs: 0 };
+    return { waitedMs: time.nowMs() - previous.requestedAtMs, epochAgeMs: backend.getEpochAgeMs() };
   }
 
   /** Returns whether a state may be sent. If not, it is read again later. */
@@ -347,10 +347,7 @@ export class AdsStream implements StreamHandler<DiscoveryRequest> {
     const isUnconfirmedEmpty = isAssignment && isIsolated && !state.instances.some(isRoutable);
     const isNewEnough =
       previous === undefined ||
-      mayReplace(state, previous.version, {
-        isAssignment,
-        waitedMs: this.#getWaitedMs(state, previous),
-      });
+      mayReplace(state, previous.version, { isAssignment, ...this.#getElapsed(state, previous) });
     if (isNewEnough && !isUnconfirmedEmpty) {
       subscription.previous = undefined;
       return true;

@@ -47,6 +47,10 @@ export class MemberXdsBackend implements XdsBackend {
     return this.#catalogCache.waitForAnyChange({ ...principal, namespace: this.#namespace }, wait);
   }
 
+  getEpochAgeMs(): number {
+    return this.#service.status().epochAgeMs;
+  }
+
   /** The member checks the `report` permission, as for any other caller. */
   openCallReporter({ principal, node }: XdsClient): CallReporter {
     const sink = { deliver: () => {}, unsentBytes: () => 0 };

@@ -29,22 +29,29 @@ export function isSameOrLater(version: Version, other: Version): boolean {
   return version.clusterEpoch === other.clusterEpoch && version.revision >= other.revision;
 }
 
+/** The times that decide whether a state is sent. Both are 0 while the state is not current. */
+export interface Elapsed {
+  /** The time since the client's request. */
+  readonly waitedMs: number;
+  /** The time since the cluster's last restore or recovery, or 0 if there was none. */
+  readonly epochAgeMs: number;
+}
+
 /**
- * Returns whether a state may replace what a client has from an earlier stream. `waitedMs` is the
- * time since the client's request, or 0 if the state is not current.
+ * Returns whether a state may replace what a client has from an earlier stream.
  *
  * A client's endpoints are newer than those of a backup. As an SDK caller does, it keeps them until
- * enough instances have registered again, and for one minute at most. After that minute a cluster
- * with a leader is authoritative whatever its epoch, so that no client waits for ever.
+ * enough instances have registered again, or until a minute after the restore. Once a client has
+ * waited for a minute, a cluster with a leader is authoritative whatever its epoch.
  */
 export function mayReplace(
   state: Version & Pick<ServiceState, 'instances'>,
   clientVersion: Version,
-  { isAssignment, waitedMs }: { readonly isAssignment: boolean; readonly waitedMs: number },
+  { isAssignment, waitedMs, epochAgeMs }: Elapsed & { readonly isAssignment: boolean },
 ): boolean {
   if (waitedMs >= RESTORED_SESSION_MS) return true;
   if (!isAtLeast(state, clientVersion, waitedMs >= CATCH_UP_MS)) return false;
-  if (!isAssignment || state.clusterEpoch === clientVersion.clusterEpoch) return true;
+  if (!isAssignment || isSettled(state, clientVersion, epochAgeMs)) return true;
   const { endpoints } = route(state.instances);
   return endpoints.length > 0 && !endpoints.some((it) => hasReason(it, 'restored'));
 }
@@ -56,11 +63,16 @@ export function mayReplace(
 export function mayReplaceCatalog(
   catalog: Version,
   clientVersion: Version,
-  waitedMs: number,
+  { waitedMs, epochAgeMs }: Elapsed,
 ): boolean {
   if (waitedMs >= RESTORED_SESSION_MS) return true;
-  const isSameEpoch = catalog.clusterEpoch === clientVersion.clusterEpoch;
-  return isSameEpoch && isAtLeast(catalog, clientVersion, waitedMs >= CATCH_UP_MS);
+  if (!isAtLeast(catalog, clientVersion, waitedMs >= CATCH_UP_MS)) return false;
+  return isSettled(catalog, clientVersion, epochAgeMs);
+}
+
+/** Returns false while servers may still be registering after a restore that the client missed. */
+function isSettled(state: Version, clientVersion: Version, epochAgeMs: number): boolean {
+  return state.clusterEpoch === clientVersion.clusterEpoch || epochAgeMs >= RESTORED_SESSION_MS;
 }
 
 /**

@@ -634,6 +634,8 @@ export interface ServiceStatus extends TreeStats {
   /** Sizes of the entries that this member has proposed as leader. */
   readonly proposals: ProposalStats;
   readonly uptimeMs: number;
+  /** The time since the cluster's last restore or recovery, or 0 if there was none. */
+  readonly epochAgeMs: number;
   /** Number of open client connections. */
   readonly connections: number;
   /**

@@ -214,6 +214,7 @@ export class Member implements MemberApi, TransportHandler {
       clients: parts.clients.connections.size,
       compactRevision: tree.compactRevision,
       uptimeMs: this.#deps.clock.nowMs() - this.#startedAtMs,
+      epochAgeMs: tree.getEpochAgeMs(this.#deps.clock.wallMs()),
       connections: this.connections.current,
       checkpointIndex: this.#deps.checkpointer.latest.index,
       stateBytes: this.checkpointStats.bytes,

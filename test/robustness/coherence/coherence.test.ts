@@ -24,6 +24,10 @@ test('readers are coherent after a restore', async () => {
   await checkCoherence({ seed: seed + 1, faults: ['none', 'restore', ...FAULTS] });
 });
 
+test('readers are coherent when they return after a restore', async () => {
+  await checkCoherence({ seed: seed + 3, faults: ['none', 'disconnectAndRestore'] });
+});
+
 test("readers are coherent in a catalog so large that Eureka's deltas are partial", async () => {
   await checkCoherence({ seed: seed + 2, faults: ['none', ...FAULTS], idleInstances: 1_001 });
 });

@@ -220,6 +220,15 @@ async function whileDisconnected(run: CoherenceRun, action: () => Promise<void>)
   }
 }
 
+async function restoreCluster(run: CoherenceRun): Promise<void> {
+  const restore = await run.cluster.backUp();
+  await run.operate();
+  await restore();
+  await run.operate();
+  // For this long, callers prefer their own lists to the backup.
+  await sleep(RESTORED_SESSION_MS);
+}
+
 /** Each runs operations, injects its fault, and resolves when the fault has ended. */
 const FAULTS = {
   none: (run) => run.operate(),
@@ -252,14 +261,15 @@ const FAULTS = {
   memberRestart: (run) =>
     Promise.all([run.operate(), run.cluster.restartMember(run.random.below(2))]),
   agentRestart: (run) => Promise.all([run.operate(), run.cluster.restartAgent('old')]),
-  async restore(run) {
-    const restore = await run.cluster.backUp();
-    await run.operate();
-    await restore();
-    await run.operate();
-    // For this long, callers prefer their own lists to the backup.
-    await sleep(RESTORED_SESSION_MS);
-  },
+  restore: (run) => restoreCluster(run),
+  /** The readers return to a service whose instances have all left since the restore. */
+  disconnectAndRestore: (run) =>
+    whileDisconnected(run, async () => {
+      await restoreCluster(run);
+      const { admin } = run.workload;
+      for (const { id } of (await admin.instances('db')).instances)
+        await admin.admin.drain('db', id, { force: true });
+    }),
 } satisfies Record<string, (run: CoherenceRun) => Promise<unknown>>;
 
 export type Fault = keyof typeof FAULTS;

@@ -44,6 +44,8 @@ class ScriptedBackend implements XdsBackend {
   readonly denied = new Set<string>();
   catalogReads = 0;
   hasLeader = true;
+  epochAgeMs = 0;
+  readonly getEpochAgeMs = () => this.epochAgeMs;
   readonly isIsolated = () => !this.hasLeader;
 
   readonly authenticate: XdsBackend['authenticate'] = (_call, authorization, onAuthenticated) => {
@@ -231,6 +233,18 @@ test.for([
   await expectNoUpdate(client);
   await time.advance(RESTORED_SESSION_MS + CATCH_UP_MS);
   expect((await client.nextAssignment()).ids).toEqual(ids);
+});
+
+test('a client that returns a minute after a restore does not wait for another', async () => {
+  const { backend, open } = await setUp();
+  backend.epochAgeMs = RESTORED_SESSION_MS;
+  backend.set('web', toRestoredState([], []));
+  backend.set('db', toRestoredState(['a'], []));
+  const previous = { versionInfo: 'c.1:5' };
+  expect((await open().request('assignment', ['web'], previous).nextAssignment()).ids).toEqual([]);
+  expect(await open(ENVOY).request('cluster', [], previous).nextClusters()).toEqual(['db']);
+  // The age of an earlier generation says nothing about the client's list.
+  await expectNoUpdate(open().request('assignment', ['db'], { versionInfo: 'c.3.m:1' }));
 });
 
 test('a member without a leader sends a new client no empty list', async () => {
