@@ -48,6 +48,8 @@ export interface ZooKeeperTransport {
   /** The client's IP address and port. */
   readonly peer: string;
   readonly localPort: number;
+  /** True if the connection uses TLS. Two writes then never share a record. */
+  readonly isEncrypted?: boolean;
   write(bytes: Uint8Array): void;
   /**
    * Returns the number of bytes written but not yet accepted by the kernel, or Infinity if the next
@@ -438,7 +440,8 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     const { writer, counts } = this.#context;
     this.#counts.sent += writer.frameCount;
     counts.sent += writer.frameCount;
-    for (const chunk of writer.takeAll()) this.#transport.write(chunk);
+    const chunks = this.#transport.isEncrypted ? writer.takeAllForTls() : writer.takeAll();
+    for (const chunk of chunks) this.#transport.write(chunk);
     if (this.#isClosing) return this.#close('local');
     this.#applyBackpressure();
     this.#scheduleAdvance();

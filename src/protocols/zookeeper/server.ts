@@ -80,6 +80,7 @@ function createTransport(
     address,
     peer: formatHostPort(address, socket.remotePort ?? 0),
     localPort: socket.localPort ?? 0,
+    isEncrypted: 'encrypted' in socket,
     write: (bytes) => writer.write(bytes),
     unsentBytes: (measureNext) => writer.unsentBytes(measureNext),
     pause: () => void socket.pause(),

@@ -43,6 +43,8 @@ export class SocketWriter implements MonitoredConnection {
     this.#socket = socket;
     this.#deps = deps;
     this.#onDrain = onDrain;
+    // With `_writev`, Node.js merges buffered writes into one TLS record. See `takeAllForTls`.
+    if ('encrypted' in socket) Object.assign(socket, { _writev: undefined });
     socket.on('drain', () => this.#queue.length === 0 && this.#onEmpty());
     socket.once('close', () => this.#release());
   }

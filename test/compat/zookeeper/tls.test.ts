@@ -42,6 +42,24 @@ except Exception as error:
     print(type(error).__name__)
 `;
 
+/** A frame that kazoo does not notice arrives with the response to its next ping, after 13 s. */
+const KAZOO_BATCH_SCRIPT = `
+import sys, threading
+from kazoo.client import KazooClient
+server, ca = sys.argv[1:]
+client = KazooClient(server, use_ssl=True, ca=ca, timeout=40)
+client.start(timeout=60)
+for size in (1, 5000, 20000, 200000):
+    path = client.create('/batch-', b'x' * size, sequence=True)
+    for count in (2, 20, 200):
+        for read in [client.get_async(path) for _ in range(count)]:
+            read.get(timeout=10)
+    notified = threading.Event()
+    client.get(path, watch=lambda _: notified.set())
+    client.set_async(path, b'y').get(timeout=10)
+    print(notified.wait(10))
+`;
+
 const processes = new Processes();
 const certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
 const file = (name: string): string => join(certs, name);
@@ -75,6 +93,18 @@ test(
       encoding: 'utf8',
     });
     expect(stdout, stderr).toBe('for web\nNoAuthError\n');
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'kazoo notices every frame of a batch over TLS',
+  (context) => {
+    const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
+    skipIfMissing(context, hasKazoo ? undefined : 'not installed: kazoo, of python3-kazoo');
+    const args = ['-c', KAZOO_BATCH_SCRIPT, server(), file('ca.crt')];
+    const { stdout, stderr } = spawnSync(PYTHON, args, { encoding: 'utf8' });
+    expect(stdout, stderr).toBe('True\n'.repeat(4));
   },
   TIMEOUT_MS,
 );

@@ -62,6 +62,20 @@ export class JuteWriter {
   }
 
   /**
+   * Like `takeAll`, but the last chunk never holds a part of an earlier frame. kazoo reads one frame
+   * each time its socket is readable, so over TLS the last frame must end in a record of its own.
+   * Until kazoo needs that record, it keeps the socket readable.
+   */
+  takeAllForTls(): readonly Uint8Array[] {
+    const isBatch = this.frameCount > 1;
+    const lastBorrowed = this.#borrowed.at(-1)?.bytes;
+    const chunks = this.takeAll();
+    const last = chunks.at(-1);
+    if (!isBatch || last === lastBorrowed || last!.length === 1) return chunks;
+    return [...chunks.slice(0, -1), last!.subarray(0, -1), last!.subarray(-1)];
+  }
+
+  /**
    * Returns and clears the frames written since the last call, as one buffer. Must not be used if
    * any chunk was appended by reference; use `takeAll` then.
    */
