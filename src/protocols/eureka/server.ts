@@ -11,6 +11,7 @@ import { EUREKA_PROPAGATION_MS } from '../../common/model/limits.js';
 import { resolveNamespaceRoot } from '../../common/model/namespace.js';
 import { toStateEnum } from '../../common/rpc/proto-conversions.js';
 import { fromJson } from '../../common/rpc/proto-json.js';
+import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import type { TtlCaller, TtlSpec } from '../api/ttl-registration.js';
 import {
@@ -60,14 +61,16 @@ async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
   const catalog = await deps.catalogCache.readAll(principal);
   // Every instance that a client has seen must be listed as deleted when it is removed.
   await getRecentChanges(deps).refresh();
-  // Record a fixed poll interval for Eureka clients, which determines how long draining instances
-  // wait. The real interval cannot be measured when several clients share an address.
-  deps.service.readers.recordPoll(
-    resolveNamespaceRoot(principal),
-    ALL_SERVICES,
-    EUREKA_PROPAGATION_MS,
-  );
+  recordPoll(ALL_SERVICES, principal, deps);
   return catalog;
+}
+
+/**
+ * Records a fixed poll interval, which determines how long draining instances wait. The real
+ * interval cannot be measured when several clients share an address.
+ */
+function recordPoll(service: string, principal: Principal, deps: CompatDeps): void {
+  deps.service.readers.recordPoll(resolveNamespaceRoot(principal), service, EUREKA_PROPAGATION_MS);
 }
 
 async function getApplications(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -127,7 +130,9 @@ async function readService(
 
 async function getApplication(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const serviceState = await readService(request, deps);
-  if (serviceState.instances.length === 0) return { status: 404 };
+  const [first] = serviceState.instances;
+  if (first === undefined) return { status: 404 };
+  recordPoll(first.service, { identities: request.identities, namespace: deps.namespace }, deps);
   const format = negotiateFormat(request);
   return createResponse(
     format,

@@ -1,8 +1,10 @@
-/** Tests that a draining instance waits only for the polling clients of its own namespace. */
+/** Tests that a draining instance waits for the polling clients of its own namespace. */
 import { expect, onTestFinished, test } from 'vitest';
+import { EUREKA_PROPAGATION_MS } from '../../../src/common/model/limits.js';
 import { NAMESPACE_HEADER } from '../../../src/common/rpc/service-definitions.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { connect } from '../../support/client/connect.js';
+import { startEurekaMember } from '../../support/protocols/eureka.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const NAMESPACES = ['default', 'blue', 'green'];
@@ -38,5 +40,16 @@ test.each(['default', 'blue'])(
       const isDelayed = waitsMs.map((ms) => ms >= POLL_INTERVAL_MS);
       expect(isDelayed, namespace).toEqual(waitsMs.map(() => namespace === polled));
     }
+  },
+);
+
+test.each(['apps', 'apps/delta', 'apps/WEB', 'vips/web', 'svips/web'])(
+  "a drain waits for Eureka's clients of /%s, however many share an address",
+  async (path) => {
+    const { client, address } = await startEurekaMember();
+    const registration = await client.register('web', { address: '10.0.0.1', port: 1 });
+    for (let i = 0; i < 2; i++) await (await fetch(`http://${address}/eureka/${path}`)).text();
+    await registration.setState('DRAINING');
+    expect(registration.drainWaitMs).toBeGreaterThanOrEqual(EUREKA_PROPAGATION_MS);
   },
 );
