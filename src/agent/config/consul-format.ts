@@ -17,6 +17,7 @@ import {
   toNodeCheck,
 } from '../../protocols/consul/registration-parser.js';
 import {
+  FLAG,
   fields,
   isZero,
   list,
@@ -72,6 +73,13 @@ const SEPARATE_CHECK = v.pipe(
 const SERVICE = strictFields({
   ...SERVICE_FIELDS,
   Namespace: v.pipe(TEXT, v.empty("is not supported in a file: set the agent's --namespace")),
+  EnableTagOverride: v.pipe(
+    FLAG,
+    v.value(
+      false,
+      'is not supported, because catalog/register cannot change the tags: remove it, and move a role with a role check or `rollcall promote`',
+    ),
+  ),
   Name: TEXT,
   Token: TEXT,
   Check: oneOrList(SERVICE_CHECK),

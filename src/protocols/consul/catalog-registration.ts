@@ -3,13 +3,20 @@
  * without an agent. Nobody runs their checks: a check has the status that was last written.
  */
 import * as v from 'valibot';
-import { servicePath } from '../../common/codec/instance.js';
+import { instancePath, servicePath } from '../../common/codec/instance.js';
 import { truncateOutput } from '../../common/health/check-output.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import {
+  ignoreErrorCodes,
+  invalidArgument,
+  isRollcallError,
+  RollcallError,
+} from '../../common/model/errors.js';
 import type { CheckSpec } from '../../common/model/health-check.js';
 import { HOSTS_SERVICE, isHostEntry } from '../../common/model/host-checks.js';
+import { toCatalogId } from '../../common/model/instance-extension.js';
 import { qualifyPath, resolveNamespaceRoot } from '../../common/model/namespace.js';
 import { isRejection } from '../../common/model/registration-errors.js';
+import { expectQueryResult } from '../api/operation.js';
 import { type ConsulServiceData, getConsulServiceData } from '../consul-common/metadata.js';
 import type { CompatDeps, CompatRequest, CompatRoute } from '../http-common/compat-api.js';
 import { Agent } from './agent.js';
@@ -17,6 +24,7 @@ import { jsonResponse } from './catalog-endpoints.js';
 import { COMMON_CHECK_FIELDS, toCheckSpec, toDistinctChecks } from './check-parser.js';
 import { toPrincipal } from './query-options.js';
 import {
+  type ParsedService,
   parseService,
   SERVICE_FIELDS,
   TENANCY_FIELDS,
@@ -157,6 +165,7 @@ async function register(request: CompatRequest, deps: CompatDeps) {
     const service = Service && parseService({ ...Service, Name: Service.Service }, machine, node);
     // Any client can name any node, so only the token shows who owns the service.
     if (service) await agent.requireOwnServiceId(service.serviceId);
+    if (service) await rejectAgentService(service, body.Node, request, deps);
     // These come first, so that a service on a failing node never receives traffic.
     for (const check of nodeChecks) await agent.putNodeCheck(check, node);
     if (service) await agent.register(service, checks, false);
@@ -165,6 +174,26 @@ async function register(request: CompatRequest, deps: CompatDeps) {
   }
   if (instance !== undefined) for (const check of checks) await agent.putCheck(instance, check);
   return jsonResponse(true);
+}
+
+/**
+ * In Consul, the request would update the service that the node's agent has registered. Here it
+ * would add a second instance, which has no checks and leaves the first one's tags as they are.
+ */
+async function rejectAgentService(
+  { serviceId, spec }: ParsedService,
+  nodeName: string,
+  request: CompatRequest,
+  deps: CompatDeps,
+): Promise<void> {
+  const path = instancePath(spec.service, toCatalogId(serviceId, nodeName));
+  const response = await deps
+    .withClient(toPrincipal(request), (client) => client.read({ type: 'get', path }, 'session'))
+    .catch(ignoreErrorCodes('DENIED', 'NO_NODE'));
+  if (response && expectQueryResult(response, 'node').node !== undefined)
+    throw invalidArgument(
+      `service ID "${serviceId}" was registered by the agent of "${nodeName}", and catalog/register cannot change it, even with EnableTagOverride: register it again on that machine, or move a role with \`rollcall promote\``,
+    );
 }
 
 async function requireService(agent: Agent, serviceId: string, { Node }: Registration) {

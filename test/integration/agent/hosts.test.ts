@@ -272,3 +272,22 @@ test('a host is one Consul node, and the end of its drain wakes a blocking query
   await client.admin.undrainHost('one');
   expect(await blocked).toMatchObject([{ Node: { Node: 'one', Address: '10.0.0.1' } }]);
 });
+
+test('catalog/register does not add a copy of a service that the agent API registered', async () => {
+  const { cluster, client } = await setUp();
+  const put = (path: string, body: object) =>
+    fetch(`http://${cluster.consul}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) });
+  const spec = { service: 'kv', id: 'kv@h1', address: '10.0.0.7', port: 1 };
+  await new TestRegistry(cluster.endpoints).start([fileService('kv', [], spec)], { host: 'h1' });
+  await put('agent/service/register', { Name: 'kv', Port: 2, EnableTagOverride: true });
+  const listIds = async () => (await client.instances('kv')).instances.map(({ id }) => id).sort();
+  await expect.poll(listIds, WAIT).toEqual(['kv@127.0.0.1', 'kv@h1']);
+  const Service = { Service: 'kv', Port: 1, Tags: ['primary'], EnableTagOverride: true };
+  for (const Node of ['h1', '127.0.0.1']) {
+    const response = await put('catalog/register', { Node, Address: '10.0.0.7', Service });
+    expect(await response.text()).toContain(`was registered by the agent of "${Node}"`);
+    expect(response.status).toBe(400);
+  }
+  await put('catalog/register', { Node: 'h2', Address: '10.0.0.8', Service });
+  expect(await listIds()).toEqual(['kv@127.0.0.1', 'kv@h1', 'kv@node:h2']);
+});

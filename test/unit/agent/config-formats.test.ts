@@ -87,7 +87,7 @@ describe("Consul's format", () => {
   test('services and checks get the IDs that Consul gives them, and localhost stays', () => {
     const http = { http: 'http://localhost:80/up', interval: '10s' };
     const entries = parseJson({
-      service: { name: 'web', port: 80, token: 't', enable_tag_override: true, check: http },
+      service: { name: 'web', port: 80, token: 't', enable_tag_override: false, check: http },
       services: [
         { id: 'a', name: 'db', port: 1, checks: [{ ttl: '5s' }, { args: ['x'], interval: '1s' }] },
       ],
@@ -116,6 +116,11 @@ describe("Consul's format", () => {
     [{ check: { name: 'disk', ttl: '1s', service_id: 'b' } }, 'service_id "b"'],
   ])('%j is rejected with its field', (value, expected) => {
     expect(() => parseJson(value)).toThrow(expected);
+  });
+
+  test('enable_tag_override is rejected, because nothing could override the tags', () => {
+    const service = { name: 'db', port: 1, enable_tag_override: true };
+    expect(() => parseJson({ service })).toThrow(/is not supported.*rollcall promote/);
   });
 
   test('a syntax error does not quote the file', () => {
