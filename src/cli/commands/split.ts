@@ -72,8 +72,9 @@ async function runSplit(
     : snapshot.instances;
   const updatedSnapshot = { ...snapshot, instances, settings };
   // At 0% and 100%, callers get the instances of only one version.
-  const weight = release.split?.weight ?? 0;
-  if (weight > 0 && weight < 100) await warnOfUnweightedCallers(client, service);
+  const { split } = release;
+  if (split !== undefined && split.weight > 0 && split.weight < 100)
+    await warnOfUnweightedCallers(client, service, { instances, split });
   if (isDataFormat(flags.output)) return printObject(toSplitJson(updatedSnapshot), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
   for (const line of describeSplit(updatedSnapshot)) printText(line);

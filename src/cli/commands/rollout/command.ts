@@ -255,7 +255,8 @@ async function runStart(
   const healthyCount = route(healthy).endpoints.length;
   for (const text of listStartWarnings(service, rollout, healthyCount, calls.services[0]))
     note(text);
-  await warnOfUnweightedCallers(client, service);
+  const split = { ...rollout.split, weight: rollout.steps[0]! };
+  await warnOfUnweightedCallers(client, service, { instances, split });
   if (!flags.detach) return displayProgress(client, service, rollout, verify);
   await printRollout(client, service, rollout);
   note(describeDetached(service, rollout));
