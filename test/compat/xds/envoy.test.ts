@@ -3,7 +3,7 @@
  * `rollcall xds bootstrap --envoy`.
  */
 import { once } from 'node:events';
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -21,6 +21,7 @@ import {
   test,
   vi,
 } from 'vitest';
+import { parse } from 'yaml';
 import { AgentProcess } from '../../support/agent/process.js';
 import { serveHttp } from '../../support/agent/proxy.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
@@ -209,6 +210,22 @@ test('Envoy forwards gRPC calls to a service, and no call to its xDS server', as
     });
   await poll(() => callGrpc('web')).toBe('a');
   expect(await call(JSON.parse(file).static_resources.clusters[0].name)).toBe('400');
+});
+
+test("the guide's static cluster follows a drain although it has active health checks", async () => {
+  const { bootstrap, run, startServer, sample } = await startFixture('a member');
+  for (const id of ['a', 'b']) await startServer('web', id);
+  const guide = readFileSync(new URL('../../../docs/guides/envoy.md', import.meta.url), 'utf8');
+  const [cluster] = parse(/```yaml\n(- name: web-admin.*?)```/s.exec(guide)![1]!);
+  cluster.eds_cluster_config.service_name = 'web';
+  const thresholds = { healthy_threshold: 1, unhealthy_threshold: 3 };
+  cluster.health_checks = [{ interval: '1s', timeout: '5s', ...thresholds, tcp_health_check: {} }];
+  const config = JSON.parse(await run(bootstrap));
+  config.static_resources.clusters.push(cluster);
+  startEnvoy(JSON.stringify(config));
+  await poll(() => sample('web-admin', 20)).toEqual({ a: 10, b: 10 });
+  await run('drain web/a --reason test');
+  await poll(() => sample('web-admin', 20)).toEqual({ b: 20 });
 });
 
 test('a rollout with only Envoy as caller rolls a failing version back from its load reports', async () => {
