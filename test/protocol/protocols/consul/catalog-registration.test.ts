@@ -57,7 +57,9 @@ test('a node that is named like a machine cannot replace or remove the services 
   const refusal = await consul.put('catalog/deregister', { Node: '127.0.0.1' });
   expect(refusal).toMatchObject({ status: 403, body: mentioning('/v1/agent') });
   const Service = { Service: 'local', Port: 2 };
-  await put('register', { Node: '127.0.0.1', Address: '127.0.0.1', Service });
+  const node = { Node: '127.0.0.1', Address: '127.0.0.1' };
+  expect(await consul.put('catalog/register', { ...node, Service })).toMatchObject({ status: 400 });
+  await put('register', { ...node, Service: { ...Service, ID: 'other' } });
   await put('deregister', { Node: '127.0.0.1' });
   expect(await getHealth('local')).toMatchObject([{ Service: { Port: 1 } }]);
 });
