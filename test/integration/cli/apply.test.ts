@@ -155,13 +155,19 @@ test('an export applies although the cluster has what a file cannot hold', async
   const tags = { prototype: 'yes' };
   await client.register('db', { address: 'db', port: 1 }, { static: true, tags });
   await client.create('/services/db/edited', '{"address":"db","port":0,"basePath":""}');
-  expect((await run(`export ${target.dir}`)).match(/skipped /g)).toHaveLength(4);
+  expect((await run(`export ${target.dir}`)).match(/skipped /g)).toHaveLength(2);
   expect(await target.run(`apply -f ${target.dir}`)).toBe(
     'created Role a\ncreated RoleBinding cert:ann\n',
   );
   await run(`apply -f ${target.dir} --prune`);
   expect(await run(`apply -f ${target.dir} --prune`)).toContain('no changes');
   expect((await client.instances('db')).instances).toHaveLength(2);
+});
+
+test('pruning deletes a binding before its role, whose removal would take it along', async () => {
+  const { apply } = await setUp();
+  await apply(role('a') + role('z') + binding('cert:ann', 'z'));
+  expect(await apply(role('a'), '--prune')).toBe('deleted RoleBinding cert:ann\ndeleted Role z\n');
 });
 
 test('a persistent Curator registration is neither exported, replaced nor pruned', async () => {

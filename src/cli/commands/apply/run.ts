@@ -2,7 +2,6 @@
 import { diffLines } from 'diff';
 import type { Client } from '../../../client/index.js';
 import { count } from '../../../common/format/units.js';
-import { builtInGrants } from '../../../common/model/access.js';
 import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
 import { type Command, type Flags, openClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
@@ -14,7 +13,7 @@ import { formatResources, readDeclarations, withFileErrors, writeResources } fro
 import { checkPermissions, type GetClient } from './permissions.js';
 import { type Change, planChanges } from './plan.js';
 import { readClusterState, readServiceStates } from './read.js';
-import { describeResource, getResourceKey, indexResources, type Resource } from './resources.js';
+import { describeResource, indexResources, type Resource } from './resources.js';
 import { type WriteOptions, writeChange } from './write.js';
 
 export interface ApplyFlags extends Flags {
@@ -95,29 +94,12 @@ export function runExport(
       note(
         `skipped access rules, and all else that ${state.author.identities.at(-1)} may not operate`,
       );
-    const resources = omitRemovedRoles(state.resources);
+    const { resources } = state;
     if (directory === undefined) return printLine(formatResources(resources).replace(/\n$/, ''));
     withFileErrors('export to', 'choose a new directory that you can write to', () =>
       writeResources(directory, resources),
     );
     printText(`exported ${count(resources.length, 'resource')} to ${directory}`);
-  });
-}
-
-/** A binding keeps the name of a removed role, which grants nothing and which `apply` rejects. */
-function omitRemovedRoles(resources: readonly Resource[]): Resource[] {
-  const keys = new Set(resources.map(getResourceKey));
-  return resources.flatMap((item): Resource[] => {
-    if (item.kind !== 'RoleBinding') return [item];
-    const roles = item.roles.filter((name) => {
-      const exists =
-        builtInGrants(name) !== undefined ||
-        keys.has(getResourceKey({ ...item, kind: 'Role', name }));
-      if (!exists)
-        note(`skipped the role "${name}" of ${describeResource(item)}: it does not exist`);
-      return exists;
-    });
-    return roles.length === 0 ? [] : [{ ...item, roles }];
   });
 }
 

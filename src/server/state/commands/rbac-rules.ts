@@ -42,8 +42,36 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
   if (mayLockOut && !rbac.hasOtherAdmin(ruleKind, name))
     return rejected('INVALID_ARGUMENT', describeAdminLockout(ruleKind, name));
   rbac.remove(root, ruleKind, name);
+  // A later role or token with the same name must not inherit anything.
+  if (ruleKind === 'role') revokeRole(name, context);
+  if (ruleKind === 'token') removeTokenBindings(name, context);
   context.audit('access', `${subject} removed`, body);
   return DONE;
+}
+
+/** A token that is left without roles stays, because other rules and ACLs may still name it. */
+function revokeRole(role: string, { root, state: { rbac } }: ApplyContext): void {
+  // Removing the override of a built-in role restores its default.
+  if (builtInGrants(role) !== undefined) return;
+  for (const { name, rule } of rbac.rules(root)) {
+    if (!('roles' in rule) || !rule.roles.includes(role)) continue;
+    const roles = rule.roles.filter((other) => other !== role);
+    if (roles.length === 0 && rule.kind === 'holder') rbac.remove(root, rule.kind, name);
+    else rbac.set(root, { name, rule: { ...rule, roles } });
+  }
+}
+
+/** Removes the roles that other namespaces have bound to a token. */
+function removeTokenBindings(name: string, { root, state }: ApplyContext): void {
+  const identity = `${getTokenPrefix(root)}${name}`;
+  for (const path of [ROOT, ...state.nodes.roots.map(({ path }) => path)])
+    state.rbac.remove(path, 'holder', identity);
+}
+
+function getTokenPrefix(root: string): string {
+  return root === ROOT
+    ? TOKEN_IDENTITY_PREFIX
+    : `${TOKEN_IDENTITY_PREFIX}${toNamespaceName(root)}/`;
 }
 
 /**
@@ -131,8 +159,7 @@ function withResetRevision(name: string, rule: TokenRule, context: ApplyContext)
  * any other identity or a wildcard.
  */
 export function parseLocalTokenName(identity: string, root: string): string | undefined {
-  const prefix =
-    root === ROOT ? TOKEN_IDENTITY_PREFIX : `${TOKEN_IDENTITY_PREFIX}${toNamespaceName(root)}/`;
+  const prefix = getTokenPrefix(root);
   const name = identity.startsWith(prefix) ? identity.slice(prefix.length) : '';
   return name === '' || name.endsWith('*') || name.includes('/') ? undefined : name;
 }

@@ -3,9 +3,10 @@
  * the last admin cannot be locked out.
  */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../../src/common/model/access.js';
+import type { Rule, RuleKind } from '../../../../src/common/model/access.js';
 import type { CommandBody } from '../../../../src/common/model/command.js';
 import { RULES_MAX } from '../../../../src/common/model/limits.js';
+import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
 import { TreeState } from '../../../../src/server/state/state-tables.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import {
@@ -20,6 +21,7 @@ import {
   setQuota,
   sid,
 } from '../../../support/state/driver.js';
+import { reload } from '../../../support/state/managed.js';
 import {
   AUDIT_INFO,
   createEnforcingDriver,
@@ -142,6 +144,59 @@ describe('role assignment', () => {
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
       `"token "ci" does not exist: create it with these roles"`,
     );
+  });
+});
+
+describe('a name that is used again', () => {
+  const createToken = (...roles: string[]): Rule => ({
+    kind: 'token',
+    roles,
+    hash: 'ab'.repeat(32),
+    expiresAt: 0,
+  });
+  const removeRule = (ruleKind: RuleKind, name: string) =>
+    ({ kind: 'removeRule', ruleKind, name, ...AUDIT_INFO }) as const;
+  const writer: Rule = { kind: 'role', grants: ['write /'] };
+
+  it('does not give the holders of a removed role its new grants', () => {
+    const holders = {
+      only: createToken('ext'),
+      both: createToken('ext', 'caller'),
+      'cert:only': roleBinding('ext'),
+      'cert:both': roleBinding('caller', 'ext'),
+    };
+    const driver = createEnforcingDriver({ ext: writer, ...holders });
+    driver.execute(removeRule('role', 'ext'));
+    driver.execute(setRule('ext', writer));
+    for (const identity of ['token:only', 'token:both', 'cert:only', 'cert:both'])
+      expect(driver.executeAs(identity, create('/x')), identity).toBe('DENIED');
+    const rules = reload(driver.tree).rbac.rules();
+    expect(
+      Object.fromEntries(
+        rules.flatMap(({ name, rule }) => ('roles' in rule ? [[name, rule.roles]] : [])),
+      ),
+    ).toEqual({
+      only: [],
+      both: ['caller'],
+      'cert:both': ['caller'],
+      [ROOT_USER]: ['admin'],
+    });
+  });
+
+  it('leaves the holders of a built-in role when its override is removed', () => {
+    const driver = createEnforcingDriver({ operator: writer, ci: createToken('operator') });
+    driver.execute(removeRule('role', 'operator'));
+    expect(driver.executeAs('token:ci', create('/x'))).toBe('created');
+  });
+
+  it("does not give a new token the removed token's roles in other namespaces", () => {
+    const driver = createEnforcingDriver({ ci: createToken('caller') });
+    driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
+    for (const name of ['token:ci', 'token:ci2'])
+      driver.execute(setRule(name, roleBinding('admin')), { namespace: 'staging' });
+    driver.execute(removeRule('token', 'ci'));
+    const rules = driver.tree.rbac.rules(toNamespaceRoot('staging'));
+    expect(rules.map(({ name }) => name)).toEqual(['token:ci2']);
   });
 });
 
