@@ -176,9 +176,10 @@ export function isLoss({
 }
 
 /**
- * Like `isLoss`, and also true for an instance of a backup that has not returned after the restore.
- * It may have been replaced since the backup, so it counts only in a service that is left empty.
+ * Like `isLoss`, and also true for an instance of a backup that has not returned after the restore,
+ * and for one whose credential was revoked or has expired. Both may be intended, so they count only
+ * in a service that is left empty.
  */
 export function isPossibleLoss(departure: Parameters<typeof isLoss>[0]): boolean {
-  return isLoss(departure) || departure.reason === 'restored';
+  return isLoss(departure) || departure.reason === 'restored' || departure.reason === 'revoked';
 }

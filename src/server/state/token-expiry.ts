@@ -21,14 +21,17 @@ const EXPIRED_REPORT_MS = DAY_MS;
 
 /** The tokens of all namespaces that need a warning at wall time `now`, earliest expiry first. */
 export function findExpiringTokens(
-  { rbac, sessions }: Pick<TreeState, 'rbac' | 'sessions'>,
+  { rbac, sessions, extensions }: Pick<TreeState, 'rbac' | 'sessions' | 'extensions'>,
   now: number,
 ): ExpiringToken[] {
-  // Collect the identities that sessions use lazily. The scan is needed only if a short-lived token
-  // is about to expire.
+  // Collect the identities of sessions and managed instances lazily. The scan is needed only if a
+  // short-lived token is about to expire.
   let identitiesInUse: ReadonlySet<string> | undefined;
   const isInUse = (identity: string): boolean => {
-    identitiesInUse ??= new Set([...sessions.values()].flatMap(({ identities }) => identities));
+    identitiesInUse ??= new Set([
+      ...[...sessions.values()].flatMap(({ identities }) => identities),
+      ...[...extensions.records()].flatMap(({ row }) => row.extension.owner?.identities ?? []),
+    ]);
     return identitiesInUse.has(identity);
   };
   const expiringTokens: ExpiringToken[] = [];

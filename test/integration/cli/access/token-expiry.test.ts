@@ -11,6 +11,8 @@ import type { Client } from '../../../../src/client/index.js';
 import { formatToken } from '../../../../src/common/codec/api-token.js';
 import { TOKEN_EXPIRED } from '../../../../src/common/model/audit-records.js';
 import { services } from '../../../../src/common/rpc/service-definitions.js';
+import { startConsulServer } from '../../../../src/protocols/consul/server.js';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { connect } from '../../../support/client/connect.js';
 import { HttpHarness } from '../../../support/protocols/http/harness.js';
@@ -61,7 +63,7 @@ async function fetchText(path: string, token: string): Promise<string> {
 }
 
 beforeEach(async () => {
-  http = await HttpHarness.start();
+  http = await HttpHarness.start({ extraListeners: [startHttpServer, startConsulServer] });
   await addToken('admin', { role: 'admin' });
   admin = connectAs('admin');
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
@@ -96,6 +98,15 @@ test('a one-hour token is reported as expiring only in its second half, and only
   await addToken('expired', { ttlMs: HOUR, expiresInMs: -MINUTE });
   for (const id of ['fresh', 'used']) await connectAs(id).register('web', ENDPOINT, { id });
   expect(await expiringTokenNames(admin)).toEqual(['used']);
+});
+
+test('a one-hour token is reported as expiring while it owns an instance without a session', async () => {
+  await addToken('job', { ttlMs: HOUR, expiresInMs: 20 * MINUTE });
+  const consul = http.harness.member.protocolServers.at(-1)!.address;
+  const body = JSON.stringify({ Name: 'web', Port: 80 });
+  const options = { method: 'PUT', headers: bearer('job'), body };
+  expect((await fetch(`http://${consul}/v1/agent/service/register`, options)).status).toBe(200);
+  expect(await expiringTokenNames(admin)).toEqual(['job']);
 });
 
 test('a client is warned only about its own token and the tokens of namespaces that it operates', async () => {

@@ -6,9 +6,9 @@ import type { Revision } from '../../../../src/common/model/id-types.js';
 import { InstanceLosses } from '../../../../src/server/member/clients/instance-losses.js';
 import { rev } from '../../../support/state/driver.js';
 
-const REASONS: Record<string, DepartureReason> = { '-': 'closed', '!': 'expired' };
+const REASONS: Record<string, DepartureReason> = { '-': 'closed', '!': 'expired', '/': 'revoked' };
 
-/** In `history`, "+a" registers a, "-a" deregisters it and "!a" expires it, all at time 0. */
+/** In `history`, "+a" registers a, "-a" deregisters, "!a" expires and "/a" revokes it, at time 0. */
 function lossesAfter(history: string): InstanceLosses {
   const present = new Map<string, { createRevision: Revision }>();
   const departures: Departure[] = [];
@@ -32,6 +32,8 @@ test.each([
   ['two crashes of which the later one came back', 1, '+a +b +c !a !b +b'],
   ['a crash loop with new ids', 0, '+a !a +b !b +c !c +d'],
   ['a crash loop that ends in a crash', 1, '+a !a +b !b +c !c'],
+  ['the revocation of one instance', 0, '+a +b /a'],
+  ['the revocation of all instances', 2, '+a +b /a /b'],
   ['a crash, a restart and a clean exit', 0, '+a !a +a -a'],
 ])('after %s, the number of lost instances is %i', (_, lost, history) => {
   expect(lossesAfter(history).at(0).lost).toBe(lost);
