@@ -38,7 +38,7 @@ inhibit_rules:
     target_matchers: [alertname =~ "Rollcall.+", severity =~ "ticket|info"]
     equal: [cluster]
   - source_matchers: [alertname = RollcallServiceDown]
-    target_matchers: [alertname =~ "RollcallServiceBelowExpected|RollcallServiceSuspect"]
+    target_matchers: [alertname =~ "RollcallServiceBelowExpected|RollcallServiceSuspect|RollcallServiceHighErrorRate"]
     equal: [cluster, service]
 
 receivers:

@@ -25,6 +25,13 @@ groups:
           max by (cluster, service, status, reason) (
             rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:partitioned
           )
+      # 1 while a service is down, and 0 for a minute afterwards. A healthy service may have no series.
+      - record: rollcall:service_down
+        expr: |
+          max by (cluster, service) (
+            rollcall:service_health{reason=~"none_up|only_suspects|most_missing"}
+            or 0 * max_over_time(rollcall:service_health{reason=~"none_up|only_suspects|most_missing"}[1m])
+          )
       # The number of hosts by the problem of their agent. An agent that the cluster has never
       # accepted is counted only if Prometheus scrapes it, with the same `cluster` label.
       - record: rollcall:agent_problems
@@ -150,7 +157,8 @@ groups:
       - alert: RollcallServiceDown
         # After a restore, all instances are suspects for a minute, so that reason must last for
         # two. Members retain 50 departures per service, so they cannot determine whether a larger
-        # loss is more than half of the service.
+        # loss is more than half of the service. The last term detects a crash loop, which is never
+        # down for a whole minute: it has recovered three times in five minutes.
         expr: |
           max by (cluster, service) (
             rollcall:service_health{reason=~"none_up|most_missing"}
@@ -158,6 +166,7 @@ groups:
             or rollcall:service_health{reason=~"instances_lost|calls_failing"} and on (cluster, service) (
               rollcall:service_lost > 50 and rollcall:service_up < 0.5 * rollcall:service_up_recent
             )
+            or resets(rollcall:service_down[5m]) >= 3
           )
         for: 1m
         labels: { severity: page }
@@ -165,7 +174,7 @@ groups:
           summary: "More than half of {{ $labels.service }} is down"
           description: >-
             For one minute, none or fewer than half of the instances of {{ $labels.service }} have
-            been UP.
+            been UP, or that has happened three times in five minutes.
           hurts_users: "Yes: the remaining instances, if any, carry the whole load."
           act_now: "Yes: find the common cause of the failures and fix it."
           first_step: "Run `rollcall events --since 15m` to see the common attributes of the lost instances."

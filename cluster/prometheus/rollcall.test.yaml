@@ -84,6 +84,18 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
+  - name: RollcallServiceDown fires for a crash loop whose callers do not report, but not for two restarts
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="db", status="down", reason="none_up"}', values: '_x11 1 1 stale _x9 1 1 stale' }
+    promql_expr_test:
+      - eval_time: 7m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
+      - { eval_time: 14m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+
   - name: RollcallServiceDown fires when a service without an expected size loses all instances
     interval: 15s
     input_series:
@@ -298,6 +310,7 @@ tests:
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallServiceHighErrorRate", alertstate="firing", service="web", severity="page"}', value: 1 }
 
   - name: no alert fires for calls that fail for three minutes, or for instances that start or drain during a deploy
