@@ -169,10 +169,13 @@ export function createRoutes(
   // responses reveal only the member's health.
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
-    const { hasQuorum, isQuarantined, isCorrupt } = service.status();
+    const { hasQuorum, isQuarantined, isCorrupt, isAwaitingVoter } = service.status();
     if (isQuarantined) return c.text('in quarantine\n', 503);
     if (isCorrupt) return c.text('the state of the members has diverged\n', 503);
-    return hasQuorum ? c.text('ok\n') : c.text('no quorum\n', 503);
+    if (!hasQuorum) return c.text('no quorum\n', 503);
+    if (isAwaitingVoter)
+      return c.text('a running voter has not connected to this member yet\n', 503);
+    return c.text('ok\n');
   });
   app.get('/', (c) => {
     const isBrowser = c.req.header('accept')?.includes('text/html') === true;

@@ -625,6 +625,11 @@ export interface ServiceStatus extends TreeStats {
   readonly leader: string | undefined;
   readonly hasQuorum: boolean;
   /**
+   * True if this member is connected to a voter that has sent it nothing since it started. That
+   * voter may still resolve its name to a previous address, and the two could not elect a leader.
+   */
+  readonly isAwaitingVoter: boolean;
+  /**
    * True if the member's disk was damaged. It rejects all requests until it has refetched its
    * state.
    */

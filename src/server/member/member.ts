@@ -202,6 +202,9 @@ export class Member implements MemberApi, TransportHandler {
       self: core.status(),
       leader: configuredMembers.find(({ id }) => id === leader)?.name,
       hasQuorum: core.hasQuorum,
+      isAwaitingVoter: configuration.voters.some(
+        ({ id }) => !core.peers.statuses.has(id) && this.#deps.transport.isConnected?.(id) === true,
+      ),
       isQuarantined: parts.quarantine.isOn,
       isCorrupt: parts.integrity.divergence !== undefined,
       targetVoters: configuration.target ?? 0,

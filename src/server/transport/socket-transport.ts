@@ -275,6 +275,10 @@ export class SocketTransport implements Transport {
     this.#inbound.get(member)?.end('removed from the cluster');
   }
 
+  isConnected(peer: MemberId): boolean {
+    return this.#links.get(peer)?.isUp ?? false;
+  }
+
   send(to: MemberId, messages: readonly PeerMessage[]): void {
     const link = this.#links.get(to);
     if (link?.isUp === true) link.send(encodePayloads(messages));

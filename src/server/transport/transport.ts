@@ -40,6 +40,8 @@ export interface Transport {
    * is recorded about it here, such as that it was removed from the cluster.
    */
   disconnectMember(member: MemberId): void;
+  /** Returns whether the link that this member has dialed to the peer is established. */
+  isConnected?(peer: MemberId): boolean;
   /**
    * Sends messages to a peer. Never blocks or throws; messages that cannot be sent soon are
    * dropped.
