@@ -48,6 +48,38 @@ test('the guard counts healthy instances, servers and replacements', async () =>
   expect(await prune()).toBe('deleted Instance db/3\n');
 });
 
+test.each(['instance', 'host'])(
+  'a replacement that the drain of its %s covers is no capacity',
+  async (kind) => {
+    const { admin, apply } = await setUp();
+    const [old, next] = ['old', 'new'].map((id, i) =>
+      toYaml({ ...instance(`db/${id}`), address: `10.0.0.${i + 1}` }),
+    );
+    await apply(old!);
+    if (kind === 'host') await admin.drainHost('10.0.0.1', { force: true });
+    else await admin.drain('db', 'old', { force: true });
+    await apply(next!, '--prune');
+    await expect(apply(old!, '--prune')).rejects.toThrow('1 of 1 healthy instances of db');
+    await (kind === 'host' ? admin.undrainHost('10.0.0.1') : admin.undrain('db', 'old'));
+    expect(await apply(old!, '--prune')).toContain('deleted Instance db/new');
+  },
+);
+
+test('a grant moves between two roles in both directions without a deregistration', async () => {
+  const { cluster, admin, apply } = await setUpEnforced();
+  const roles = (holder: string) =>
+    toYaml(
+      ...['a', 'b'].map((name) =>
+        role(name, 'read db', ...(name === holder ? ['register db'] : [])),
+      ),
+    );
+  await apply(roles('a'));
+  const token = await admin.access.createToken('db', { roles: ['a', 'b'] });
+  await cluster.connect({ token }).register('db', { address: '10.0.0.2', port: 1 });
+  expect(await apply(roles('b'))).toBe('updated Role b\nupdated Role a\n');
+  expect(await apply(roles('a'))).toBe('updated Role a\nupdated Role b\n');
+});
+
 test('the guard adds up what deletions and several rules deregister', async () => {
   const { cluster, admin, apply } = await setUpEnforced();
   const roles = (grant: string) => [role('a', grant), role('b', grant)];

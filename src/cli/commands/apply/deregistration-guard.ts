@@ -3,16 +3,17 @@ import type { Instance, ServiceLoss } from '../../../client/index.js';
 import { isExcessiveLoss } from '../../../common/catalog/capacity-guard.js';
 import { isCapacity } from '../../../common/catalog/routing.js';
 import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { coversService, type Host, toHostKey } from '../../../common/model/hosts.js';
 import { Failure } from '../../errors.js';
 import type { ServiceState } from './ownership.js';
 import type { Change } from './plan.js';
-import { getServiceKey, toInstanceFields } from './resources.js';
+import { getServiceKey, type ResourceOf, toInstanceFields } from './resources.js';
 
 export class DeregistrationGuard {
   /** By service, its size before the run, and how many of its instances the run removes. */
   readonly #losses = new Map<string, ServiceLoss>();
 
-  /** Throws if the plan deletes too many instances. One that it creates replaces one of them. */
+  /** Throws if the plan deletes too many instances. One that it creates replaces one, unless it is drained. */
   constructor(changes: readonly Change[], services: ReadonlyMap<string, ServiceState>) {
     const instanceChanges = changes.flatMap(({ action, resource }) =>
       resource.kind === 'Instance' ? { action, resource } : [],
@@ -21,14 +22,19 @@ export class DeregistrationGuard {
       const deletions = items.filter(({ action }) => action === 'delete');
       if (deletions.length === 0) continue;
       const ids = new Set(deletions.map(({ resource }) => toInstanceFields(resource).id));
-      const created = items.filter(({ action }) => action === 'create').length;
-      const toLoss = (list: readonly Instance[]) => {
-        const leaving = Math.max(0, list.filter(({ id }) => ids.has(id)).length - created);
+      const created = items.flatMap((it) => (it.action === 'create' ? it.resource : []));
+      const toLoss = (list: readonly Instance[], added: number) => {
+        const leaving = Math.max(0, list.filter(({ id }) => ids.has(id)).length - added);
         return { service, instances: list.length, leaving };
       };
-      const { instances } = services.get(service)!;
-      this.add(toLoss(instances));
-      checkLoss(toLoss(instances.filter(isCapacity)), 'healthy instances');
+      const state = services.get(service)!;
+      const drained = created.filter((resource) => isDrainedOnCreation(resource, state));
+      const hint =
+        drained[0] &&
+        `${drained[0].name} would be created drained: run \`rollcall undrain\` first, or add --force`;
+      this.add(toLoss(state.instances, created.length));
+      const healthy = state.instances.filter(isCapacity);
+      checkLoss(toLoss(healthy, created.length - drained.length), 'healthy instances', hint);
     }
   }
 
@@ -41,10 +47,22 @@ export class DeregistrationGuard {
   }
 }
 
-function checkLoss(loss: ServiceLoss, noun: string): void {
+/** A drain outlives its instance, and that of a host also covers later instances. */
+function isDrainedOnCreation(resource: ResourceOf<'Instance'>, state: ServiceState): boolean {
+  const { service, id, host, address } = toInstanceFields(resource);
+  const coversInstance = ({ name, agents, drain }: Host) =>
+    drain !== undefined &&
+    coversService(drain.services, service) &&
+    [name, ...agents.map((agent) => agent.address)]
+      .map(toHostKey)
+      .includes(toHostKey(host || address));
+  return state.overrides.some((it) => it.id === id) || (state.hosts ?? []).some(coversInstance);
+}
+
+function checkLoss(loss: ServiceLoss, noun: string, hint?: string): void {
   if (!isExcessiveLoss(loss)) return;
   throw new Failure(
     `the files would deregister ${loss.leaving} of ${loss.instances} ${noun} of ${loss.service}`,
-    'add what is missing to the files, or add --force',
+    hint ?? 'add what is missing to the files, or add --force',
   );
 }

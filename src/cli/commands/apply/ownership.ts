@@ -10,6 +10,7 @@ import {
   REGION_MINIMUM_FIELD,
   REGIONS_FIELD,
 } from '../../../common/codec/balancing-fields.js';
+import type { Host } from '../../../common/model/hosts.js';
 import { hasPrimaryTag, hasValuelessPrimaryTag } from '../../../common/model/primary.js';
 import { describeAuthor } from '../../instance-actions.js';
 import {
@@ -25,6 +26,8 @@ export interface ServiceState {
   /** All local instances, including those that are not static. */
   readonly instances: readonly Instance[];
   readonly overrides: readonly OverrideView[];
+  /** The hosts that have an agent or a drain. They are read only for `--prune`. */
+  readonly hosts?: readonly Host[];
   /** Oldest first. */
   readonly departures: readonly DepartureView[];
 }

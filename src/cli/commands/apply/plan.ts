@@ -155,11 +155,14 @@ function planDelete(resource: Resource, state: PlanState): Step[] {
 }
 
 /** A permission that moves to a new role or binding is granted before it is revoked. */
-function getPhase({ action, resource: { kind } }: Change): number {
+function getPhase({ action, resource, previous }: Change): number {
+  const { kind } = resource;
   // A quota that is full would reject the other changes on every run.
   if (action === 'delete' && (kind === 'StorageQuota' || kind === 'Quota')) return -1;
   if (action === 'delete') return 3;
   if (action === 'create') return 0;
+  const isRole = resource.kind === 'Role' && previous?.kind === 'Role';
+  if (isRole && previous.grants.every((grant) => resource.grants.includes(grant))) return 0;
   return kind === 'Role' ? 2 : Number(kind === 'RoleBinding');
 }
 

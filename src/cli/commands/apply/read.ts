@@ -15,6 +15,7 @@ import {
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
 import { ignoreErrorCodes } from '../../../common/model/errors.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
+import type { Host } from '../../../common/model/hosts.js';
 import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
 import { lastPathSegment, ROOT } from '../../../common/model/path.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
@@ -139,11 +140,17 @@ export async function readServiceStates(
     ...state.resources.filter((it) => prune && !desired.has(getResourceKey(it))),
   ];
   const services = new Map<string, ServiceState>();
+  const hostsByNamespace = new Map<string, readonly Host[]>();
   for (const resource of candidates.sort(compareResources)) {
     if (resource.kind !== 'Instance' || !state.unmanaged.has(resource.namespace)) continue;
     const [key, { service }] = [getServiceKey(resource), toInstanceFields(resource)];
-    if (!services.has(key))
-      services.set(key, await readServiceState(await getClient(resource.namespace), service));
+    if (services.has(key)) continue;
+    const client = await getClient(resource.namespace);
+    const hosts =
+      hostsByNamespace.get(resource.namespace) ??
+      (prune ? await client.admin.hosts({ recordsOnly: true }) : []);
+    hostsByNamespace.set(resource.namespace, hosts);
+    services.set(key, { ...(await readServiceState(client, service)), hosts });
   }
   return services;
 }
