@@ -133,7 +133,7 @@ const HINTS: Readonly<Record<ErrorCode, string>> = {
   CORRUPT: 'a member detected corrupt data and does not serve it: see its log',
   INTERNAL: REPORT_BUG_HINT,
   UNAUTHENTICATED:
-    'use unexpired credentials issued by this cluster: see `rollcall access token --help` and `rollcall cert client --help`',
+    'use unexpired credentials issued by this cluster: if you signed in, repeat `rollcall login`; otherwise see `rollcall access token --help` and `rollcall cert client --help`',
 };
 
 /** Exit codes by error code. All other errors exit with 1. */
