@@ -156,6 +156,7 @@ test.each([
       await expect.poll(states, pollOptions).toEqual(['STALE', 'STALE']);
       expect([web.pick().id, value.value]).toEqual([a.id, 'x']);
       await access.setRole('mine', grants);
+      await access.setRoles('token:mine', ['mine']);
       await using b = await admin.register('web', serverAddress, { id: 'b' });
       await expect.poll(() => web.instances.map(({ id }) => id), pollOptions).toEqual([a.id, b.id]);
       await expect.poll(states, pollOptions).toEqual(['LIVE', 'LIVE']);
