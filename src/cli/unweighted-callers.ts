@@ -49,7 +49,7 @@ export async function warnOfUnweightedCallers(
   }
 }
 
-/** Members do not know which clients of Consul's API read a service, so this names none. */
+/** Warns if equal balancing exceeds the split's weight. Members do not track Consul's clients. */
 function describeConsulShare(instances: readonly Instance[], split: Split): string | undefined {
   const { endpoints, sides } = route(instances, { split });
   const percent = Math.round((100 * (sides?.new.length ?? 0)) / endpoints.length);

@@ -159,7 +159,7 @@ export class WatchSet implements WatchConnection {
     this.#epochStartMs = ageMs > 0 ? this.#options.time.nowMs() - ageMs : undefined;
   }
 
-  /** The time since the cluster's last restore or recovery, or 0 if the last snapshot named none. */
+  /** The time since the cluster's last restore or recovery, or 0 if none is known. */
   get epochAgeMs(): number {
     return this.#epochStartMs === undefined ? 0 : this.#options.time.nowMs() - this.#epochStartMs;
   }

@@ -177,8 +177,8 @@ async function register(request: CompatRequest, deps: CompatDeps) {
 }
 
 /**
- * In Consul, the request would update the service that the node's agent has registered. Here it
- * would add a second instance, which has no checks and leaves the first one's tags as they are.
+ * Throws if the node's agent has registered the service ID. Consul would update that service, but
+ * here the request would add a duplicate without checks, and leave the original's tags unchanged.
  */
 async function rejectAgentService(
   { serviceId, spec }: ParsedService,

@@ -29,7 +29,7 @@ export function isSameOrLater(version: Version, other: Version): boolean {
   return version.clusterEpoch === other.clusterEpoch && version.revision >= other.revision;
 }
 
-/** The times that decide whether a state is sent. Both are 0 while the state is not current. */
+/** The durations that limit how long an update is withheld. Both are 0 if the server is stale. */
 export interface Elapsed {
   /** The time since the client's request. */
   readonly waitedMs: number;
@@ -70,7 +70,7 @@ export function mayReplaceCatalog(
   return isSettled(catalog, clientVersion, epochAgeMs);
 }
 
-/** Returns false while servers may still be registering after a restore that the client missed. */
+/** Returns true if the client has this epoch, or if servers have had a minute to register in it. */
 function isSettled(state: Version, clientVersion: Version, epochAgeMs: number): boolean {
   return state.clusterEpoch === clientVersion.clusterEpoch || epochAgeMs >= RESTORED_SESSION_MS;
 }

@@ -625,8 +625,8 @@ export interface ServiceStatus extends TreeStats {
   readonly leader: string | undefined;
   readonly hasQuorum: boolean;
   /**
-   * True if this member is connected to a voter that has sent it nothing since it started. That
-   * voter may still resolve its name to a previous address, and the two could not elect a leader.
+   * True if this member has an outbound link to a voter, but has received no status from it since
+   * startup. The voter may have a stale DNS record of this member, so the two could not elect a leader.
    */
   readonly isAwaitingVoter: boolean;
   /**

@@ -116,7 +116,7 @@ export class DepartureTable {
     for (const list of this.#byService.values()) yield list.length;
   }
 
-  /** Returns whether one of a service's departures may have been a loss. */
+  /** Returns whether an instance of the service left by a timeout, disconnect, restore or revocation. */
   hasLoss(service: string): boolean {
     return this.#byService.get(service)?.some(({ details }) => isPossibleLoss(details)) ?? false;
   }

@@ -13,7 +13,7 @@ export class DeregistrationGuard {
   /** By service, its size before the run, and how many of its instances the run removes. */
   readonly #losses = new Map<string, ServiceLoss>();
 
-  /** Throws if the plan deletes too many instances. One that it creates replaces one, unless it is drained. */
+  /** Throws if the plan deletes too many instances. Each undrained creation offsets a deletion. */
   constructor(changes: readonly Change[], services: ReadonlyMap<string, ServiceState>) {
     const instanceChanges = changes.flatMap(({ action, resource }) =>
       resource.kind === 'Instance' ? { action, resource } : [],
@@ -47,7 +47,7 @@ export class DeregistrationGuard {
   }
 }
 
-/** A drain outlives its instance, and that of a host also covers later instances. */
+/** Returns whether an existing drain of the instance's ID or host would apply to it. */
 function isDrainedOnCreation(resource: ResourceOf<'Instance'>, state: ServiceState): boolean {
   const { service, id, host, address } = toInstanceFields(resource);
   const coversInstance = ({ name, agents, drain }: Host) =>

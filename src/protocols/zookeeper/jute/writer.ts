@@ -62,9 +62,9 @@ export class JuteWriter {
   }
 
   /**
-   * Like `takeAll`, but the last chunk never holds a part of an earlier frame. kazoo reads one frame
-   * each time its socket is readable, so over TLS the last frame must end in a record of its own.
-   * Until kazoo needs that record, it keeps the socket readable.
+   * Like `takeAll`, but a batch of frames ends with a separate chunk, and so a separate TLS record.
+   * kazoo reads one frame per `select` and ignores data that TLS has already decrypted. The unread
+   * final record makes `select` return until kazoo has read the whole batch.
    */
   takeAllForTls(): readonly Uint8Array[] {
     const isBatch = this.frameCount > 1;

@@ -49,7 +49,7 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
   return DONE;
 }
 
-/** A token that is left without roles stays, because other rules and ACLs may still name it. */
+/** Removes a role from all bindings and tokens. A token without roles stays, since ACLs may name it. */
 function revokeRole(role: string, { root, state: { rbac } }: ApplyContext): void {
   // Removing the override of a built-in role restores its default.
   if (builtInGrants(role) !== undefined) return;
