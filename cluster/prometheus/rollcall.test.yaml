@@ -90,7 +90,7 @@ tests:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="db", status="down", reason="none_up"}', values: '_x11 1 1 stale _x9 1 1 stale' }
     promql_expr_test:
-      - eval_time: 7m
+      - eval_time: 7m45s
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
