@@ -7,11 +7,12 @@
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
+import { IS_BUN } from '../../common/lib/runtime.js';
 import { intercept } from './graceful-shutdown.js';
 import { DRAIN_IDLE_MS_MAX } from './limits.js';
 
 /** Capture the real timers, in case a test installs fake ones later. */
-const { setInterval, clearInterval, setImmediate } = globalThis;
+const { setInterval, clearInterval, setImmediate, setTimeout } = globalThis;
 const realNowMs = performance.now.bind(performance);
 
 /** Interval at which a closing server checks for idle connections. */
@@ -210,6 +211,9 @@ export class HttpDrain {
       this.#resolveFinished = resolve;
     });
     server.once('close', this.#resolveFinished).once('listening', this.#resolveFinished);
+    // Bun's `close` truncates a response that has ended but is not yet sent.
+    while (IS_BUN && [...this.#connections.values()].some(isFlushing))
+      await new Promise((resolve) => setTimeout(resolve, IDLE_CHECK_INTERVAL_MS));
     close();
     await finishedPromise;
     server.off('close', this.#resolveFinished).off('listening', this.#resolveFinished);
@@ -269,6 +273,10 @@ function isEventStream({ requests, latestResponse: response }: ConnectionState):
   const headers =
     Reflect.get(response, '_header') ?? `content-type: ${response.getHeader('content-type')}`;
   return /^content-type: text\/event-stream/im.test(headers);
+}
+
+function isFlushing({ latestResponse: response }: ConnectionState): boolean {
+  return response?.writableEnded === true && !response.writableFinished;
 }
 
 function isIdle(socket: Socket, state: ConnectionState): boolean {

@@ -10,6 +10,7 @@
  * drops a pending signal when its last listener is removed, and PID 1 ignores one without a listener.
  */
 import { constants } from 'node:os';
+import { IS_DENO } from '../../common/lib/runtime.js';
 
 /** A component that shuts down on a signal. */
 export interface SignalSubscriber {
@@ -99,10 +100,10 @@ class SignalDispatcher {
 
   /**
    * `signalNumber` is set if the operating system sent the signal, and not if the application
-   * emitted the event.
+   * emitted the event. Deno never sets it.
    */
   readonly #onSignal = (_: NodeJS.Signals, signalNumber?: number): void => {
-    const isFromOs = signalNumber !== undefined;
+    const isFromOs = signalNumber !== undefined || IS_DENO;
     if (isFromOs && !this.#isNeeded) {
       // Another handler may end the process only if it is the last listener.
       process.off(this.#signal, this.#onSignal);
@@ -148,11 +149,11 @@ class SignalDispatcher {
 
   /**
    * Re-raises the signal to get its default behavior. Exits explicitly as a fallback, because PID 1
-   * in a container ignores its own signals.
+   * in a container ignores its own signals, and Deno needs a permission to send one.
    */
   #exitWithSignal(): void {
     process.off(this.#signal, this.#onSignal);
-    process.kill(process.pid, this.#signal);
+    if (!IS_DENO) process.kill(process.pid, this.#signal);
     process.exit(128 + constants.signals[this.#signal]);
   }
 }

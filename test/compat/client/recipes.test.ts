@@ -6,6 +6,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -73,6 +74,8 @@ const CALLERS = 12;
 const SLOW_CALLERS = 6;
 /** A slow request outlasts the drain wait and PM2's default kill timeout. */
 const SLOW_MS = 2_500;
+/** More than the socket buffers hold. */
+const DOWNLOAD_BYTES = 40_000_000;
 const WAIT = { timeout: WAIT_TIMEOUT_MS, interval: 100 };
 
 const FILES = {
@@ -87,6 +90,12 @@ const FILES = {
       setTimeout(() => response.end(body), body.includes('slow') ? ${SLOW_MS} : 100);
     });
     await connect().register('orders', server.listen(0));`,
+  // The timer stands for a database connection, which keeps the event loop alive.
+  'download.js': `import { createServer } from 'node:http';
+    import { connect } from 'rollcall';
+    setInterval(() => undefined, 1_000);
+    const server = createServer((_, response) => response.end(Buffer.alloc(${DOWNLOAD_BYTES})));
+    await connect().register('web', server.listen(0));`,
   // Next.js has a copy of lib/orders.js for instrumentation, for route handlers and for pages.
   'instrumentation.js': `export async function register() {
       if (process.env.NEXT_RUNTIME === 'nodejs')
@@ -342,6 +351,40 @@ test.for(RECIPES)(
 // Bun and Deno have their own implementations of TLS.
 describeSecured('other runtimes', async () => {
   test.for(OTHER_RUNTIME_RECIPES)('$name loses no call in rolling restarts', checkRestarts);
+});
+
+/** Sends SIGTERM to `web` during a request, and resolves after its drain wait. */
+async function startRequestAndStop(command: string, send: (request: ClientRequest) => void) {
+  const stop = await startInstance('web', command);
+  const [instance] = (await cluster.admin.instances('web')).instances;
+  const request = httpRequest(instance!.url, { method: 'POST', agent: false });
+  const response = once(request, 'response') as Promise<[IncomingMessage]>;
+  send(request);
+  await once(request.socket ?? (await once(request, 'socket'))[0], 'connect');
+  const stopped = stop('SIGTERM');
+  await sleep(SLOW_MS);
+  return { request, response, stopped };
+}
+
+test.for(['node', 'bun', 'deno run -A'])(
+  'a node:http server under %s completes a slow download, and exits although it has a timer',
+  async (runtime) => {
+    const { response, stopped } = await startRequestAndStop(`${runtime} download.js`, (request) =>
+      request.setHeader('connection', 'keep-alive').end(),
+    );
+    expect((await readText((await response)[0])).length).toBe(DOWNLOAD_BYTES);
+    await stopped;
+  },
+);
+
+test.for(OTHER_RUNTIME_RECIPES)('$name completes a slow upload in a shutdown', async (recipe) => {
+  await startOrders(recipe);
+  const { request, response, stopped } = await startRequestAndStop(await build(recipe), (it) =>
+    it.setHeader('content-type', 'text/plain').write('a'),
+  );
+  request.end('b');
+  expect(await readText((await response)[0])).toBe('ab');
+  await stopped;
 });
 
 test.for([1, 2])(
