@@ -193,6 +193,8 @@ export async function bundleLibrary() {
     esModule: true,
     entryFileNames: '[name].js',
     chunkFileNames: 'shared/[name].js',
+    // An entry point loads its chunks before other packages, and this one must precede undici.
+    codeSplitting: { groups: [{ name: 'global-dispatcher', test: /global-dispatcher\.js$/ }] },
   });
   await bundle.close();
 }

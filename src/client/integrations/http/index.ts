@@ -4,6 +4,8 @@
  *
  * @module rollcall/http
  */
+import { restoreGlobalDispatcher } from './global-dispatcher.js';
+
 export { type AgentOptions, createAgent, type ServiceAgent } from './agent/index.js';
 export {
   createDispatcher,
@@ -11,3 +13,5 @@ export {
 } from './dispatcher.js';
 export { createFetch } from './fetch.js';
 export type { DispatcherOptions } from './options.js';
+
+restoreGlobalDispatcher();
