@@ -222,9 +222,16 @@ export function wasConnectFailure(error: unknown): boolean {
       (CONNECT_FAILURE_CODES.has(fields.code) &&
         fields.syscall !== 'read' &&
         fields.syscall !== 'write') ||
-      wasNotConnected(fields) ||
-      matchesDenoError(fields, DENO_CONNECT_FAILURE),
+      wasNotConnected(fields),
   );
+}
+
+/**
+ * Returns whether Deno's `fetch` failed to connect. The request may still have been sent, because
+ * Deno repeats it on a new connection if a reused one breaks.
+ */
+export function wasDenoConnectFailure(error: unknown): boolean {
+  return matchesErrorChain(error, (fields) => matchesDenoError(fields, DENO_CONNECT_FAILURE));
 }
 
 /** Returns whether an established connection was lost. */

@@ -4,9 +4,20 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import {
+  afterAll,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
 import { startFetchTargets } from '../../support/integrations/http/fetch-targets.js';
+import { type HttpFixture, startServer } from '../../support/integrations/http/support.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { install } from '../../support/system/install.js';
 import { pack } from '../../support/system/npm-pack.js';
@@ -33,6 +44,39 @@ const FILES = {
     }`,
   'main.mjs': `import { run } from './run.mjs';
     console.log(JSON.stringify(await run()));`,
+  'crash.mjs': `import { connect } from 'rollcall';
+    import { createFetch } from 'rollcall/http';
+    const client = connect({ timeoutMs: 30_000 });
+    const view = await client.discover('crashing', { policy: 'round-robin' }).ready({ min: 2 });
+    const call = createFetch(view);
+    const send = {
+      createFetch: (body) => call('/', { method: 'POST', body }),
+      run: (body) => view.run(({ url }) => fetch(url, { method: 'POST', body })),
+    }[process.argv[2]];
+    for (const body of ['a', 'b', 'c', 'd']) await (await send(body)).text();
+    console.log(await send('crash').then(({ status }) => status, () => 'failed'));
+    await client.close();`,
+  'global.mjs': `const { createDispatcher } = await import('rollcall/http');
+    const client = (await import('rollcall')).connect({ timeoutMs: 30_000 });
+    const post = async (origin, length = 3) => {
+      const init = { method: 'POST', body: 'abc', headers: { 'Content-Length': length } };
+      console.log(await fetch(origin, init).then((it) => it.text(), () => 'failed'));
+    };
+    await post('http://' + process.env.OTHER);
+    (await import('undici')).setGlobalDispatcher(createDispatcher(client));
+    await post('http://' + process.env.OTHER);
+    await post('http://web.rollcall');
+    await post('http://web.rollcall', 5);
+    await client.close();`,
+  'create.mjs': `import { connect } from 'rollcall';
+    import * as http from 'rollcall/http';
+    const client = connect();
+    try {
+      http[process.argv[2]](client.discover('web'));
+    } catch ({ code, message }) {
+      console.log(code, message);
+    }
+    await client.close();`,
   'app/route.js': `import { run } from '../run.mjs';
     export const GET = async () => Response.json(await run());`,
 };
@@ -44,7 +88,7 @@ vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 beforeAll(async () => {
   cwd = mkdtempSync(join(tmpdir(), 'rollcall-fetch-'));
   mkdirSync(join(cwd, 'app'));
-  for (const [name, text] of Object.entries(FILES)) writeFileSync(join(cwd, name), text);
+  for (const [name, code] of Object.entries(FILES)) writeFileSync(join(cwd, name), code);
   cpSync(
     new URL('../../support/programs/fetch-cases.mjs', import.meta.url),
     join(cwd, 'fetch-cases.mjs'),
@@ -58,8 +102,9 @@ beforeAll(async () => {
 afterAll(() => rmSync(cwd, { recursive: true, force: true }));
 beforeEach((context) => skipIfMissing(context, skipReason));
 
-async function createProcessOptions() {
+async function createProcessOptions(addTargets?: (fixture: HttpFixture) => Promise<void>) {
   const { fixture, other } = await startFetchTargets();
+  await addTargets?.(fixture);
   const env = {
     PATH: process.env.PATH,
     HOME: cwd,
@@ -77,13 +122,57 @@ function expectAllCasesPass(json: string): void {
   expect(actual).toEqual(expected);
 }
 
+const RUNTIMES = { 'Node.js': [process.execPath], Bun: [BUN], Deno: [DENO, 'run', '-A'] } as const;
+type Runtime = keyof typeof RUNTIMES;
+
+async function run(
+  runtime: Runtime,
+  args: readonly string[],
+  addTargets?: (fixture: HttpFixture) => Promise<void>,
+): Promise<string> {
+  const [file, ...flags] = RUNTIMES[runtime];
+  const options = await createProcessOptions(addTargets);
+  return (await promisify(execFile)(file, [...flags, ...args], options)).stdout;
+}
+
+describe.each(Object.keys(RUNTIMES) as Runtime[])('on %s', (runtime) => {
+  test('createFetch passes every case', async () => {
+    expectAllCasesPass(await run(runtime, ['main.mjs']));
+  });
+
+  test.each(['createFetch', 'run'])(
+    '%s does not repeat a POST whose server crashes',
+    async (method) => {
+      let receivedCount = 0;
+      const output = await run(runtime, ['crash.mjs', method], async ({ client }) => {
+        for (let i = 0; i < 2; i++) {
+          const server = await startServer('', async (request, response) => {
+            if ((await text(request)) === 'crash' && ++receivedCount === 1) await server.crash();
+            else response.end();
+          });
+          onTestFinished(() => server.crash());
+          await client.register('crashing', server.port);
+        }
+      });
+      expect({ output, receivedCount }).toEqual({ output: 'failed\n', receivedCount: 1 });
+    },
+  );
+});
+
+test("Node.js's fetch sends its own Content-Length after the import, and through the dispatcher", async () => {
+  expect((await run('Node.js', ['global.mjs'])).trim().split('\n')).toEqual([
+    'other POST / abc',
+    'other POST / abc',
+    'POST /api/ abc',
+    'failed',
+  ]);
+});
+
 test.each([
-  ['Node.js', process.execPath, []],
-  ['Bun', BUN, []],
-  ['Deno', DENO, ['run', '-A']],
-])('createFetch passes every case on %s', async (_, file, args) => {
-  const options = await createProcessOptions();
-  expectAllCasesPass((await promisify(execFile)(file, [...args, 'main.mjs'], options)).stdout);
+  ['createAgent', 'Deno'],
+  ['createDispatcher', 'Bun'],
+] as const)('%s is rejected on %s, where it cannot keep its contract', async (name, runtime) => {
+  expect(await run(runtime, ['create.mjs', name])).toMatch(/^INVALID_ARGUMENT .* createFetch/);
 });
 
 test('createFetch passes every case in a route handler of Next.js', async () => {

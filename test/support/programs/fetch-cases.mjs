@@ -6,10 +6,12 @@ import { Readable } from 'node:stream';
 
 const ORIGIN = 'http://web.rollcall';
 const LARGE = 3 * 1024 * 1024;
+const CHUNK = 'x'.repeat(LARGE / 48);
 const REJECTED = 'error INVALID_ARGUMENT';
 const bytes = (text) => new TextEncoder().encode(text);
 const post = (body, fields) => ({ method: 'POST', body, duplex: 'half', ...fields });
 const secret = { headers: { authorization: 'Bearer example' } };
+const withLength = { headers: { 'Content-Length': '3' } };
 const go = (status, to) => `/go?status=${status}&to=${encodeURIComponent(to)}`;
 
 async function* slowChunks(...texts) {
@@ -67,6 +69,18 @@ const inputCases = (call) => [
     () => call(new Request(ORIGIN, post('a')), { method: 'PUT', body: 'b' }),
     'PUT /api/ b',
   ],
+  [
+    'the length of a Request with a large Blob',
+    () => call(new Request(`${ORIGIN}/length`, post(new Blob(Array(48).fill(CHUNK))))),
+    // Deno does not tell such a body from an endless stream.
+    'Deno' in globalThis ? 'none' : `${LARGE}`,
+  ],
+  ['a Content-Length', () => call('/', post('abc', withLength)), 'POST /api/ abc'],
+  [
+    'a Request with a Content-Length',
+    () => call(new Request(ORIGIN, post('abc', withLength))),
+    'POST /api/ abc',
+  ],
   ['a Request as options', () => call('/size', new Request('http://gateway/', post('abc'))), '3'],
   ['header pairs', () => call('/', { headers: [['Authorization', 'a']] }), 'GET /api/ authorized'],
   ['Headers', () => call('/', { headers: new Headers(secret.headers) }), 'GET /api/ authorized'],
@@ -81,11 +95,7 @@ const inputCases = (call) => [
   ['URLSearchParams', () => call('/form', post(new URLSearchParams('a=1'))), 'a=1'],
   ['FormData', () => call('/form', post(form())), 'a=1 file=name.txt'],
   ['a stream', () => call('/', post(stream('a', 'b'))), 'POST /api/ ab chunked'],
-  [
-    'a large stream',
-    () => call('/size', post(stream(...Array(48).fill('x'.repeat(LARGE / 48))))),
-    `${LARGE}`,
-  ],
+  ['a large stream', () => call('/size', post(stream(...Array(48).fill(CHUNK)))), `${LARGE}`],
   ['an async iterable', () => call('/', post(slowChunks('a', 'b'))), 'POST /api/ ab chunked'],
   ['a Node.js stream', () => call('/size', post(Readable.from([bytes('ab')]))), '2'],
   [
@@ -212,7 +222,12 @@ export async function runFetchCases(client, createFetch, other) {
       'NO_INSTANCE',
     ],
     ['run, when another server refuses', () => countAttempts(discover('flaky'), web), '1'],
-    ['run', () => web.run(({ url }) => fetch(url, post('a'))), 'POST /api a'],
+    [
+      'run',
+      // Deno's error does not tell whether the request was sent.
+      () => web.run(({ url }) => fetch(url, post('a')), { idempotent: 'Deno' in globalThis }),
+      'POST /api a',
+    ],
     [
       'address detection',
       async () => (await client.register('own', 80)).instance.address,

@@ -255,3 +255,17 @@ export function adaptLegacyHandler(handler: Handler): Handler {
 function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
   return (headers ?? []) as T[];
 }
+
+/**
+ * Removes the repetition from a Content-Length such as "3, 3". Node.js's `fetch` appends the length
+ * of the body to the caller's header, and undici rejects a list. Different values stay an error.
+ */
+export function withSingleLength(request: Dispatcher.DispatchOptions): Dispatcher.DispatchOptions {
+  const { body, headers } = request;
+  if (!headers || body === undefined) return request;
+  for (const [name, value] of Object.entries(headers)) {
+    const length = name.toLowerCase() === 'content-length' && /^(\d+), \1$/.exec(value)?.[1];
+    if (length) return { ...request, headers: { ...headers, [name]: length } };
+  }
+  return request;
+}

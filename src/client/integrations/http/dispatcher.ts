@@ -6,9 +6,11 @@
 
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors } from 'undici';
 import { bindAsyncContext } from '../../../common/lib/async/async-context.js';
+import { IS_BUN } from '../../../common/lib/runtime.js';
 import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
+import { invalidArgument } from '../../../common/model/errors.js';
 import type { Client, Discovery, PickHandle } from '../../index.js';
 import {
   getHttpAddress,
@@ -16,7 +18,13 @@ import {
   rewriteLocation,
   validateRequestTarget,
 } from './address.js';
-import { Attempt, adaptLegacyHandler, type Handler, RequestControl } from './attempt.js';
+import {
+  Attempt,
+  adaptLegacyHandler,
+  type Handler,
+  RequestControl,
+  withSingleLength,
+} from './attempt.js';
 import type { ServicePools } from './connection-pools.js';
 import { DISPATCHER_OPTION_SCHEMA, type DispatcherOptions } from './options.js';
 import { type AttemptFailure, isInstanceAtFault, RetryState } from './retry-policy.js';
@@ -42,9 +50,10 @@ export class ServiceDispatcher extends Dispatcher {
   }
 
   override dispatch(
-    request: Dispatcher.DispatchOptions,
+    rawRequest: Dispatcher.DispatchOptions,
     rawHandler: Dispatcher.DispatchHandler,
   ): boolean {
+    const request = withSingleLength(rawRequest);
     const handler = adaptLegacyHandler(rawHandler);
     const service = this.#resolve(request);
     if (service instanceof Error) return rejectRequest(handler, service);
@@ -130,7 +139,7 @@ export class ServiceDispatcher extends Dispatcher {
  * `Discovery`, it reaches only that service, also as `http://SERVICE`, and leaves the `Discovery`
  * open when it closes.
  *
- * @throws {RollcallError} INVALID_ARGUMENT for an unknown option.
+ * @throws {RollcallError} INVALID_ARGUMENT for an unknown option, and on Bun.
  * @example
  * ```ts
  * const dispatcher = createDispatcher(client);
@@ -142,6 +151,7 @@ export function createDispatcher(
   options: DispatcherOptions = {},
 ): ServiceDispatcher {
   validateOptionNames('createDispatcher', options, DISPATCHER_OPTION_SCHEMA);
+  if (IS_BUN) throw invalidArgument('Bun ignores dispatchers: use createFetch instead');
   return new ServiceDispatcher(source, options);
 }
 

@@ -1,20 +1,41 @@
 /** One call of the runtime's `fetch` to a picked instance, and its report to the load balancer. */
 import type { Dispatcher } from 'undici';
+import { IS_BUN, IS_DENO } from '../../../common/lib/runtime.js';
 import {
   classifyHttpStatus,
+  IDEMPOTENT_METHODS,
   wasConnectFailure,
+  wasDenoConnectFailure,
 } from '../../../common/model/error-classification.js';
 import { isTimeout } from '../../../common/model/errors.js';
 import type { PickHandle } from '../../index.js';
 import { getHttpAddress, getOrigin } from './address.js';
-import { Attempt, adaptLegacyHandler, type Handler, RequestControl } from './attempt.js';
+import {
+  Attempt,
+  adaptLegacyHandler,
+  type Handler,
+  RequestControl,
+  withSingleLength,
+} from './attempt.js';
 import type { ServicePools } from './connection-pools.js';
 import { type FetchBody, StreamBody } from './fetch-body.js';
 import type { DispatcherOptions } from './options.js';
 import { type AttemptFailure, HEADERS_TIMEOUT_CODE, isInstanceAtFault } from './retry-policy.js';
 
 /** Whether the runtime's `fetch` accepts an undici dispatcher. */
-export const HAS_DISPATCHERS = !('bun' in process.versions || 'deno' in process.versions);
+export const HAS_DISPATCHERS = !IS_BUN && !IS_DENO;
+
+/** Deno repeats any request whose reused connection breaks. This client reuses none. */
+let unpooledDenoClient: object | undefined;
+
+/** Returns the `client` option that keeps Deno from repeating a request that is not idempotent. */
+function getDenoClient({ method, init }: FetchRequest): object | undefined {
+  if (!IS_DENO || IDEMPOTENT_METHODS.has(method) || Reflect.get(init, 'client')) return undefined;
+  unpooledDenoClient ??= Reflect.get(globalThis, 'Deno').createHttpClient({
+    poolMaxIdlePerHost: 0,
+  });
+  return unpooledDenoClient;
+}
 
 export interface FetchRequest {
   readonly url: URL;
@@ -82,7 +103,8 @@ export class FetchAttempt {
   async #fetch(path: string): Promise<Response> {
     const request = this.#request;
     const dispatcher = HAS_DISPATCHERS ? { dispatch: this.#dispatch } : undefined;
-    const overrides = { dispatcher, signal: this.#startTimeout() };
+    const client = getDenoClient(request);
+    const overrides = { dispatcher, signal: this.#startTimeout(), ...(client && { client }) };
     const origin = getOrigin(getHttpAddress(this.#pickHandle.instance));
     try {
       return await sendOnce(origin + path, request, overrides);
@@ -109,14 +131,18 @@ export class FetchAttempt {
   }
 
   #reportError(error: Error): void {
-    const { init, body } = this.#request;
+    const { method, init, body } = this.#request;
     const pickHandle = this.#pickHandle;
     if (body instanceof StreamBody && body.hasFailed) return pickHandle.report('cancelled');
     if (init.signal?.aborted)
       return pickHandle.report(
         isTimeout(init.signal.reason) ? 'error' : pickHandle.classifyAbort(),
       );
-    this.failure ??= { isSent: !wasConnectFailure(error), error };
+    const isUnsent =
+      wasConnectFailure(error) ||
+      (wasDenoConnectFailure(error) &&
+        (IDEMPOTENT_METHODS.has(method) || getDenoClient(this.#request) !== undefined));
+    this.failure ??= { isSent: !isUnsent, error };
     pickHandle.reportError(error);
   }
 
@@ -149,6 +175,6 @@ export class FetchAttempt {
       body: attempt.trackUpload(request.body),
       headersTimeout,
     };
-    return pool.dispatch(Object.assign({}, request, overrides), attempt);
+    return pool.dispatch(Object.assign({}, withSingleLength(request), overrides), attempt);
   };
 }

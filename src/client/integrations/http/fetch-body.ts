@@ -3,6 +3,7 @@
  * the first chunks are retained for the next attempt.
  */
 import { setImmediate } from 'node:timers/promises';
+import { IS_BUN, IS_DENO } from '../../../common/lib/runtime.js';
 
 /** Chunks are discarded once both limits are exceeded. A body in memory is often one large chunk. */
 const RETAINED_BYTES_MAX = 1024 * 1024;
@@ -108,8 +109,23 @@ export async function toFetchBody(
   if (!request?.body) return null;
   if (request.bodyUsed) throw new TypeError('the body of the Request has already been used');
   // A Request exposes every body as a stream, but some servers require a Content-Length.
+  const finiteRequest = takeIfLengthIsKnown(request);
+  if (finiteRequest !== undefined) return new Uint8Array(await finiteRequest.arrayBuffer());
   const streamBody = new StreamBody(request.body);
   return ((await streamBody.readIfComplete()) as FetchBody | undefined) ?? streamBody;
+}
+
+/**
+ * Moves the body into a new Request, unless it was made from a stream. The Fetch standard rejects
+ * the mode `no-cors` only for such a body. Bun and Deno never do.
+ */
+function takeIfLengthIsKnown(request: Request): Request | undefined {
+  if (IS_BUN || IS_DENO) return undefined;
+  try {
+    return new Request(request, { method: 'POST', mode: 'no-cors', signal: null });
+  } catch {
+    return undefined;
+  }
 }
 
 /** As with `fetch`, the caller may change or reuse a body as soon as the call has returned. */

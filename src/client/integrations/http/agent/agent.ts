@@ -15,7 +15,9 @@ import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { bindAsyncContext } from '../../../../common/lib/async/async-context.js';
 import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
+import { IS_DENO } from '../../../../common/lib/runtime.js';
 import { REDIRECT_HOSTS_MAX } from '../../../../common/model/client-limits.js';
+import { invalidArgument } from '../../../../common/model/errors.js';
 import type { Discovery, Instance, InstanceSet, PickOptions } from '../../../index.js';
 import { getDeadPeerDetector } from '../../shared/dead-peer-detector.js';
 import {
@@ -262,12 +264,15 @@ export class ServiceAgent extends Agent {
  * INVALID_ARGUMENT, unless an instance has redirected the caller to that URL. A request that could not
  * connect, or not within 2 s, goes to another instance. One that was sent is never repeated.
  *
+ * @throws {RollcallError} INVALID_ARGUMENT on Deno.
  * @example
  * ```ts
  * http.get('http://orders/today', { agent: createAgent(client.discover('orders')) });
  * ```
  */
 export function createAgent(discovery: Discovery, options: AgentOptions = {}): ServiceAgent {
+  if (IS_DENO)
+    throw invalidArgument('on Deno, an Agent can send a POST twice: use createFetch instead');
   return new ServiceAgent(discovery, options);
 }
 
