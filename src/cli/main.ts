@@ -9,8 +9,10 @@ import { exitWithSignal, keepIgnoringHangup } from './exec/signals.js';
 import { ALL_FLAG, hasHelpFlag, normalizeHelpCommand, validateHelpArgs } from './help.js';
 import { handleOutputErrors, printFailure } from './output.js';
 import { createProgram } from './program.js';
+import { replaceStandardStreams } from './standard-streams.js';
 import { rejectConvertedPaths } from './windows.js';
 
+replaceStandardStreams();
 handleOutputErrors();
 keepIgnoringHangup();
 const args = normalizeHelpCommand(process.argv.slice(2));

@@ -1,0 +1,32 @@
+/**
+ * Standard output and error that leave their descriptors as they are. Node.js's own streams make a
+ * pipe non-blocking, also for every other process that writes to it, and programs such as cat(1)
+ * then fail or lose output. They also ignore a short write to a file.
+ */
+import { writeSync } from 'node:fs';
+import { Writable } from 'node:stream';
+import { isatty } from 'node:tty';
+import { IS_WINDOWS } from './windows.js';
+
+/** Retry interval while a pipe that another process has made non-blocking is full. */
+const RETRY_INTERVAL_MS = 2;
+
+/** Replaces the streams that are not terminals. It must be called before their first use. */
+export function replaceStandardStreams(): void {
+  for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
+    if (IS_WINDOWS || isatty(fd)) continue;
+    const stream = new Writable({ write: (data, _, callback) => writeAll(fd, data, callback) });
+    Object.defineProperty(process, name, { value: Object.assign(stream, { fd }) });
+  }
+}
+
+function writeAll(fd: number, data: Buffer, callback: (error?: Error) => void): void {
+  let offset = 0;
+  try {
+    while (offset < data.length) offset += writeSync(fd, data, offset);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return callback(error as Error);
+    return void setTimeout(writeAll, RETRY_INTERVAL_MS, fd, data.subarray(offset), callback);
+  }
+  callback();
+}
