@@ -36,7 +36,7 @@ export function addTreeWatch(group: Command): void {
       ['/config --scope subtree', 'the current state, then each change'],
       ['/leader --from now', 'changes only'],
       ['/jobs --scope children --from 5312', 'everything after that revision'],
-      ['/config -o json | jq -r \'select(.type == "changed") | .data\'', 'one line per change'],
+      ["/config -o json | jq -r '(.nodes[]? // .).data // empty'", 'the value, then each new one'],
     ]);
 }
 
