@@ -57,6 +57,7 @@ The exit code is that of COMMAND, or:
 When cron runs it with -n on several machines, 1 is normal: another machine is running it. A job that ends before
 another machine's cron starts runs again there, so let it last longer than their clocks differ, or make it idempotent.
 COMMAND has no controlling terminal, so it cannot prompt for a password as sudo and ssh do.
+It inherits only standard input, output and error, and so not the jobserver of make.
 
 When the cluster stops responding, COMMAND gets SIGTERM; before the lock can pass to another process, COMMAND
 is killed with its children. If this process is killed, COMMAND exits too, and the next waiter gets the lock

@@ -1,14 +1,15 @@
 /** Starts and signals a command that must not outlive this process, on POSIX systems and Windows. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import type { Writable } from 'node:stream';
+import { getSystemErrorMap } from 'node:util';
 import crossSpawn from 'cross-spawn';
 import { note } from '../output.js';
 import { IS_WINDOWS } from '../windows.js';
-import { signalSession, trySignal } from './remaining-children.js';
-import { defaultSignalEffect, ignoresHangup } from './signals.js';
+import { signalSession } from './remaining-children.js';
+import { defaultSignalEffect } from './signals.js';
 
 /** A program with its arguments, or one string that the shell interprets. */
 export type CommandLine = readonly string[] | string;
@@ -16,21 +17,17 @@ export type CommandLine = readonly string[] | string;
 type Stdin = 'inherit' | 'pipe';
 
 /**
- * Shell script that starts a watchdog and then execs COMMAND. Descriptor 3 is the watchdog's pipe,
- * which reports its PID, and which COMMAND does not inherit. `$$` is the PID that COMMAND will have.
+ * The watchdog's script. It reads COMMAND's PID, and then a line that reports COMMAND's exit. If this
+ * process dies before it has written the PID, Linux finds COMMAND by the ID `$1` in its environment.
  * pkill, if it is installed, also reaches the children that have left COMMAND's process group.
  */
 const WATCHDOG_SCRIPT = [
-  // Node.js resets signal dispositions for child processes, so ignore SIGHUP again under nohup.
-  ...(ignoresHangup() ? ['trap "" HUP'] : []),
-  '( trap "" HUP INT QUIT TERM',
-  '  read -r _ <&3 && exit 0',
-  '  pkill -TERM -s $$ || kill -s TERM -- "-$$"',
-  '  sleep 2; pkill -KILL -s $$; kill -s KILL -- "-$$"',
-  ') </dev/null >/dev/null 2>&1 &',
-  'echo $! >&3',
-  'exec 3<&-',
-  'exec "$@"',
+  'trap "" HUP INT QUIT TERM',
+  'read -r pids || pids=$(grep -ls "$1" /proc/[0-9]*/environ | cut -d / -f 3)',
+  'read -r _ && exit 0',
+  'for pid in $pids; do pkill -TERM -s "$pid" || kill -s TERM -- "-$pid"; done',
+  'sleep 2',
+  'for pid in $pids; do pkill -KILL -s "$pid"; kill -s KILL -- "-$pid"; done',
 ].join('\n');
 
 export interface GuardedCommand {
@@ -57,28 +54,29 @@ export function startGuarded(
   input?: string,
 ): GuardedCommand {
   const start = IS_WINDOWS ? spawnInJob : spawnWithWatchdog;
-  const child = start(command, environment, input === undefined ? 'inherit' : 'pipe');
+  const program = typeof command === 'string' ? command : command[0]!;
+  let child: ChildProcess;
+  try {
+    child = start(command, environment, input === undefined ? 'inherit' : 'pipe');
+  } catch (error) {
+    // Node.js throws the less common errors, such as an environment that is too large.
+    const exited = Promise.resolve(reportStartError(program, error as Error));
+    return { pid: undefined, exited, exitSignal: undefined, signal: () => undefined };
+  }
   // Ignore write errors: the command does not have to read its input.
   child.stdin?.on('error', () => {});
   child.stdin?.end(input);
-  let watchdogPid = 0;
-  child.stdio[3]?.once('data', (line: Buffer) => {
-    watchdogPid = Number(line.toString());
-  });
   return {
     pid: child.pid,
-    exited: waitForExit(child, typeof command === 'string' ? command : command[0]!),
+    exited: waitForExit(child, program),
     get exitSignal() {
       return child.signalCode ?? undefined;
     },
     signal: (name, toProcessGroup = false) => {
       if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
       if (IS_WINDOWS) signalOnWindows(child, name);
-      else if (name === 'SIGSTOP' || name === 'SIGCONT') {
-        signalSession(child.pid, name);
-        // The watchdog must keep running, because this process may be killed while it is stopped.
-        if (watchdogPid > 0) trySignal(watchdogPid, 'SIGCONT');
-      } else if (toProcessGroup) process.kill(-child.pid, name);
+      else if (name === 'SIGSTOP' || name === 'SIGCONT') signalSession(child.pid, name);
+      else if (toProcessGroup) process.kill(-child.pid, name);
       else child.kill(name);
     },
   };
@@ -86,8 +84,8 @@ export function startGuarded(
 
 /**
  * Starts COMMAND so that it cannot outlive this process. Node has no parent-death signal
- * (PR_SET_PDEATHSIG), so a small shell script forks a watchdog that holds one end of a pipe, and
- * then execs COMMAND (same PID, so signals and the exit code are COMMAND's own).
+ * (PR_SET_PDEATHSIG), so a watchdog in a session of its own holds one end of a pipe. No shell starts
+ * COMMAND, because it would drop variables such as `spring.profiles.active`.
  *
  * If this process dies for any reason, the pipe closes and the watchdog sends COMMAND's process
  * group SIGTERM, then SIGKILL two seconds later. After a normal exit this process writes a line,
@@ -97,12 +95,28 @@ export function startGuarded(
  * forwarding it.
  */
 function spawnWithWatchdog(command: CommandLine, env: NodeJS.ProcessEnv, stdin: Stdin) {
-  const argv = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
-  return spawn('/bin/sh', ['-c', WATCHDOG_SCRIPT, 'rollcall', ...argv], {
+  const [program, ...args] = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
+  const id = randomUUID();
+  const watchdog = spawn('/bin/sh', ['-c', WATCHDOG_SCRIPT, 'rollcall', id], {
     detached: true,
-    env,
-    stdio: [stdin, 'inherit', 'inherit', 'pipe'],
+    stdio: ['pipe', 'ignore', 'ignore'],
   });
+  // COMMAND must not run without a watchdog, whose error is therefore reported instead.
+  if (watchdog.pid === undefined) return watchdog;
+  // Ignore write errors: the watchdog may have been killed.
+  const pipe = watchdog.stdin.on('error', () => {});
+  let child: ChildProcess | undefined;
+  try {
+    child = spawn(program!, args, {
+      detached: true,
+      env: { ...env, _ROLLCALL_WATCHDOG: id },
+      stdio: [stdin, 'inherit', 'inherit'],
+    });
+    return child.once('exit', () => pipe.end('done\n'));
+  } finally {
+    if (child?.pid === undefined) watchdog.kill('SIGKILL');
+    else pipe.write(`${child.pid}\n`);
+  }
 }
 
 /**
@@ -126,17 +140,15 @@ function signalOnWindows(child: ChildProcess, name: NodeJS.Signals): void {
 }
 
 function waitForExit(child: ChildProcess, program: string): Promise<number> {
-  const pipe = child.stdio[3] as Writable | null | undefined;
-  // Ignore write errors: the watchdog may already have been killed with the process group.
-  pipe?.on('error', () => {});
   return new Promise((resolve) => {
-    child.once('error', (error: NodeJS.ErrnoException) => {
-      note(`rollcall: cannot run ${program}: ${error.message}`);
-      resolve(error.code === 'ENOENT' ? 127 : 126);
-    });
-    child.once('exit', (code, signal) => {
-      pipe?.end('done\n');
-      resolve(code ?? 128 + constants.signals[signal!]);
-    });
+    child.once('error', (error) => resolve(reportStartError(program, error)));
+    child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
   });
+}
+
+/** Prints why a program cannot start, and returns the exit code that a shell would. */
+function reportStartError(program: string, error: NodeJS.ErrnoException): number {
+  const reason = getSystemErrorMap().get(error.errno ?? 0)?.[1] ?? error.message;
+  note(`rollcall: cannot run ${program}: ${reason}`);
+  return error.code === 'ENOENT' ? 127 : 126;
 }

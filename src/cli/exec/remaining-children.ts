@@ -33,7 +33,7 @@ export function signalSession(pid: number, signal: NodeJS.Signals | 0): boolean 
 }
 
 /** Returns false if the process or group has ended, or belongs to another user. */
-export function trySignal(pid: number, signal: NodeJS.Signals | 0): boolean {
+function trySignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(pid, signal);
   } catch {

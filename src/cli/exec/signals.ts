@@ -234,6 +234,9 @@ const KEYBOARD_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
   'SIGTSTP',
 ]);
 
+/** Passes the variables whose names a shell drops, such as `a.b`, through the init shell, as JSON. */
+const SAVED_VARIABLES = '_ROLLCALL_SAVED_VARIABLES';
+
 /**
  * If this process is PID 1, replaces it with a shell that acts as init; otherwise returns. Commands
  * that run other programs must call it before opening anything.
@@ -243,11 +246,17 @@ const KEYBOARD_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
  * child, forwards signals and exits with the child's code.
  */
 export function execInitShellIfPid1(): void {
+  Object.assign(process.env, JSON.parse(process.env[SAVED_VARIABLES] ?? '{}'));
+  delete process.env[SAVED_VARIABLES];
   if (process.pid !== 1) return;
+  const oddVariables = Object.entries(process.env).filter(([name]) => !/^[a-z_]\w*$/i.test(name));
   const names = forwardedSignals().filter((name) => !(isatty(0) && KEYBOARD_SIGNALS.has(name)));
   const numbers = names.map((name) => constants.signals[name]);
   const ownCommandLine = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  execShell(INIT_SCRIPT, [numbers.join(' '), ...ownCommandLine]);
+  execShell(INIT_SCRIPT, [numbers.join(' '), ...ownCommandLine], {
+    ...process.env,
+    [SAVED_VARIABLES]: JSON.stringify(Object.fromEntries(oddVariables)),
+  });
   note(
     `rollcall: as PID 1, Node.js ${process.versions.node} does not reap zombie processes: use \`docker run --init\`, or Node.js 22.15 or newer`,
   );
@@ -257,10 +266,10 @@ export function execInitShellIfPid1(): void {
  * Replaces this process with a shell through execve, keeping the PID, file descriptors and parent.
  * Returns only if this Node.js version lacks execve. `args` become `$1`, `$2`, … of `script`.
  */
-function execShell(script: string, args: readonly string[]): void {
+function execShell(script: string, args: readonly string[], env = process.env): void {
   // `process.execve` exists since Node.js 22.15.
   const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
-  execve?.call(process, '/bin/sh', ['sh', '-c', script, 'rollcall', ...args], process.env);
+  execve?.call(process, '/bin/sh', ['sh', '-c', script, 'rollcall', ...args], env);
 }
 
 /**

@@ -85,6 +85,14 @@ describe('a wrapped command', () => {
     await expect.poll(() => isAlive(pid), { timeout: 4_000 }).toBe(false);
   });
 
+  it('a child process exits when `rollcall register` is killed while it starts that child', async (context) => {
+    if (process.platform !== 'linux') context.skip('the watchdog finds such a child through /proc');
+    const script = 'echo $$; kill -KILL $PPID; exec sleep 600';
+    const run = () => processes.run('register', 'early', '--', 'sh', '-c', script);
+    const pids = (await Promise.all(Array.from({ length: 5 }, run))).map(({ out }) => Number(out));
+    await expect.poll(() => pids.filter(isAlive), { timeout: 15_000 }).toEqual([]);
+  });
+
   it('`rollcall register` deregisters the instance immediately when its child process exits', async () => {
     const { code, out } = await processes.run('register', 'short', '--', 'echo', 'hi');
     expect([code, out]).toEqual([0, 'hi\n']);

@@ -3,13 +3,14 @@
  * with or without a cluster, receives its own signals, and determines the wrapper's exit status.
  * Uses real programs that print the signals they receive.
  */
-import { spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect as dial } from 'node:net';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { connect } from '../../support/client/connect.js';
@@ -42,6 +43,10 @@ const SERVER_SCRIPT = `
   for (const name of ${JSON.stringify(FORWARDED_SIGNALS)}) process.on(name, () => console.log('got', name));
   require('node:http').createServer((request, response) => response.end('hi'))
     .listen(process.env.PORT, '127.0.0.1', () => console.log('listening', process.pid));`;
+
+/** Spring Boot and GitHub Actions use such names, which dash and BusyBox's shell drop. */
+const ODD_ENVIRONMENT = { 'spring.profile': 'prod', 'INPUT_DRY-RUN': 'yes' };
+const PRINT_ODD_ENVIRONMENT = ['printenv', ...Object.keys(ODD_ENVIRONMENT)];
 
 const processes = new Processes();
 let closeCluster: () => Promise<void>;
@@ -212,6 +217,53 @@ describe('exit status of the wrapped program', () => {
   });
 });
 
+/** Runs a bash script, in which `rollcall` is the CLI. Resolves with its output. */
+async function runScript(script: string): Promise<string> {
+  const prelude = `rollcall() { "${process.execPath}" "${MAIN}" "$@"; }`;
+  const env = {
+    ...process.env,
+    ...ODD_ENVIRONMENT,
+    ROLLCALL_ENDPOINTS: processes.endpoints.join(),
+  };
+  return (await promisify(execFile)('bash', ['-c', `${prelude}\n${script}`], { env })).stdout;
+}
+
+describe('in a shell script', () => {
+  it.each([
+    'lock environment',
+    'register environment --port 80',
+    'tree create /environment --ephemeral',
+  ])('`%s` passes on variables whose names a shell does not accept', async (command) => {
+    const output = await runScript(`rollcall ${command} -- ${PRINT_ODD_ENVIRONMENT.join(' ')}`);
+    expect(output).toContain('prod\nyes\n');
+  });
+
+  it.each([
+    ['no-such-program', 127],
+    ['/etc/passwd', 126],
+    ['/etc/passwd/program', 126],
+  ])('`lock` reports that %s cannot run, and exits with %i', async (program, code) => {
+    const output = await runScript(`rollcall lock missing -- ${program} 2>&1; echo "exit $?"`);
+    expect(output).toMatch(new RegExp(`cannot run ${program}: .*\\nexit ${code}`));
+  });
+
+  it('a running command does not make a shared pipe non-blocking for other writers', async () => {
+    // The reader waits for the watch's first line, starts the writer, and lets the pipe fill up.
+    const output = await runScript(`dir=$(mktemp -d); trap 'rm -r "$dir"' EXIT; mkfifo "$dir/ready"
+      { "${process.execPath}" "${MAIN}" tree watch /none -o json &
+        read -r _ <"$dir/ready"; head -c 1000000 /dev/zero; kill $!
+      } 2>&1 | { read -r _; echo >"$dir/ready"; sleep 0.5; tr -dc '\\0' | wc -c; }`);
+    expect(Number(output)).toBe(1_000_000);
+  });
+
+  it('a command fails if only part of its last write fits into the file', async () => {
+    await client.create('/large', 'x'.repeat(20_000));
+    const output = await runScript(`file=$(mktemp); trap 'rm "$file"' EXIT
+      (trap '' XFSZ; ulimit -f 8; rollcall tree get /large 2>&1 >"$file"); echo "exit $?"`);
+    expect(output).toMatch(/cannot write the output: EFBIG.*exit 1/s);
+  });
+});
+
 describe('as PID 1 of a container', () => {
   const unshareFlags = ['--pid', '--fork', '--mount-proc'];
   const canIsolate = spawnSync('unshare', [...unshareFlags, 'true']).status === 0;
@@ -261,6 +313,15 @@ describe('as PID 1 of a container', () => {
     process.kill(Number(children), 'SIGHUP');
     const [code] = await once(unshareProcess, 'exit');
     expect(code).toBe(5);
+  });
+
+  it('as PID 1, `lock` passes on variables whose names a shell does not accept', async (context) => {
+    skipIfMissing(
+      context,
+      canIsolate ? undefined : 'unshare is not permitted to create a PID namespace here',
+    );
+    const lock = [process.execPath, MAIN, 'lock', 'first', '--', ...PRINT_ODD_ENVIRONMENT];
+    expect(await runScript(['unshare', ...unshareFlags, ...lock].join(' '))).toBe('prod\nyes\n');
   });
 });
 

@@ -16,7 +16,7 @@ import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../../common/model/client-limits.js';
 import type { VersionPolicy } from '../../../common/model/split.js';
 import { EXIT } from '../../errors.js';
-import { type CommandLine, type GuardedCommand, startGuarded } from '../../exec/guarded-command.js';
+import { type CommandLine, startGuarded } from '../../exec/guarded-command.js';
 import { terminateRemainingChildren } from '../../exec/remaining-children.js';
 import { waitForAbort } from '../../exec/signals.js';
 import { type InstanceJson, toInstanceJson } from '../../json-output.js';
@@ -295,8 +295,6 @@ interface HookInput {
   readonly signal?: AbortSignal;
 }
 
-/** Exit code for a command that cannot be executed, following the shell convention. */
-const EXIT_NOT_RUNNABLE = 126;
 /** Grace period between SIGTERM and SIGKILL. */
 const KILL_GRACE_MS = 5_000;
 
@@ -310,8 +308,11 @@ export async function runHook(
   input: HookInput = {},
   timeoutMs = HOOK_MS_DEFAULT,
 ): Promise<number> {
-  const hookProcess = trySpawn(command, input);
-  if (hookProcess === undefined) return EXIT_NOT_RUNNABLE;
+  const hookProcess = startGuarded(
+    command,
+    { ...process.env, ...input.variables },
+    input.text ?? '',
+  );
   const stopConditions =
     input.signal === undefined
       ? [hookProcess.exited]
@@ -325,21 +326,6 @@ export async function runHook(
   await hookProcess.exited;
   await terminateRemainingChildren(hookProcess.pid);
   return EXIT.timeout;
-}
-
-/**
- * Spawns the hook command. Returns undefined if the OS rejects it, for example because the
- * environment is too large.
- */
-function trySpawn(
-  command: CommandLine,
-  { variables = {}, text = '' }: HookInput,
-): GuardedCommand | undefined {
-  try {
-    return startGuarded(command, { ...process.env, ...variables }, text);
-  } catch {
-    return undefined;
-  }
 }
 
 /** Describes a failed hook command, for example "./reload.sh exited with code 3". */
