@@ -7,7 +7,7 @@
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
-import { IS_BUN } from '../../common/lib/runtime.js';
+import { IS_BUN } from '../runtime.js';
 import { intercept } from './graceful-shutdown.js';
 import { DRAIN_IDLE_MS_MAX } from './limits.js';
 

@@ -1,6 +1,5 @@
 /** One call of the runtime's `fetch` to a picked instance, and its report to the load balancer. */
 import type { Dispatcher } from 'undici';
-import { IS_BUN, IS_DENO } from '../../../common/lib/runtime.js';
 import {
   classifyHttpStatus,
   IDEMPOTENT_METHODS,
@@ -9,6 +8,7 @@ import {
 } from '../../../common/model/error-classification.js';
 import { isTimeout } from '../../../common/model/errors.js';
 import type { PickHandle } from '../../index.js';
+import { IS_BUN, IS_DENO } from '../../runtime.js';
 import { getHttpAddress, getOrigin } from './address.js';
 import {
   Attempt,
