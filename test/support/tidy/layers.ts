@@ -159,8 +159,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: GRPC,
   },
   'client/integrations/http': {
-    imports:
-      'common/model common/catalog common/lib/time common/lib/async client/integrations/shared',
+    imports: `common/model common/catalog common/lib/time common/lib/async client/lifecycle
+      client/integrations/shared`,
     types: 'client',
     packages: 'undici node:',
   },

@@ -11,7 +11,7 @@ import { validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import { invalidArgument } from '../../../common/model/errors.js';
 import type { Client, Discovery, PickHandle } from '../../index.js';
-import { IS_BUN } from '../../runtime.js';
+import { IS_BUN } from '../../lifecycle/runtime.js';
 import {
   getHttpAddress,
   prependBasePath,

@@ -8,7 +8,7 @@ import {
 } from '../../../common/model/error-classification.js';
 import { isTimeout } from '../../../common/model/errors.js';
 import type { PickHandle } from '../../index.js';
-import { IS_BUN, IS_DENO } from '../../runtime.js';
+import { IS_BUN, IS_DENO } from '../../lifecycle/runtime.js';
 import { getHttpAddress, getOrigin } from './address.js';
 import {
   Attempt,

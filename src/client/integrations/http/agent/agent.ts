@@ -18,7 +18,7 @@ import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
 import { REDIRECT_HOSTS_MAX } from '../../../../common/model/client-limits.js';
 import { invalidArgument } from '../../../../common/model/errors.js';
 import type { Discovery, Instance, InstanceSet, PickOptions } from '../../../index.js';
-import { IS_DENO } from '../../../runtime.js';
+import { IS_DENO } from '../../../lifecycle/runtime.js';
 import { getDeadPeerDetector } from '../../shared/dead-peer-detector.js';
 import {
   CREDENTIAL_HEADERS,
