@@ -34,8 +34,9 @@ export interface Credentials {
   readonly key: Secret;
   readonly ca: string;
   readonly identities: readonly MemberIdentity[];
-  /** Start and end of the certificate's validity period, in milliseconds since the Unix epoch. */
+  /** Start of the certificate's validity period, in milliseconds since the Unix epoch. */
   readonly validFrom: number;
+  /** When the certificate, or a CA that it depends on, expires. */
   readonly expiresAt: number;
 }
 
@@ -111,7 +112,7 @@ export function checkCredentials(
   if (member !== undefined) checkMember(leaf, files.cert, member);
   const authorities = parseCertificates(texts.ca, files.ca);
   checkAuthorities(authorities, files.ca, now);
-  checkTrusted(chain, authorities, files);
+  const expiresAt = checkTrusted(chain, authorities, files);
   const pem = {
     cert: chain.map(String).join('\n'),
     key,
@@ -122,7 +123,7 @@ export function checkCredentials(
     ...pem,
     identities: parseMemberIdentities(leaf.subjectAltName),
     validFrom: Date.parse(leaf.validFrom),
-    expiresAt: Date.parse(leaf.validTo),
+    expiresAt,
   };
 }
 
@@ -200,19 +201,24 @@ function checkAuthorities(
 /**
  * Checks that the member's own certificate chains to one of its trusted CAs. All members share one
  * CA bundle, so a failure means that the bundle is wrong. Deploying it to all members would prevent
- * them from reconnecting to each other.
+ * them from reconnecting to each other. Returns when the first certificate of that chain expires.
  */
 function checkTrusted(
   [leaf, ...intermediates]: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   { cert, ca }: CredentialFiles,
-): void {
+): number {
+  const getExpiry = ({ validTo }: X509Certificate) => Date.parse(validTo);
   let currentCertificate = leaf!;
+  let expiresAt = Number.POSITIVE_INFINITY;
   // Each iteration follows one intermediate certificate up the chain.
   for (let step = 0; step <= intermediates.length; step++) {
     const isSigner = (candidate: X509Certificate) =>
       currentCertificate.checkIssued(candidate) && currentCertificate.verify(candidate.publicKey);
-    if (authorities.some(isSigner)) return;
+    expiresAt = Math.min(expiresAt, getExpiry(currentCertificate));
+    // A renewed CA can have the same key, so several may match.
+    const signers = authorities.filter(isSigner);
+    if (signers.length > 0) return Math.min(expiresAt, Math.max(...signers.map(getExpiry)));
     currentCertificate = intermediates.find(isSigner) ?? currentCertificate;
   }
   throw invalidArgument(

@@ -1,7 +1,9 @@
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { readCredentials } from '../../../../src/common/security/tls/credentials.js';
 import { errorWith } from '../../../support/assertions/errors.js';
+import { createAuthority } from '../../../support/security/certificates.js';
 import { r1, setUpCredentials } from '../../../support/security/credential-files.js';
 import { issueMemberCertificate, mintAuthority } from '../../../support/security/credentials.js';
 
@@ -16,6 +18,22 @@ it('valid TLS files are read, with their identities and expiry time', async () =
   });
   expect(identities).toEqual([r1]);
   expect(expiresAt - Date.now()).toBeGreaterThan(86_000_000);
+});
+
+it('credentials expire with the CA that signed them, but not with another CA in the file', async () => {
+  const signer = createAuthority('signer');
+  const now = Date.now() + 12 * 3_600_000;
+  vi.setSystemTime(now);
+  const { certificate: cert, key } = signer.issue('r1');
+  vi.useRealTimers();
+  const expiredCa = await mintAuthority('demo', 0.1);
+  const ownFiles = {
+    cert: certDir.write('later.crt', cert),
+    key: certDir.write('later.key', key),
+    ca: certDir.write('earlier.crt', expiredCa.cert + signer.certificate),
+  };
+  const { expiresAt } = await readCredentials(ownFiles, now, undefined);
+  expect(expiresAt).toBe(Date.parse(new X509Certificate(signer.certificate).validTo));
 });
 
 it('CA certificates that are concatenated without a newline are accepted', async () => {
