@@ -4,7 +4,7 @@
  */
 import { Gauge } from 'prom-client';
 import type { InternalClient } from '../client/api/internal.js';
-import type { Cancel } from '../common/lib/environment.js';
+import type { Cancel, Logger } from '../common/lib/environment.js';
 import {
   AGENT_REPORT_ITEMS_MAX,
   type AgentProblem,
@@ -20,14 +20,17 @@ const SAMPLE_INTERVAL_MS = 3_000;
 /** Detects the problems for `/readyz`, the metrics and the cluster's record of the host. */
 export class ProblemMonitor {
   readonly #registry: Registry;
+  readonly #logger: Logger;
+  #hasLoggedOutage = false;
   readonly #checks = new Map<AgentProblem, () => boolean>();
   /** The clients that serve lookups. */
   readonly #clients: InternalClient[];
   readonly #limiter = new ReportLimiter();
   readonly close: Cancel;
 
-  constructor({ client, metrics, time }: AgentContext, registry: Registry) {
+  constructor({ client, logger, metrics, time }: AgentContext, registry: Registry) {
     this.#registry = registry;
+    this.#logger = logger;
     this.#clients = [client];
     const getCodes = () => registry.listRefused().map(({ code }) => code);
     this.add(
@@ -76,10 +79,24 @@ export class ProblemMonitor {
     // An idle client would not notice that its token has been replaced.
     for (const client of this.#clients)
       if (client.connectionFault === 'unauthenticated') probe(client);
+    this.#logOutage();
     // A report from an outage would arrive after its end, and from all agents at once.
     if (this.#registry.getConnectionFault() !== undefined) return;
     const report = this.#limiter.observe(this.#sample(), nowMs);
     if (report !== undefined) this.#registry.report(report);
+  }
+
+  /** Logs the cause once for each outage. The SDK logs only the loss of an open connection. */
+  #logOutage(): void {
+    const client = this.#clients[0]!;
+    const isUnreachable = [this.#registry.getConnectionFault(), client.connectionFault].includes(
+      'unreachable',
+    );
+    if (isUnreachable && !this.#hasLoggedOutage)
+      client.ready({ timeoutMs: SAMPLE_INTERVAL_MS }).catch(({ message }: Error) => {
+        this.#logger.warn({ event: 'agent.client' }, `cannot reach the cluster: ${message}`);
+      });
+    this.#hasLoggedOutage = isUnreachable;
   }
 
   #sample(): AgentReport {

@@ -80,6 +80,7 @@ test('the agent stays ready, and reports a refused registration, a revoked token
   await agent.stop('SIGTERM');
   await agent.start('--token-file', tokenFile);
   await expectProblems(['stale']);
+  await expect.poll(() => agent.process.err, POLL).toMatch(/cannot reach the cluster.*refused/i);
 }, 180_000);
 
 test('a service whose only registration is refused is explained, but only to its readers', async () => {
