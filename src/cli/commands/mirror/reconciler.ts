@@ -419,9 +419,10 @@ interface UpdateContext {
 
 /**
  * The desired state of the mirror: the source instances that should be registered. It performs no
- * I/O. A missing instance gets a short grace period, because servers re-register after a reconnect,
- * and a longer one if the loss is more likely a failure of the source. Until the first source
- * update, the existing copies are the desired state.
+ * I/O. A missing instance has no grace period while another of its service is UP, because it may be
+ * about to stop. Otherwise it gets a short one, because servers re-register after a reconnect, and a
+ * longer one if the loss is more likely a failure of the source. Until the first source update, the
+ * existing copies are the desired state.
  */
 export class DesiredInstances {
   #specs: Map<string, SourceInstance>;
@@ -454,6 +455,11 @@ export class DesiredInstances {
     const isRetained = isFirst || isMassLoss;
     const removeAtMs = nowMs + (isRetained ? MIRROR_MASS_LOSS_GRACE_MS : graceMs);
     for (const [path] of newlyMissing) this.#missing.set(path, { removeAtMs, isRetained });
+    const upSpecs = [...sourceSpecs.values()].filter(({ state }) => state === 'UP');
+    const availableServices = new Set(upSpecs.map(({ service }) => service));
+    for (const [path, { service }] of missingSpecs)
+      if (availableServices.has(service))
+        this.#missing.set(path, { removeAtMs: nowMs, isRetained: false });
     for (const path of sourceSpecs.keys()) this.#missing.delete(path);
     this.#specs = new Map([...sourceSpecs, ...missingSpecs]);
   }

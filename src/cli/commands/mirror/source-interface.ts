@@ -46,8 +46,8 @@ export interface MirrorSource {
   /** URL of the registry for display, without credentials. */
   readonly name: string;
   /**
-   * How long an instance may be missing from the source registry before its mirrored copy is
-   * deregistered.
+   * How long the last instances of a service may be missing from the source registry before their
+   * copies are deregistered.
    */
   readonly graceMs: number;
   /**

@@ -382,7 +382,7 @@ test('a grace period that ends while the source rejects the mirror removes nothi
     if (attempt > 0) throw new Error('rejected');
     yield toListReader([one]);
     await waitForIds(target, 'old-one');
-    yield toListReader([two]);
+    yield toListReader([{ ...two, state: 'STARTING' }]);
     throw new Error('rejected');
   });
   startMirror(target, { ...source, graceMs: 100 });

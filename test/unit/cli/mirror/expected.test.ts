@@ -9,8 +9,9 @@ import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../../src/common/model/client-l
 
 const spec = applySpecDefaults({ service: 'web', id: 'one', address: '10.0.0.1', port: 80 });
 const NO_GRACE = { isFirst: false, graceMs: 0 };
+/** Each instance is the only one of its service. */
 const specsWithIds = (...ids: readonly (string | number)[]) =>
-  new Map(ids.map((id) => [`${id}`, spec]));
+  new Map(ids.map((id) => [`${id}`, { ...spec, service: `service-${id}` }]));
 const numberedSpecs = (count: number) =>
   specsWithIds(...Array.from({ length: count }, (_, i) => i));
 const listIds = (expected: DesiredInstances): string => [...expected.specs.keys()].join();
@@ -71,4 +72,17 @@ test('a mirrored instance that reappears within the grace period is never remove
   applyList(expected, specsWithIds('a'), { ...options, nowMs: 10_000 });
   expected.expireMissing(12_000);
   expect(listIds(expected)).toBe('a');
+});
+
+test.each([
+  ['a reconnect', { isFirst: true, graceMs: 0 }],
+  ['a mass loss', NO_GRACE],
+  ["the source's grace period", { isFirst: false, graceMs: 2_000 }],
+])('%s keeps a missing instance only while no other of its service is UP', (_, context) => {
+  const replicas = Array.from({ length: 30 }, (_, i) => [`${i}`, spec] as const);
+  const expected = new DesiredInstances(new Map(replicas));
+  applyList(expected, new Map([['0', { ...spec, state: 'DOWN' }]]), { ...context, nowMs: 0 });
+  expect(expected.specs.size).toBe(30);
+  applyList(expected, new Map([['0', spec]]), { ...context, nowMs: 1 });
+  expect(listIds(expected)).toBe('0');
 });
