@@ -47,6 +47,9 @@ async function createServices({ endpoints }: ProcessCluster): Promise<void> {
   for (let i = 0; i < 5; i++) await register('short');
   await client.admin.setService('short', { fields: { expected: '6' } });
   await client.admin.setService('unused', { minimumHealthy: 50 });
+  // go-kit and Finagle keep nodes in their own formats below /services, which are not instances.
+  await client.create('/services/unused/foreign', '10.0.0.1:80', { kind: 'ephemeral' });
+  await client.delete('/services/unused/foreign');
   // Send the call statistics to two different members, so that each would misjudge the health of
   // one service unless the members combine their statistics.
   await reportCalls(endpoints[0]!, 'failing', 70, 0);

@@ -97,7 +97,8 @@ export class InstanceCounts {
     const failover = tree.getFailover(service);
     return {
       ...(failover && { failover: failover.rule === 'last_resort' ? 'suspect' : 'healthy' }),
-      ...counts.healthInput(() => tree.departures(service), now),
+      // A node without an address, such as one of go-kit or Finagle, never counted as an instance.
+      ...counts.healthInput(() => tree.departures(service).filter((it) => it.address !== ''), now),
       ...counts.primaryInput(tree.hasPrimaryRecord(service)),
     };
   }
