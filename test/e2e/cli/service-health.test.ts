@@ -48,7 +48,7 @@ async function createServices({ endpoints }: ProcessCluster): Promise<void> {
   await client.admin.setService('short', { fields: { expected: '6' } });
   await client.admin.setService('unused', { minimumHealthy: 50 });
   // go-kit and Finagle keep nodes in their own formats below /services, which are not instances.
-  await client.create('/services/unused/foreign', '10.0.0.1:80', { kind: 'ephemeral' });
+  await client.create('/services/unused/foreign', '10.0.0.1:80');
   await client.delete('/services/unused/foreign');
   // Send the call statistics to two different members, so that each would misjudge the health of
   // one service unless the members combine their statistics.

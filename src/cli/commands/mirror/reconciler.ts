@@ -17,7 +17,7 @@ import {
   MIRROR_SESSION_MS,
 } from '../../../common/model/client-limits.js';
 import { isRollcallError, toErrorMessage } from '../../../common/model/errors.js';
-import type { Instance } from '../../../common/model/instance.js';
+import { type Instance, isHealthy } from '../../../common/model/instance.js';
 import { MIRRORED_FROM } from '../../../common/model/instance-extension.js';
 import {
   LOG_LINE_CHARACTERS_MAX,
@@ -455,7 +455,7 @@ export class DesiredInstances {
     const isRetained = isFirst || isMassLoss;
     const removeAtMs = nowMs + (isRetained ? MIRROR_MASS_LOSS_GRACE_MS : graceMs);
     for (const [path] of newlyMissing) this.#missing.set(path, { removeAtMs, isRetained });
-    const upSpecs = [...sourceSpecs.values()].filter(({ state }) => state === 'UP');
+    const upSpecs = [...sourceSpecs.values()].filter(isHealthy);
     const availableServices = new Set(upSpecs.map(({ service }) => service));
     for (const [path, { service }] of missingSpecs)
       if (availableServices.has(service))
