@@ -19,7 +19,7 @@ import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { toHostLabel } from '../../common/lib/net/address.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { validateName } from '../../common/model/path.js';
-import { REGION_LINKS_MAX } from '../../common/model/regions.js';
+import { listPollNames, REGION_LINKS_MAX } from '../../common/model/regions.js';
 import {
   type FeedOptions,
   InstanceFeed,
@@ -132,8 +132,8 @@ export class AgentCatalog implements CatalogReader<Principal> {
     return readOnce(this.#openCatalog(principal, wait.allowsEmpty), wait);
   }
 
-  recordDelay(_: Reader, delayMs: number): void {
-    this.#context.client.reportPoll(ALL_SERVICES, delayMs);
+  recordDelay(reader: Reader, delayMs: number): void {
+    this.#reportPoll(ALL_SERVICES, reader, delayMs);
   }
 
   /**
@@ -230,13 +230,18 @@ export class AgentCatalog implements CatalogReader<Principal> {
   async #poll<State extends { readonly lastChangeRevision: number }>(
     reader: ViewReader<State>,
     service: string,
-    { identities }: Principal,
+    principal: Reader,
   ): Promise<State> {
-    const { client, time } = this.#context;
-    const atMs = time.nowMs();
+    const atMs = this.#context.time.nowMs();
     const state = await readOnce(reader);
-    client.reportPoll(service, reader.view.pollTimes.record(identities.join(' '), atMs));
+    const intervalMs = reader.view.pollTimes.record(principal.identities.join(' '), atMs);
+    this.#reportPoll(service, principal, intervalMs);
     return state;
+  }
+
+  #reportPoll(service: string, { region }: Reader, intervalMs: number): void {
+    for (const name of listPollNames(service, this.#toViewRegion(region)))
+      this.#context.client.reportPoll(name, intervalMs);
   }
 
   async #fetchNames(): Promise<ServiceNames> {

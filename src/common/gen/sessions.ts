@@ -215,7 +215,10 @@ export interface StreamRequest {
 }
 
 export interface PollInterval {
-  /** Service name. Empty for a poll of all services. */
+  /**
+   * Service name. Empty for a poll of all services. The suffix `@*` marks a poll that names
+   * another region, which is also reported without it.
+   */
   readonly service: string;
   /** Longest time between two polls by one client, in milliseconds. At most 120000. */
   readonly intervalMs: number;

@@ -16,6 +16,13 @@ export const LOCAL_REGION = 'local';
 export const LOCAL_ONLY = { filter: { region: LOCAL_REGION } } as const;
 /** In a lookup, selects the local instances and all copies. */
 export const ALL_REGIONS = '*';
+/** Follows the service's name in the record of a poll that names another region. */
+export const REMOTE_POLL_SUFFIX = '@*';
+
+/** Returns the names under which a poll is recorded. `region` is that of the caller's view. */
+export function listPollNames(service: string, region: string | undefined): string[] {
+  return region && region !== LOCAL_REGION ? [service, service + REMOTE_POLL_SUFFIX] : [service];
+}
 
 /** Copies are stale after this long without confirmation from a leader of their region. */
 export const REGION_STALE_MS = 10_000;

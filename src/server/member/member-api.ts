@@ -161,9 +161,9 @@ export interface PollerTracker {
   recordPoll(root: string, service: string, needsMs: number): void;
   /**
    * Returns how long a server of the service should wait between starting to drain and
-   * deregistering.
+   * deregistering. With `suffix`, only the polls that were recorded with it count.
    */
-  waitMs(root: string, service: string): number;
+  waitMs(root: string, service: string, suffix?: string): number;
 }
 
 /** Serves a client request about this member and returns the encoded response. */

@@ -422,14 +422,13 @@ export class SlowReaders implements PollerTracker {
     return pollerDelays;
   }
 
-  waitMs(root: string, name: string): number {
-    const [service, allServices] = [qualifyName(root, name), qualifyName(root, '')];
+  waitMs(root: string, name: string, suffix = ''): number {
+    const [service, allServices] = [qualifyName(root, name + suffix), qualifyName(root, suffix)];
     let needsMs = DRAIN_WAIT_MS_MIN;
-    const peerPollerDelays = [...this.#peers.statuses.values()].map(
-      ({ status }) => status.slowReaders,
-    );
-    for (const readers of [this.toStatusEntries(), ...peerPollerDelays])
-      for (const reader of readers)
+    for (const poller of [this.#slowest.get(service), this.#slowest.get(allServices)])
+      if (poller && this.#isRecent(poller)) needsMs = Math.max(needsMs, poller.needsMs);
+    for (const { status } of this.#peers.statuses.values())
+      for (const reader of status.slowReaders)
         if (reader.service === service || reader.service === allServices)
           needsMs = Math.max(needsMs, reader.needsMs);
     return Math.min(needsMs, DRAIN_WAIT_MS_MAX);

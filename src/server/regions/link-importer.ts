@@ -4,12 +4,14 @@
  */
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { truncateText } from '../../common/lib/truncate-text.js';
+import { DRAIN_WAIT_MS_MIN } from '../../common/model/limits.js';
 import {
   type Copy,
   type ImportStatus,
   type ImportUpdate,
   REGION_EXPIRY_MS,
   REGION_STALE_MS,
+  REMOTE_POLL_SUFFIX,
   type RegionLink,
   type ServiceImport,
   type UpdateImports,
@@ -31,7 +33,7 @@ export interface LinkDeps {
   /** Returns undefined once the service is no longer imported. */
   getImport(service: string): ServiceImport | undefined;
   /** Returns how long the slowest local caller of a service needs to see a change. */
-  getDrainWaitMs(service: string): number;
+  getDrainWaitMs(service: string, suffix: string): number;
   listCopies(service: string): readonly Copy[];
   /** Resolves once this member has applied the write. */
   write(batch: Pick<UpdateImports, 'clusterId' | 'updates'>): Promise<unknown>;
@@ -77,9 +79,13 @@ export class LinkImporter {
 
   tick(): void {
     this.#remote.tick();
-    for (const service of this.#writtenAtMs.keys())
-      if (this.#deps.getImport(service)?.selectedSince)
-        this.#remote.reportDrainWait(service, this.#deps.getDrainWaitMs(service));
+    for (const service of this.#writtenAtMs.keys()) {
+      // Without a failover, only callers that name another region count. The others include the
+      // link from that region, and the two waits would raise each other.
+      const isSelected = Boolean(this.#deps.getImport(service)?.selectedSince);
+      const waitMs = this.#deps.getDrainWaitMs(service, isSelected ? '' : REMOTE_POLL_SUFFIX);
+      if (isSelected || waitMs > DRAIN_WAIT_MS_MIN) this.#remote.reportDrainWait(service, waitMs);
+    }
     this.#scheduleFlush();
   }
 

@@ -26,7 +26,7 @@ import {
   resolveNamespaceRoot,
   toNamespaceName,
 } from '../../../common/model/namespace.js';
-import { getUnconfirmedMs, LOCAL_REGION } from '../../../common/model/regions.js';
+import { getUnconfirmedMs, LOCAL_REGION, listPollNames } from '../../../common/model/regions.js';
 import { validateServiceName } from '../catalog-operations.js';
 import type { CallContext } from '../fault-isolation.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
@@ -141,7 +141,7 @@ export class CatalogCache implements CatalogReader<Principal> {
   }
 
   recordDelay(reader: Reader, delayMs: number): void {
-    this.#context.service.readers.recordPoll(resolveNamespaceRoot(reader), ALL_SERVICES, delayMs);
+    this.#recordDelay(ALL_SERVICES, reader, delayMs);
   }
 
   /**
@@ -343,8 +343,15 @@ export class CatalogCache implements CatalogReader<Principal> {
     // member's own reads do not count, since it calls no services.
     const sinceMs = materializer.recordPoll(reader.identities.join(' '));
     const isCaller = reader.identities[0] !== LOCAL_MEMBER_IDENTITY;
-    if (isCaller && sinceMs <= POLLER_IDLE_TIMEOUT_MS)
-      this.#context.service.readers.recordPoll(resolveNamespaceRoot(reader), service, sinceMs);
+    if (isCaller && sinceMs <= POLLER_IDLE_TIMEOUT_MS) this.#recordDelay(service, reader, sinceMs);
+  }
+
+  #recordDelay(service: string, reader: Reader, delayMs: number): void {
+    const { readers, regions } = this.#context.service;
+    const root = resolveNamespaceRoot(reader);
+    const region = reader.region && regions.resolve(root, reader.region);
+    if (region instanceof RollcallError) return;
+    for (const name of listPollNames(service, region)) readers.recordPoll(root, name, delayMs);
   }
 
   #createAuthorizer(service: string, reader: Reader): ServiceAuthorizer {

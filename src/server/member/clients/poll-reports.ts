@@ -9,6 +9,7 @@ import {
 } from '../../../common/model/limits.js';
 import { qualifyPath } from '../../../common/model/namespace.js';
 import { validateName } from '../../../common/model/path.js';
+import { REMOTE_POLL_SUFFIX } from '../../../common/model/regions.js';
 import type { State } from '../../state/state-machine.js';
 import { POLL_REPORT_BURST } from '../limits.js';
 import type { PollerTracker, PollsReport } from '../member-api.js';
@@ -40,7 +41,10 @@ export class PollReports {
     this.#limiters.set(connection, limiter);
     if (polls.length > POLL_REPORT_ROWS_MAX || !limiter.tryAcquire(clock.nowMs())) return;
     for (const { service, intervalMs } of polls)
-      if (intervalMs <= POLLER_IDLE_TIMEOUT_MS && this.#mayReport(connection, service))
+      if (
+        intervalMs <= POLLER_IDLE_TIMEOUT_MS &&
+        this.#mayReport(connection, toServiceName(service))
+      )
         readers.recordPoll(connection.binding.root, service, intervalMs);
   }
 
@@ -55,4 +59,8 @@ export class PollReports {
       authorizer.isVisibleByAcl(identities, path)
     );
   }
+}
+
+function toServiceName(name: string): string {
+  return name.endsWith(REMOTE_POLL_SUFFIX) ? name.slice(0, -REMOTE_POLL_SUFFIX.length) : name;
 }

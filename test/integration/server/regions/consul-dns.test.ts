@@ -1,6 +1,8 @@
 /** Regions in Consul's API and in DNS, on a member and on an agent. */
 import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
+import { DRAIN_WAIT_MS_MIN } from '../../../../src/common/model/limits.js';
 import { REGION_EXPIRY_MS, REGION_STALE_MS } from '../../../../src/common/model/regions.js';
 import {
   createLookups,
@@ -9,6 +11,7 @@ import {
   startAgent,
 } from '../../../support/regions/lookups.js';
 import { poll, startPair } from '../../../support/regions/region.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
 
 const [EAST, WEST] = ['127.0.0.2', '127.0.0.3'];
 const NO_PATH = { status: 500, body: expect.stringContaining('No path to datacenter') };
@@ -36,6 +39,26 @@ async function startTwins() {
 }
 
 describe.each(SERVERS)('Consul on %s', (server) => {
+  test.each(['health/service/web', 'catalog/services'])(
+    'a server that drains in west waits for a caller in east that polls %s with its dc',
+    async (path) => {
+      const { east, west } = await startTwins();
+      const { consul } = await openLookups(east, server);
+      const getWaitMs = () => west.member.service.readers.waitMs('/', 'web');
+      const pollOnce = async (dc: string) => {
+        expect((await consul(`${path}?dc=${dc}`)).status).toBe(200);
+        // The agent measures the interval in real time.
+        await Promise.all([east.time.advance(2_000), sleep(2 * DRAIN_WAIT_MS_MIN)]);
+      };
+      for (let i = 0; i < 4; i++) await pollOnce('east');
+      expect(getWaitMs()).toBe(DRAIN_WAIT_MS_MIN);
+      await vi.waitFor(async () => {
+        await pollOnce('west');
+        expect(getWaitMs()).toBeGreaterThan(2 * DRAIN_WAIT_MS_MIN);
+      }, WAIT_TIMEOUT_MS);
+    },
+  );
+
   test('an ordinary lookup follows a failover, and one with dc does not', async () => {
     const { east } = await startTwins();
     const { consul } = await openLookups(east, server);

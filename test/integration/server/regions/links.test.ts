@@ -3,10 +3,11 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import {
+  DRAIN_WAIT_MS_MIN,
   RESTORED_SESSION_MS,
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../../../src/common/model/limits.js';
-import { REGION_EXPIRY_MS } from '../../../../src/common/model/regions.js';
+import { REGION_EXPIRY_MS, REMOTE_POLL_SUFFIX } from '../../../../src/common/model/regions.js';
 import { SERVICE_COPIES_MAX } from '../../../../src/server/regions/limits.js';
 import { connect } from '../../../support/client/connect.js';
 import { poll, startPair, TestRegion } from '../../../support/regions/region.js';
@@ -242,6 +243,17 @@ test('a server that drains in west waits for the polling clients of a failed-ove
   expect(getDrainWaitMs()).toBeLessThan(5_000);
   await east.remove('web', 'e1');
   await poll(getDrainWaitMs).toBeGreaterThan(5_000);
+});
+
+test('links in both directions do not report a drain wait back', async () => {
+  const { east, west } = await startPair();
+  await west.link(east);
+  const getDrainWaitMs = ({ member }: TestRegion) => member.service.readers.waitMs('/', 'web');
+  east.member.service.readers.recordPoll('/', `web${REMOTE_POLL_SUFFIX}`, 5_000);
+  await poll(() => getDrainWaitMs(west)).toBeGreaterThan(5_000);
+  for (let i = 0; i < 3; i++)
+    await Promise.all([east, west].map(({ time }) => time.advance(2_000)));
+  expect(getDrainWaitMs(east)).toBe(DRAIN_WAIT_MS_MIN);
 });
 
 test("a test region accepts a write however far its clock has skipped ahead of its client's", async () => {
