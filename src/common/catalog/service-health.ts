@@ -41,6 +41,7 @@ export interface HealthInput {
   readonly expected: number;
   /** Instances that timed out or disconnected within the departure window and were not replaced. */
   readonly lost: number;
+  /** `isLoss` is false if the instance was stopped on purpose. */
   readonly lastDeparture: { readonly ageMs: number; readonly isLoss: boolean } | undefined;
   /** True if the service has a primary record or a claimant, and no primary receives traffic. */
   readonly lacksPrimary: boolean;
@@ -93,9 +94,11 @@ function reasonWithNoneUp(input: HealthInput): HealthReason {
   const { starting, draining, down, suspect, expected, lost, lastDeparture, calls } = input;
   if (suspect > 0) return 'only_suspects';
   if (expected > 0 || down > 0 || lost > 0 || areCallsFailing(calls)) return 'none_up';
+  const isRecent = lastDeparture !== undefined && lastDeparture.ageMs < DEPARTURE_WINDOW_MS;
+  // A server in a crash loop is STARTING most of the time.
+  if (starting > 0 && isRecent && lastDeparture.isLoss) return 'none_up';
   if (starting + draining > 0) return 'not_ready';
-  if (lastDeparture === undefined) return 'idle';
-  return lastDeparture.isLoss || lastDeparture.ageMs < DEPARTURE_WINDOW_MS ? 'empty' : 'idle';
+  return isRecent || lastDeparture?.isLoss ? 'empty' : 'idle';
 }
 
 function reasonWithSomeUp(input: HealthInput): HealthReason {

@@ -51,3 +51,24 @@ test.each([
     expect(reasons.filter((reason: string) => reason !== 'empty')).toEqual(problems);
   },
 );
+
+test.each([
+  ['3', 'none_up'],
+  ['stop', 'not_ready'],
+])('a service that is starting again after "%s" has the reason %s', async (end, reason) => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const processes = new Processes();
+  onTestFinished(() => processes.stopAll());
+  processes.endpoints = [cluster.members[0]!.endpoint];
+  const start = (script: string) =>
+    processes.start('register', 'web', '--id', 'a', '--', 'node', '-e', script);
+  const registrar = start(SERVER_SCRIPT);
+  const web = await cluster.connect().discover('web').ready({ timeoutMs: 30_000 });
+  if (end === 'stop') registrar.kill('SIGTERM');
+  else await fetch(`${web.pick().url}/${end}`).catch(() => {});
+  await registrar.ended;
+  start('setInterval(() => {}, 1000)');
+  await until(() => web.instances[0]?.state === 'STARTING', 'the new registration');
+  const { out } = await processes.run('status', '-o', 'json');
+  expect(JSON.parse(out).unhealthy).toMatchObject([{ reason }]);
+});

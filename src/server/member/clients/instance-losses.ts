@@ -67,7 +67,8 @@ export class InstanceLosses {
       lost: Math.min(recentLosses.length, shrinkage),
       lastDeparture: lastDeparture && {
         ageMs: now - lastDeparture.time,
-        isLoss: isLoss(lastDeparture),
+        // A server that restarts within its grace period replaces its own registration.
+        isLoss: isLoss(lastDeparture) || lastDeparture.reason === 'replaced',
       },
     };
   }

@@ -42,6 +42,13 @@ const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
   ['no instance and failing calls', 'down none_up', calls(100, 100)],
   ['only suspects', 'down only_suspects', { suspect: 3, expected: 3 }],
   ['only a starting instance', 'down not_ready', { starting: 1 }],
+  ['a start after a crash', 'down none_up', { starting: 1, ...departedAgo(0, true) }],
+  ['a start after a stop', 'down not_ready', { starting: 1, ...departedAgo(0, false) }],
+  [
+    'a start long after a crash',
+    'down not_ready',
+    { starting: 1, ...departedAgo(DEPARTURE_WINDOW_MS, true) },
+  ],
   ['only a draining instance', 'down not_ready', { draining: 1 }],
   ['its last instance just deregistered', 'down empty', departedAgo(0, false)],
   ['its last instance lost a while ago', 'down empty', departedAgo(DEPARTURE_WINDOW_MS, true)],
