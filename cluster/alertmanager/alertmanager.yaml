@@ -30,7 +30,8 @@ route:
       receiver: heartbeat
       group_wait: 0s
       group_interval: 1m
-      repeat_interval: 1m
+      # With an equal interval, Alertmanager sends only every second notification.
+      repeat_interval: 50s
 
 # Suppresses alerts that are symptoms of a more severe alert.
 inhibit_rules:
