@@ -50,16 +50,16 @@ export class ServiceDispatcher extends Dispatcher {
   }
 
   override dispatch(
-    rawRequest: Dispatcher.DispatchOptions,
+    request: Dispatcher.DispatchOptions,
     rawHandler: Dispatcher.DispatchHandler,
   ): boolean {
-    const request = withSingleLength(rawRequest);
+    const options = withSingleLength(request);
     const handler = adaptLegacyHandler(rawHandler);
     const service = this.#resolve(request);
     if (service instanceof Error) return rejectRequest(handler, service);
-    if (service !== undefined) return this.#dispatchTo(service, request, handler);
+    if (service !== undefined) return this.#dispatchTo(service, options, handler);
     this.#fallbackDispatcher ??= this.#forwardEvents(createFallbackDispatcher());
-    return this.#fallbackDispatcher.dispatch(request, handler);
+    return this.#fallbackDispatcher.dispatch(options, handler);
   }
 
   override close(): Promise<void>;
