@@ -19,7 +19,15 @@ const sea = { getRawAsset: () => buffer };
 // and the cache is loaded at process start, with default flags.
 v8.setFlagsFromString = () => {};
 // A member prints a single line to stdout when it is ready. Stop the member at that point.
-process.stdout.write = () => process.kill(process.pid, 'SIGTERM');
+const stop = () => process.kill(process.pid, 'SIGTERM');
+process.stdout.write = stop;
+// Except on Windows, the CLI replaces that stream, and writes to the descriptor.
+const fs = requireBuiltin('node:fs');
+const { writeSync } = fs;
+fs.writeSync = (/** @type {number} */ fd, /** @type {unknown[]} */ ...args) => {
+  if (fd === 1) stop();
+  return writeSync(fd, ...args);
+};
 process.argv = [process.execPath, process.execPath, ...args];
 const script = new Script(readFileSync(program, 'utf8'), { filename: program });
 process.on('exit', () => writeFileSync(codeCachePath, script.createCachedData()));
