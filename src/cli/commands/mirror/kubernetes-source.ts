@@ -11,7 +11,11 @@ import {
   KUBERNETES_LIST_CHARACTERS_MAX,
   KUBERNETES_PAGES_MAX,
 } from '../../../common/model/client-limits.js';
-import type { InstanceSpec, InstanceState } from '../../../common/model/instance.js';
+import {
+  type InstanceSpec,
+  type InstanceState,
+  isHealthy,
+} from '../../../common/model/instance.js';
 import { fetchDirectly } from '../../../common/security/direct-fetch.js';
 import { loadServiceAccountCredentials } from '../../../common/security/kubernetes-service-account.js';
 import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
@@ -72,7 +76,7 @@ export class KubernetesSource implements MirrorSource {
       const identity = await this.#readIdentity();
       const { items, version } = await this.#list(signal);
       slices.replace(items);
-      const readList = () => ({ ...slices.list(), identity });
+      const readList: SourceListReader = (others) => ({ ...slices.list(others), identity });
       yield readList;
       for await (const event of this.#watch(version, signal)) {
         // The API server no longer has the changes since this resource version, so relist.
@@ -242,6 +246,9 @@ const API_SERVER_SERVICE = 'default/kubernetes';
  * several.
  */
 const PREFERRED_PROTOCOLS = ['http', 'https', 'grpc', 'grpcs'];
+/** Matches the names of ports that are for operators, not for callers. */
+const OPERATIONS_PORT =
+  /\b(?:metrics?|prom|prometheus|exporter|monitoring|healthz?|admin|management|debug|pprof)\b/;
 
 /**
  * Cache of the EndpointSlices, from which the instance list is derived. A pod may move between
@@ -275,7 +282,8 @@ export class EndpointSliceCache {
     else this.#set(object);
   }
 
-  list(): SourceList {
+  /** `otherServices` are those that have a healthy instance from elsewhere. */
+  list(otherServices: ReadonlySet<string> = new Set()): SourceList {
     const slices = [...this.#slices.values()];
     const servicesWithIpv4 = new Set(
       slices.filter(({ addressType }) => addressType === 'IPv4').map(({ service }) => service),
@@ -294,7 +302,8 @@ export class EndpointSliceCache {
         instancesByAddress.set(addressKey, instance);
     }
     const errors = new Set(selectedSlices.flatMap(({ error }) => error ?? []));
-    return { instances: this.#markFailed([...instancesByAddress.values()]), unusable: [...errors] };
+    const instances = this.#markFailed([...instancesByAddress.values()]);
+    return { instances: withLastResort(instances, otherServices), unusable: [...errors] };
   }
 
   /**
@@ -323,6 +332,22 @@ export class EndpointSliceCache {
         parseSlice(slice, this.#allNamespaces ? `${name}.${namespace}` : name),
       );
   }
+}
+
+/** The instances of terminating pods that still serve, as in their preStop delay. */
+const stillServing = new WeakSet<InstanceSpec>();
+
+/** Keeps terminating pods UP while their service has no other instance, as kube-proxy does. */
+function withLastResort(
+  instances: readonly InstanceSpec[],
+  otherServices: ReadonlySet<string>,
+): InstanceSpec[] {
+  const available = new Set(instances.filter(isHealthy).map(({ service }) => service));
+  return instances.map((it) =>
+    stillServing.has(it) && !available.has(it.service) && !otherServices.has(it.service)
+      ? { ...it, state: 'UP' }
+      : it,
+  );
 }
 
 function sliceKey({ metadata }: EndpointSlice): string {
@@ -356,13 +381,10 @@ function parseSlice(slice: EndpointSlice, service: string): ParsedSlice {
       address,
       zone: zone ?? undefined,
     };
-    return [
-      applySpecDefaults({
-        ...commonFields,
-        ...endpointFields,
-        state: conditionsToState(conditions ?? {}),
-      }),
-    ];
+    const state = conditionsToState(conditions ?? {});
+    const instance = applySpecDefaults({ ...commonFields, ...endpointFields, state });
+    if (conditions?.terminating && conditions.serving) stillServing.add(instance);
+    return [instance];
   });
   return { ...sliceInfo, instances, error: undefined };
 }
@@ -372,12 +394,16 @@ function isTcp(port: Port): port is NumberedPort {
 }
 
 /**
- * Orders ports by protocol preference, then by name, because their order differs between slices of
- * the same Service.
+ * Orders ports by purpose and protocol preference, then by name, because their order differs
+ * between slices of the same Service.
  */
 function comparePorts(a: Port, b: Port): number {
   const [nameA, nameB] = [a.name ?? '', b.name ?? ''];
-  return protocolRank(nameA) - protocolRank(nameB) || (nameA < nameB ? -1 : 1);
+  return (
+    Number(OPERATIONS_PORT.test(nameA)) - Number(OPERATIONS_PORT.test(nameB)) ||
+    protocolRank(nameA) - protocolRank(nameB) ||
+    (nameA < nameB ? -1 : 1)
+  );
 }
 
 function protocolRank(name: string): number {

@@ -214,7 +214,10 @@ export class Mirror {
     this.#pendingUpdate = undefined;
     if (update === undefined) return false;
     try {
-      const list = update.read();
+      const otherServices = new Set<string>();
+      for (const it of this.#catalog!.instances.values())
+        if (isHealthy(it) && it.tags[MIRRORED_FROM] !== this.#tag) otherServices.add(it.service);
+      const list = update.read(otherServices);
       const { specs, unusable } = this.#copier.copy(list);
       this.#identity = `${this.#source.name} as ${list.identity}`;
       desired.replace(specs, { nowMs, isFirst: update.isFirst, graceMs: this.#source.graceMs });

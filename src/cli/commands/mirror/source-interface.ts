@@ -35,9 +35,9 @@ export interface SourceList {
 
 /**
  * Returns the source's current list. It is built lazily, so updates that are never read cost
- * nothing.
+ * nothing. `otherServices` are those that have a healthy instance from elsewhere.
  */
-export type SourceListReader = () => SourceList & {
+export type SourceListReader = (otherServices?: ReadonlySet<string>) => SourceList & {
   /** The identity with which the list was read. It is stored and printed, so it has no secret. */
   readonly identity: string;
 };

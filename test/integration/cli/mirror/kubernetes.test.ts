@@ -108,9 +108,23 @@ test.each<[string, object | null, string]>([
   ['has empty conditions', {}, 'UP'],
   ['has no conditions', null, 'UP'],
 ])('derives the instance state of a pod that %s', (_, conditions, state) => {
-  expect(describeInstances(slice('web-x', [pod('web-0', '10.0.0.1', conditions)]))).toBe(
-    `10.0.0.1:8080 ${state}`,
-  );
+  const pods = [pod('web-0', '10.0.0.1', conditions), pod('web-1', '10.0.0.2')];
+  expect(describeInstances(slice('web-x', pods))).toBe(`10.0.0.1:8080 ${state},10.0.0.2:8080 UP`);
+});
+
+test('a terminating pod that still serves is UP only while its service has no other instance', () => {
+  const cache = new EndpointSliceCache(false);
+  cache.replace([
+    slice('web-x', [
+      pod('serving', '10.0.0.1', { ready: false, serving: true, terminating: true }),
+      pod('stopped', '10.0.0.2', { ready: false, serving: false, terminating: true }),
+    ]),
+    slice('web-y', [pod('new', '10.0.0.3', { ready: false, serving: false })]),
+  ]);
+  const listStates = (...otherServices: string[]) =>
+    cache.list(new Set(otherServices)).instances.map(({ state }) => state);
+  expect(listStates('db')).toEqual(['UP', 'DRAINING', 'STARTING']);
+  expect(listStates('web')).toEqual(['DRAINING', 'DRAINING', 'STARTING']);
 });
 
 test('a pod listed in two EndpointSlices counts once, and each slice uses its own ports', () => {
@@ -151,6 +165,19 @@ test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
     ],
     { port: 50051, protocol: 'grpc', ports: { metrics: 9100, 'grpc-api': 50051 } },
   ],
+  ...[
+    ['web', 'metrics'],
+    ['http-web', 'http-metrics'],
+    ['grpc', 'http-health'],
+    ['redis', 'admin'],
+  ].map(([name, other]): [string, NonNullable<EndpointSlice['ports']>, object] => [
+    `${name} and ${other}`,
+    [
+      { name: other!, port: 9100 },
+      { name: name!, port: 80 },
+    ],
+    { port: 80 },
+  ]),
   [
     'an explicit appProtocol',
     [{ name: 'web', port: 443, appProtocol: 'https' }],
