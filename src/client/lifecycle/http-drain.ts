@@ -7,9 +7,9 @@
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
+import { IS_BUN } from '../../common/lib/runtime.js';
 import { intercept } from './graceful-shutdown.js';
 import { DRAIN_IDLE_MS_MAX } from './limits.js';
-import { IS_BUN } from './runtime.js';
 
 /** Capture the real timers, in case a test installs fake ones later. */
 const { setInterval, clearInterval, setImmediate, setTimeout } = globalThis;

@@ -10,7 +10,7 @@
  * drops a pending signal when its last listener is removed, and PID 1 ignores one without a listener.
  */
 import { constants } from 'node:os';
-import { IS_DENO } from './runtime.js';
+import { IS_DENO } from '../../common/lib/runtime.js';
 
 /** A component that shuts down on a signal. */
 export interface SignalSubscriber {

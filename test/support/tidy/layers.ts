@@ -70,7 +70,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     imports: 'common/model common/codec common/lib common/health',
     packages: 'node:',
   },
-  'client/lifecycle': { imports: 'common/model common/lib/time', packages: 'node:' },
+  'client/lifecycle': {
+    imports: 'common/model common/lib/time common/lib/runtime.ts',
+    packages: 'node:',
+  },
   'common/format': { imports: 'common/model common/catalog', types: 'common/rpc' },
   'protocols/api': {
     imports: `common/model common/admission common/codec common/catalog common/gen common/rpc
@@ -159,7 +162,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: GRPC,
   },
   'client/integrations/http': {
-    imports: `common/model common/catalog common/lib/time common/lib/async client/lifecycle
+    imports: `common/model common/catalog common/lib/time common/lib/async common/lib/runtime.ts
       client/integrations/shared`,
     types: 'client',
     packages: 'undici node:',
@@ -265,7 +268,8 @@ const PURE = `common/model common/admission common/codec server/state common/cat
   protocols/zookeeper/four-letter/stats.ts protocols/zookeeper/four-letter/commands.ts
   protocols/dns/wire protocols/dns/name-parser.ts protocols/dns/instance-selection.ts
   protocols/dns/zone-names.ts`;
-const IMPURE_IN_LIB = 'common/lib/fs common/lib/memory common/lib/time common/lib/system-random.ts';
+const IMPURE_IN_LIB =
+  'common/lib/fs common/lib/memory common/lib/time common/lib/system-random.ts common/lib/runtime.ts';
 
 const toList = (names = ''): string[] => names.split(/\s+/).filter((name) => name !== '');
 

@@ -6,12 +6,12 @@
 
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors } from 'undici';
 import { bindAsyncContext } from '../../../common/lib/async/async-context.js';
+import { IS_BUN } from '../../../common/lib/runtime.js';
 import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import { invalidArgument } from '../../../common/model/errors.js';
 import type { Client, Discovery, PickHandle } from '../../index.js';
-import { IS_BUN } from '../../lifecycle/runtime.js';
 import {
   getHttpAddress,
   prependBasePath,

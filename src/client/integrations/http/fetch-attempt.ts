@@ -1,5 +1,6 @@
 /** One call of the runtime's `fetch` to a picked instance, and its report to the load balancer. */
 import type { Dispatcher } from 'undici';
+import { IS_BUN, IS_DENO } from '../../../common/lib/runtime.js';
 import {
   classifyHttpStatus,
   IDEMPOTENT_METHODS,
@@ -8,7 +9,6 @@ import {
 } from '../../../common/model/error-classification.js';
 import { isTimeout } from '../../../common/model/errors.js';
 import type { PickHandle } from '../../index.js';
-import { IS_BUN, IS_DENO } from '../../lifecycle/runtime.js';
 import { getHttpAddress, getOrigin } from './address.js';
 import {
   Attempt,

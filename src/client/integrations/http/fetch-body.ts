@@ -3,7 +3,7 @@
  * the first chunks are retained for the next attempt.
  */
 import { setImmediate } from 'node:timers/promises';
-import { IS_BUN, IS_DENO } from '../../lifecycle/runtime.js';
+import { IS_BUN, IS_DENO } from '../../../common/lib/runtime.js';
 
 /** Chunks are discarded once both limits are exceeded. A body in memory is often one large chunk. */
 const RETAINED_BYTES_MAX = 1024 * 1024;

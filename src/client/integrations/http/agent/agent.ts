@@ -15,10 +15,10 @@ import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { bindAsyncContext } from '../../../../common/lib/async/async-context.js';
 import { LruCache } from '../../../../common/lib/collections/lru-cache.js';
+import { IS_DENO } from '../../../../common/lib/runtime.js';
 import { REDIRECT_HOSTS_MAX } from '../../../../common/model/client-limits.js';
 import { invalidArgument } from '../../../../common/model/errors.js';
 import type { Discovery, Instance, InstanceSet, PickOptions } from '../../../index.js';
-import { IS_DENO } from '../../../lifecycle/runtime.js';
 import { getDeadPeerDetector } from '../../shared/dead-peer-detector.js';
 import {
   CREDENTIAL_HEADERS,
