@@ -25,8 +25,10 @@ function writeAll(fd: number, data: Buffer, callback: (error?: Error) => void): 
   try {
     while (offset < data.length) offset += writeSync(fd, data, offset);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return callback(error as Error);
-    return void setTimeout(writeAll, RETRY_INTERVAL_MS, fd, data.subarray(offset), callback);
+    if ((error as NodeJS.ErrnoException).code === 'EAGAIN')
+      return void setTimeout(writeAll, RETRY_INTERVAL_MS, fd, data.subarray(offset), callback);
+    // An error destroys a stream, and standard error must work again once a full disk has space.
+    if (fd === 1) return callback(error as Error);
   }
   callback();
 }

@@ -256,6 +256,18 @@ describe('in a shell script', () => {
     expect(Number(output)).toBe(1_000_000);
   });
 
+  it('diagnostics resume after a write to standard error has failed', async () => {
+    // The file is at its size limit until the wrapped program empties it.
+    const program = `"${process.execPath}" "${MAIN}" wait full-log >/dev/null 2>&1
+      sleep 0.5; : >"$0"; kill $PPID; exec sleep 30`;
+    const output = await runScript(`file=$(mktemp); trap 'rm "$file"' EXIT
+      head -c 1024 /dev/zero >"$file"; ulimit -f 1
+      rollcall register full-log --address 127.0.0.1 --port ${httpAddress.split(':')[1]} \\
+        -- sh -c '${program}' "$file" 2>>"$file"
+      cat "$file"`);
+    expect(output).toMatch(/SIGTERM.*draining/i);
+  });
+
   it('a command fails if only part of its last write fits into the file', async () => {
     await client.create('/large', 'x'.repeat(20_000));
     const output = await runScript(`file=$(mktemp); trap 'rm "$file"' EXIT
