@@ -1,5 +1,5 @@
 /**
- * Standard output and error that leave their descriptors as they are. Node.js's own streams make a
+ * Replacements for stdout and stderr that never set O_NONBLOCK. Node.js's own streams make a
  * pipe non-blocking, also for every other process that writes to it, and programs such as cat(1)
  * then fail or lose output. They also ignore a short write to a file.
  */

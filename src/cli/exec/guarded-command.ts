@@ -18,7 +18,7 @@ type Stdin = 'inherit' | 'pipe';
 
 /**
  * The watchdog's script. It reads COMMAND's PID, and then a line that reports COMMAND's exit. If this
- * process dies before it has written the PID, Linux finds COMMAND by the ID `$1` in its environment.
+ * process dies before it has written the PID, the script searches /proc for the ID `$1`.
  * pkill, if it is installed, also reaches the children that have left COMMAND's process group.
  */
 const WATCHDOG_SCRIPT = [

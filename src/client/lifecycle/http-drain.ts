@@ -211,7 +211,7 @@ export class HttpDrain {
       this.#resolveFinished = resolve;
     });
     server.once('close', this.#resolveFinished).once('listening', this.#resolveFinished);
-    // Bun's `close` truncates a response that has ended but is not yet sent.
+    // Bun's `close` truncates a response that is still buffered after `end()`.
     while (IS_BUN && [...this.#connections.values()].some(isFlushing))
       await new Promise((resolve) => setTimeout(resolve, IDLE_CHECK_INTERVAL_MS));
     close();

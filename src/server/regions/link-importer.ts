@@ -80,8 +80,8 @@ export class LinkImporter {
   tick(): void {
     this.#remote.tick();
     for (const service of this.#writtenAtMs.keys()) {
-      // Without a failover, only callers that name another region count. The others include the
-      // link from that region, and the two waits would raise each other.
+      // Without a failover, report only clients that poll another region. The local wait includes
+      // the reverse link's report, so reporting it would create a feedback loop.
       const isSelected = Boolean(this.#deps.getImport(service)?.selectedSince);
       const waitMs = this.#deps.getDrainWaitMs(service, isSelected ? '' : REMOTE_POLL_SUFFIX);
       if (isSelected || waitMs > DRAIN_WAIT_MS_MIN) this.#remote.reportDrainWait(service, waitMs);

@@ -246,7 +246,7 @@ const API_SERVER_SERVICE = 'default/kubernetes';
  * several.
  */
 const PREFERRED_PROTOCOLS = ['http', 'https', 'grpc', 'grpcs'];
-/** Matches the names of ports that are for operators, not for callers. */
+/** Matches the names of metrics, health and admin ports, which serve no application traffic. */
 const OPERATIONS_PORT =
   /\b(?:metrics?|prom|prometheus|exporter|monitoring|healthz?|admin|management|debug|pprof)\b/;
 
@@ -282,7 +282,7 @@ export class EndpointSliceCache {
     else this.#set(object);
   }
 
-  /** `otherServices` are those that have a healthy instance from elsewhere. */
+  /** `otherServices` have a healthy instance that is not from this mirror. */
   list(otherServices: ReadonlySet<string> = new Set()): SourceList {
     const slices = [...this.#slices.values()];
     const servicesWithIpv4 = new Set(

@@ -35,7 +35,7 @@ export interface SourceList {
 
 /**
  * Returns the source's current list. It is built lazily, so updates that are never read cost
- * nothing. `otherServices` are those that have a healthy instance from elsewhere.
+ * nothing. `otherServices` have a healthy instance that is not from this mirror.
  */
 export type SourceListReader = (otherServices?: ReadonlySet<string>) => SourceList & {
   /** The identity with which the list was read. It is stored and printed, so it has no secret. */

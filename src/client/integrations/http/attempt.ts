@@ -257,7 +257,7 @@ function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders
 }
 
 /**
- * Removes the repetition from a Content-Length such as "3, 3". Node.js's `fetch` appends the length
+ * Deduplicates a Content-Length header such as "3, 3". Node.js's `fetch` appends the length
  * of the body to the caller's header, and undici rejects a list. Different values stay an error.
  */
 export function withSingleLength(request: Dispatcher.DispatchOptions): Dispatcher.DispatchOptions {

@@ -117,7 +117,7 @@ export async function toFetchBody(
 
 /**
  * Moves the body into a new Request, unless it was made from a stream. The Fetch standard rejects
- * the mode `no-cors` only for such a body. Bun and Deno never do.
+ * the mode `no-cors` only for such a body. Bun and Deno omit that check.
  */
 function takeIfLengthIsKnown(request: Request): Request | undefined {
   if (IS_BUN || IS_DENO) return undefined;

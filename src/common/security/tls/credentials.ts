@@ -36,7 +36,7 @@ export interface Credentials {
   readonly identities: readonly MemberIdentity[];
   /** Start of the certificate's validity period, in milliseconds since the Unix epoch. */
   readonly validFrom: number;
-  /** When the certificate, or a CA that it depends on, expires. */
+  /** The earliest expiry in the certificate chain, including the CA, in the same unit. */
   readonly expiresAt: number;
 }
 
@@ -201,7 +201,7 @@ function checkAuthorities(
 /**
  * Checks that the member's own certificate chains to one of its trusted CAs. All members share one
  * CA bundle, so a failure means that the bundle is wrong. Deploying it to all members would prevent
- * them from reconnecting to each other. Returns when the first certificate of that chain expires.
+ * them from reconnecting to each other. Returns the earliest expiry in that chain.
  */
 function checkTrusted(
   [leaf, ...intermediates]: readonly X509Certificate[],
