@@ -46,7 +46,7 @@ export class TruthLog {
   }
 
   /** Applies the next committed entry. Returns its command and the events that it produced. */
-  add(entry: Entry): Omit<Commit, 'atMs'> {
+  add(entry: Entry): Omit<Commit, 'appendedAtMs' | 'atMs'> {
     const { index, term, time, kind, bytes } = entry;
     const context = { revision: asRevision(index), term: asTerm(term), time };
     const applied = kind === 'command' ? this.#apply(bytes, context) : undefined;

@@ -15,6 +15,8 @@ export interface Commit extends EntryContext {
   /** The entry's command, or undefined for an entry that has none. */
   readonly body: CommandBody | undefined;
   readonly events: readonly TreeEvent[];
+  /** The simulated time at which the leader appended the entry to its log. */
+  readonly appendedAtMs: number;
   /** The simulated time at which the entry was committed. */
   readonly atMs: number;
 }

@@ -184,9 +184,9 @@ export class SuspectChecker {
   }
 
   /**
-   * Checks that no instance is unlisted when its whole service times out together. Instances that
-   * expire within half a timeout of each other had all stopped sending heartbeats when the first
-   * one expired.
+   * Checks that no instance is unlisted when its whole service times out together. An instance
+   * has missed a heartbeat half of its own timeout before it expires, so the group consists of
+   * those that expired after all had missed one.
    */
   #checkWholeServiceOutage(
     snapshots: readonly Snapshot[],
@@ -196,10 +196,12 @@ export class SuspectChecker {
     const { commit, healthy, suspects } = snapshots[index]!;
     if (healthy.length > 0 || !suspects.some(({ timeoutCommit }) => timeoutCommit === commit))
       return;
-    const group = suspects.filter(({ source, side, isUp, timeoutCommit, timeoutMs }) => {
-      const fromMs = Math.max(commit.atMs - timeoutMs / 2, stable.fromMs) + COMMIT_MS;
-      return source === 'session' && side === undefined && isUp && timeoutCommit.atMs >= fromMs;
-    });
+    const silentFromMs = suspects.map((entry) => entry.timeoutCommit.atMs - entry.timeoutMs / 2);
+    const fromMs = Math.max(...silentFromMs, stable.fromMs) + COMMIT_MS;
+    const group = suspects.filter(
+      ({ source, side, isUp, timeoutCommit }) =>
+        source === 'session' && side === undefined && isUp && timeoutCommit.atMs >= fromMs,
+    );
     if (group.length < BURST_MIN) return;
     const first = Math.min(...group.map(({ timeoutCommit }) => timeoutCommit.revision));
     const snapshotsInOutage = snapshots
@@ -225,7 +227,7 @@ export class SuspectChecker {
    */
   #checkRecovery(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
     const [before, { commit, healthy }] = [snapshots[index - 1]!, snapshots[index]!];
-    if (commit.atMs - Math.max(before.commit.atMs, stable.fromMs) < NOTICE_MS) return;
+    if (commit.appendedAtMs - Math.max(before.commit.atMs, stable.fromMs) < NOTICE_MS) return;
     const served = before.suspects.filter((entry) => entry.isListed && isLastResort(entry, before));
     const recovered = served.find(({ path }) => healthy.some((entry) => entry.path === path));
     // The leader cannot tell a recovery from the end of the suspect timeout, if they coincide.

@@ -52,6 +52,8 @@ export class WhiteBoxChecker implements StepCheck {
   readonly #ends: ConvergenceChecker;
   readonly #powerLossProbe: PowerLossProbe;
   readonly #suspects: SuspectChecker;
+  /** When each uncommitted entry first appeared in a log, by `term:index`. */
+  readonly #appendedAtMs = new Map<string, number>();
   #highestApplied = 0;
   /**
    * The current leader, once it has committed an entry of its own term, and the time since when it
@@ -192,6 +194,11 @@ export class WhiteBoxChecker implements StepCheck {
     }
     this.#checkDisk(observed, raft, tree.revision);
     monotonicity.check(raft, tree);
+    for (let index = raft.lastIndex; index > this.truth.tree.revision; index--) {
+      const key = `${raft.termAt(index)}:${index}`;
+      if (this.#appendedAtMs.has(key)) break;
+      this.#appendedAtMs.set(key, this.#cluster.world.nowMs());
+    }
   }
 
   #getVoterLogs({ voters }: Configuration): readonly MemberLog[] {
@@ -221,7 +228,15 @@ export class WhiteBoxChecker implements StepCheck {
     const { truth, committed } = this;
     while (truth.tree.revision < committed.last) {
       const entry = committed.at(truth.tree.revision + 1)!;
-      this.#suspects.observe({ ...truth.add(entry), atMs: this.#cluster.world.nowMs() });
+      const commit = truth.add(entry);
+      const key = `${commit.term}:${commit.revision}`;
+      const atMs = this.#cluster.world.nowMs();
+      this.#suspects.observe({
+        ...commit,
+        appendedAtMs: this.#appendedAtMs.get(key) ?? atMs,
+        atMs,
+      });
+      this.#appendedAtMs.delete(key);
     }
     for (const { member } of boots) {
       const { revision } = member.core.tree;

@@ -27,6 +27,10 @@ class Cluster {
   readonly driver = new Driver();
   readonly #fixture = new CheckerFixture();
   readonly checker = new SuspectChecker(this.driver.tree, this.#fixture.problem, () => {});
+  /** The timeout of the sessions that `register` opens. */
+  timeoutMs = TIMEOUT_MS;
+  /** The time that each entry has spent in the log before it is committed. */
+  commitLatencyMs = 0;
   #nowMs = 0;
 
   constructor(ids = ALL_IDS, settings: object = {}) {
@@ -42,7 +46,7 @@ class Cluster {
 
   register(...ids: string[]): this {
     for (const id of ids) {
-      this.#apply(openBody({ timeoutMs: TIMEOUT_MS, graceMs: 1_000 }));
+      this.#apply(openBody({ timeoutMs: this.timeoutMs, graceMs: 1_000 }));
       const sender = { session: this.driver.tree.revision, epoch: 1 };
       this.#apply(register('web', id, { address: id }), sender);
     }
@@ -105,7 +109,8 @@ class Cluster {
     const { events } = this.driver.apply(body, sender);
     const { tree, term } = this.driver;
     const entryFields = { revision: tree.revision, term: asTerm(term), time: this.#nowMs };
-    this.checker.observe({ ...entryFields, body, events, atMs: this.#nowMs });
+    const appendedAtMs = this.#nowMs - this.commitLatencyMs;
+    this.checker.observe({ ...entryFields, body, events, appendedAtMs, atMs: this.#nowMs });
   }
 }
 
@@ -124,7 +129,15 @@ describe('M1: only a timeout creates a suspect', () => {
     const body = register('billing', 'x', { address: 'a', isStatic: true });
     const { events } = new Driver().apply(body);
     const { revision } = cluster.driver.tree;
-    cluster.checker.observe({ revision, term: asTerm(1), time: 0, body, events, atMs: 0 });
+    cluster.checker.observe({
+      revision,
+      term: asTerm(1),
+      time: 0,
+      body,
+      events,
+      appendedAtMs: 0,
+      atMs: 0,
+    });
     expect(cluster.violations()).toMatch(/^M1: \/services\/web\/a is still a suspect/);
   });
 });
@@ -186,6 +199,25 @@ describe('M4: the instance list does not shrink during a partition', () => {
     const recovered = () => new Cluster().expire(ALL_IDS, 'listed').wait(5_000).register('a');
     expect(recovered().wait(200).update('unlist').violations()).toMatch(/^M4: .* registered again/);
     expect(recovered().wait(TIMEOUT_MS).update('unlist').violations()).toBe('');
+  });
+
+  it('M4: the checker accepts unlisted instances if one with a shorter timeout was still sending heartbeats', () => {
+    const expireLast = (timeoutMs: number) => {
+      const cluster = Object.assign(new Cluster([]), { timeoutMs: 4_000 }).register('a', 'b');
+      Object.assign(cluster, { timeoutMs }).register('c');
+      return cluster.expire(['a', 'b'], 'unlisted').wait(1_400).expire(['c'], 'listed');
+    };
+    expect(expireLast(4_000).violations()).toMatch(/^M4: .* whole service/);
+    expect(expireLast(2_000).violations()).toBe('');
+  });
+
+  it('M4: the checker accepts an unlisting that was proposed before the leader could notice the outage', () => {
+    const recover = (commitLatencyMs: number) => {
+      const cluster = new Cluster().expire(ALL_IDS, 'listed').wait(1_000);
+      return Object.assign(cluster, { commitLatencyMs }).register('a').update('unlist');
+    };
+    expect(recover(100).violations()).toMatch(/^M4: .* registered again/);
+    expect(recover(2_000).violations()).toBe('');
   });
 });
 
