@@ -498,6 +498,7 @@ export class Core {
         return this.parts.rollouts.handleReply(from, message);
       case 'status':
         raft.setHasReaders(from, message.hasClients);
+        this.parts.readers.recordStatus(message);
         return peers.recordStatus(from, message, this.#nowMs);
       case 'digest':
         return integrity.onDigestReport(from, message);

@@ -16,6 +16,7 @@ import {
 } from '../../common/model/id-types.js';
 import { DRAIN_WAIT_MS_MIN, POLLER_IDLE_TIMEOUT_MS } from '../../common/model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../../common/model/namespace.js';
+import { ROOT } from '../../common/model/path.js';
 import type {
   MemberStatus,
   PeerMessage,
@@ -401,6 +402,17 @@ export class SlowReaders implements PollerTracker {
     )
       return;
     this.#slowest.set(service, { needsMs, atMs: this.#clock.nowMs() });
+  }
+
+  /**
+   * Takes over the pollers of a peer that has restarted, because it knows their intervals again
+   * only after two polls. Call it before `status` replaces the peer's previous one.
+   */
+  recordStatus(status: MemberStatus): void {
+    const previous = this.#peers.statuses.get(status.id)?.status;
+    if (previous === undefined || previous.time.boot === status.time.boot) return;
+    for (const { service, needsMs } of previous.slowReaders)
+      this.recordPoll(ROOT, service, needsMs);
   }
 
   /**

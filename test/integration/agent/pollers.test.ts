@@ -1,6 +1,7 @@
 /** Tests that a draining instance waits for the clients that poll an agent. */
 import { expect, onTestFinished, test } from 'vitest';
 import { startDns } from '../../../src/agent/apis/dns.js';
+import type { InternalClient } from '../../../src/client/api/internal.js';
 import type { Client, ClientOptions } from '../../../src/client/index.js';
 import { DRAIN_WAIT_MS_MIN } from '../../../src/common/model/limits.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
@@ -139,5 +140,27 @@ test('the drain wait survives the loss of each member, without another poll', as
     await cluster.restart(name);
     await cluster.leader();
     await poll(() => getDrainWaitMs(client, 'web')).toBe(DRAIN_WAIT_MS_MAX);
+  }
+});
+
+test('the drain wait survives a rolling restart while the poller sends nothing', async () => {
+  const cluster = await startTestCluster();
+  onTestFinished(() => cluster.close());
+  const clients = cluster.endpoints.map((endpoint) =>
+    connect(endpoint, { timeoutMs: WAIT_TIMEOUT_MS }),
+  );
+  onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))));
+  const expectDrainWait = async () => {
+    for (const client of clients) await poll(() => getDrainWaitMs(client, 'web')).toBe(10_000);
+  };
+  const poller = cluster.connect() as InternalClient;
+  await register(poller, 'web');
+  poller.reportPoll('web', 10_000);
+  await expectDrainWait();
+  await poller.close();
+  for (const { name } of cluster.members) {
+    await cluster.restart(name);
+    await cluster.leader();
+    await expectDrainWait();
   }
 });
