@@ -6,9 +6,11 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { mentioning } from '../../support/assertions/errors.js';
 import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
-import { Processes } from '../../support/system/processes.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
+import { Process, Processes } from '../../support/system/processes.js';
 
 test('a standby `rollcall mirror` process takes over when the active one is killed, and no mirrored instance is deregistered', async () => {
   const [sourceCluster, targetCluster] = await Promise.all([
@@ -59,4 +61,26 @@ test('a standby `rollcall mirror` process takes over when the active one is kill
   ]);
   await target.close();
   await watchTask;
+});
+
+test('an active and a standby `rollcall mirror` report that the cluster refuses their token', async () => {
+  const [source, target] = await Promise.all([startTestCluster({ members: 1 }), Harness.start()]);
+  const owner = connect(target.address, {
+    token: (await target.readDataFile('owner.token')).trim(),
+  });
+  const token = await owner.admin.access.createToken('mirror', { roles: ['admin'] });
+  const env = { ...process.env, ROLLCALL_ENDPOINTS: target.address, ROLLCALL_TOKEN: token };
+  const mirrors: Process[] = [];
+  onTestFinished(async () => {
+    for (const mirror of mirrors) mirror.kill('SIGKILL');
+    await owner.close();
+    await Promise.all([source.close(), target.stop(), ...mirrors.map(({ ended }) => ended)]);
+  });
+  for (let i = 0; i < 2; i++) {
+    mirrors.push(new Process(['mirror', `rollcall://${source.endpoints[0]}`, '--as', 'old'], env));
+    await mirrors[i]!.until(({ lines, err }) => lines.length + err.length > 0 || undefined);
+  }
+  await owner.admin.access.remove('token', 'mirror', { allowDeregistrations: true });
+  for (const mirror of mirrors)
+    await mirror.until(({ err }) => err.includes('refuses') || undefined);
 });

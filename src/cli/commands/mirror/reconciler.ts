@@ -6,6 +6,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { InternalClient } from '../../../client/api/internal.js';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, Election, Registration } from '../../../client/index.js';
 import { instancePath, SERVICES_ROOT } from '../../../common/codec/instance.js';
@@ -355,6 +356,7 @@ export async function runMirror(
   await client.ready();
   const election = client.election(mirrorPath(tag, 'election'));
   await checkRunningMirror(election, source, tag);
+  reportConnectionFaults(client as InternalClient);
   const interruptController = new AbortController();
   const removeSignalHandlers = onSignals(terminationSignals(), () => interruptController.abort());
   const mirror = new Mirror(client, source, tag);
@@ -375,6 +377,23 @@ export async function runMirror(
       ),
     );
   return code;
+}
+
+const CONNECTION_TEXTS = {
+  unreachable: 'no member is reachable, and the copies are not updated: see `rollcall status`',
+  unauthenticated:
+    "the cluster refuses the mirror's credentials, and the copies will expire: replace them",
+  ok: 'connected to the cluster again',
+} as const;
+
+/** Prints changes of the connection's state, because the client retries without an error. */
+function reportConnectionFaults(client: InternalClient): void {
+  let reported: keyof typeof CONNECTION_TEXTS = 'ok';
+  setInterval(() => {
+    const state = client.connectionFault ?? 'ok';
+    if (state !== reported) note(`rollcall: ${CONNECTION_TEXTS[state]}`);
+    reported = state;
+  }, RETRY_MS).unref();
 }
 
 function reportFailure(error: unknown): number {
