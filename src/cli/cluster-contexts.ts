@@ -88,6 +88,12 @@ export function useContext(name: string, shouldKeep: (variable: string) => boole
     if (!shouldKeep(variable)) process.env[variable] = context[variable] ?? '';
 }
 
+/** Returns whether a context has a token or a certificate that does not come from a sign-in. */
+export function hasSavedCredentials(name: string): boolean {
+  const { ROLLCALL_TOKEN, ROLLCALL_TOKEN_FILE, ROLLCALL_CERT } = readContexts()[name] ?? {};
+  return (ROLLCALL_TOKEN ?? ROLLCALL_TOKEN_FILE ?? ROLLCALL_CERT) !== undefined;
+}
+
 function createUnknownContextError(name: string, contexts: Contexts): Exit {
   const suggestion = formatDidYouMean(findSimilarNames(name, Object.keys(contexts)));
   const hint =

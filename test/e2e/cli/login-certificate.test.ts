@@ -12,7 +12,7 @@ import { AUDIENCE } from '../../support/security/issuer.js';
 import { authorize, startOidcProvider } from '../../support/security/oidc-provider.js';
 import { createWorkstation } from '../../support/ui/sign-in.js';
 
-test('login says that the roles of a client certificate still apply', async () => {
+test('login and logout say that the roles of a client certificate still apply', async () => {
   using files = new CertificateDir();
   const authority = await mintAuthority('demo', 1);
   const member = await issueMemberCertificate(authority, 'r1');
@@ -40,5 +40,9 @@ test('login says that the roles of a client certificate still apply', async () =
   expect(await login()).toMatchObject({
     code: 0,
     err: expect.stringContaining('also have the roles of cert:ops'),
+  });
+  expect(await cli.logout()).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('still has a saved'),
   });
 }, 120_000);

@@ -12,6 +12,7 @@ import {
   redeemCode,
   revokeRefreshToken,
 } from '../../../common/security/auth/oidc-client.js';
+import { hasSavedCredentials } from '../../cluster-contexts.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
 import { openBrowser } from '../../open-browser.js';
@@ -149,6 +150,10 @@ function receiveCallback(port: number, state: string, onListening: () => void): 
 async function logout(): Promise<void> {
   const context = getContextName();
   const signIn = await deleteSignIn(context);
+  if (hasSavedCredentials(context))
+    note(
+      `${context} still has a saved token or certificate, which commands now use: to remove it, add the context again without it`,
+    );
   if (signIn === undefined) return printText(`not signed in to ${context}`);
   const warning = await revokeRefreshToken(signIn.provider, signIn.refreshToken);
   if (warning !== undefined) note(warning);
