@@ -4,12 +4,13 @@
  * many pending requests is not read until some complete (backpressure).
  */
 
+import { isServicePath } from '../../common/codec/instance.js';
 import { assert } from '../../common/lib/assert.js';
 import { Fifo } from '../../common/lib/collections/queue.js';
 import { asRevision, type Revision } from '../../common/model/id-types.js';
-import { SLOW_REQUEST_MS } from '../../common/model/limits.js';
+import { POLLER_IDLE_TIMEOUT_MS, SLOW_REQUEST_MS } from '../../common/model/limits.js';
 import { isOmittedFor } from '../../common/model/omission.js';
-import { ROOT } from '../../common/model/path.js';
+import { lastPathSegment, ROOT } from '../../common/model/path.js';
 import type {
   Attachment,
   Delivery,
@@ -18,6 +19,7 @@ import type {
   WriteRequest,
 } from '../../server/member/member-api.js';
 import type { Query } from '../../server/member/read-query-types.js';
+import { PollTimes } from '../api/cache/poll-times.js';
 import type { TrafficStats, ZooKeeperContext } from './adapter-context.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';
@@ -387,6 +389,7 @@ export class RequestProcessor {
       this.state.respondLocally(reply, request, watch) ??
       writeResponse(reply, request, this.#applyOmissions(request, delivery));
     if (code !== OK) this.state.reads.onRejected(request, code);
+    else if (request.type === 'getChildren' && !request.watch) this.state.recordPoll(request.path);
     if (watch !== undefined && code !== undefined)
       this.state.settleWatch(watch, request, code, this.#zxid);
     return code;
@@ -402,6 +405,7 @@ class ClientState {
   readonly watches: Watches;
   readonly reads: OmittedReads;
   readonly #context: ZooKeeperContext;
+  readonly #pollTimes = new PollTimes();
   #restorer: WatchRestorer | undefined;
 
   constructor(context: ZooKeeperContext, { identity, session }: AcceptedClient) {
@@ -414,6 +418,15 @@ class ClientState {
     this.reads = new OmittedReads(isOmitted);
     const isHidden = (path: string) => this.reads.isHiddenFromWatches(path);
     this.watches = new Watches({ session, isOmitted: isHidden, canRead });
+  }
+
+  /** Makes draining servers wait for a client that lists them without a watch, as Spring does. */
+  recordPoll(path: string): void {
+    if (!isServicePath(path)) return;
+    const { deps, service } = this.#context;
+    const sinceMs = this.#pollTimes.record(path, deps.nowMs());
+    if (sinceMs <= POLLER_IDLE_TIMEOUT_MS)
+      service.readers.recordPoll(ROOT, lastPathSegment(path), sinceMs);
   }
 
   /** Starts the watch that a request would set, if any. */

@@ -3,9 +3,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { EUREKA_PROPAGATION_MS } from '../../../src/common/model/limits.js';
 import { NAMESPACE_HEADER } from '../../../src/common/rpc/service-definitions.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client/connect.js';
 import { startEurekaMember } from '../../support/protocols/eureka.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
+import { children, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 
 const NAMESPACES = ['default', 'blue', 'green'];
 const POLL_INTERVAL_MS = 3_000;
@@ -53,3 +55,24 @@ test.each(['apps', 'apps/delta', 'apps/WEB', 'vips/web', 'svips/web'])(
     expect(registration.drainWaitMs).toBeGreaterThanOrEqual(EUREKA_PROPAGATION_MS);
   },
 );
+
+test("a drain waits for ZooKeeper's clients that list the service without a watch", async () => {
+  const harness = await Harness.start({ extraListeners: [startZooKeeperServer] });
+  onTestFinished(() => harness.stop());
+  await using client = connect(harness.address);
+  const registrations = await Promise.all(
+    ['polled', 'watched', 'once'].map((name) =>
+      client.register(name, { address: '10.0.0.1', port: 1 }, { static: true }),
+    ),
+  );
+  const caller = await ZooKeeperWireClient.begin(harness.member.protocolServers[1]!.address);
+  onTestFinished(() => caller.close());
+  for (const advanceMs of [POLL_INTERVAL_MS, 0]) {
+    await caller.pipeline([children('/services/polled'), children('/services/watched', true)]);
+    await harness.time.advance(advanceMs);
+  }
+  await caller.do(...children('/services/once'));
+  for (const registration of registrations) await registration.setState('DRAINING');
+  const isDelayed = registrations.map(({ drainWaitMs }) => drainWaitMs >= POLL_INTERVAL_MS);
+  expect(isDelayed).toEqual([true, false, false]);
+});

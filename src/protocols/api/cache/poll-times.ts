@@ -1,4 +1,7 @@
-/** The time of each client's last poll of one view, from which its poll interval follows. */
+/**
+ * The time of the last poll, from which the poll interval follows: for each client of one view, or
+ * for each service of one connection.
+ */
 import { POLLER_IDLE_TIMEOUT_MS } from '../../../common/model/limits.js';
 import { POLLERS_PER_SERVICE_MAX } from '../limits.js';
 
@@ -6,7 +9,7 @@ import { POLLERS_PER_SERVICE_MAX } from '../limits.js';
 const ENTRY_BYTES = 128;
 
 export class PollTimes {
-  /** By the client's identities, oldest poll first. */
+  /** By the client's identities or the service, oldest poll first. */
   readonly #polledAtMs = new Map<string, number>();
 
   get bytes(): number {
