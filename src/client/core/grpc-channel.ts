@@ -20,7 +20,7 @@ import { extractHost } from '../../common/lib/net/address.js';
 import { realTimers } from '../../common/lib/time/system-clock.js';
 import { type ClusterEpoch, parseEpochToken } from '../../common/model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
-import { closeClient, openClient } from '../../common/rpc/dedicated-channel.js';
+import { cancelCall, closeClient, openClient } from '../../common/rpc/dedicated-channel.js';
 import { TCP_KEEPALIVE_OPTION } from '../../common/rpc/dial-policy.js';
 import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
@@ -310,7 +310,7 @@ class GrpcChannel implements Channel {
     headers = this.#addClientHeaders(createEpochMetadata(clusterEpoch)),
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
-      const cancel = (): void => call.cancel();
+      const cancel = (): void => cancelCall(call);
       const onResponse = (error: ServiceError | null, response?: Response): void => {
         signal?.removeEventListener('abort', cancel);
         this.#epochTracker.recordFromMetadata(error?.metadata);

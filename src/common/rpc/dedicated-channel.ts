@@ -40,3 +40,12 @@ export function openClient(
 export function closeClient(client: grpc.Client): void {
   setImmediate(() => client.close());
 }
+
+/**
+ * Cancels a call, and again in a later event-loop iteration. If a call is cancelled as it starts,
+ * grpc-js reports that but sends it, and it keeps the connection open until its deadline.
+ */
+export function cancelCall(call: grpc.ClientUnaryCall): void {
+  call.cancel();
+  setImmediate(() => call.cancel());
+}

@@ -67,3 +67,14 @@ test.for([
     expect(await wasReset).toBe(isReset);
   },
 );
+
+test('a call that is cancelled as it starts does not keep a closed channel connected', async () => {
+  const { channel, wasReset } = await connectToSilentServer();
+  const controller = new AbortController();
+  const options = { timeoutMs: 600_000, signal: controller.signal };
+  const call = channel.callUnary(services.Cluster.Status, {}, options);
+  controller.abort();
+  await call.catch(ignore);
+  channel.close();
+  expect(await wasReset).toBe(false);
+}, 20_000);
