@@ -47,20 +47,23 @@ spec:
       {{- with $members.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      {{- if $members.requireSeparateNodes }}
+      # Not a second spread constraint: the scheduler would ignore both on nodes without a zone label.
       affinity:
         podAntiAffinity:
+          {{- if $members.requireSeparateNodes }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{ $labels }}
-      {{- end }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{ $labels }}
+          {{- end }}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{ $labels }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway

@@ -483,3 +483,14 @@ test.for([
     expect.arrayContaining([{ name: 'ROLLCALL_ENDPOINTS', value }]),
   );
 });
+
+test('spreading over nodes does not depend on zone labels', () => {
+  // The scheduler ignores all constraints of a pod for a node that lacks the key of one.
+  for (const requireSeparateNodes of [false, true]) {
+    const { affinity, topologySpreadConstraints } = renderMembers({
+      members: { requireSeparateNodes },
+    }).template.spec as Record<string, unknown>;
+    expect(JSON.stringify(affinity)).toContain('kubernetes.io/hostname');
+    expect(topologySpreadConstraints).toHaveLength(1);
+  }
+});
