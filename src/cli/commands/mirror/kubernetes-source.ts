@@ -1,6 +1,6 @@
 /**
  * Mirror source that reads Kubernetes Services through a watch on their EndpointSlices. It relists
- * every minute, so it depends neither on how long the API server retains changes nor on detecting a
+ * after each watch, so it depends neither on how long the API server retains changes nor on detecting a
  * dead connection.
  */
 
@@ -31,7 +31,9 @@ import {
 const NO_SERVICE_ACCOUNT_HINT =
   'run this in a pod that has a service account, or use the address of a local kubectl proxy';
 const REQUEST_TIMEOUT_MS = 20_000;
-const WATCH_TIMEOUT_S = 60;
+/** With its margin, it bounds the time that a dead connection goes unnoticed. */
+const WATCH_TIMEOUT_S = 25;
+const WATCH_MARGIN_MS = 5_000;
 /** Number of EndpointSlices per list page. Each slice has up to 1000 endpoints. */
 const PAGE_SIZE = 500;
 /** Maximum number of characters to read from an error response. */
@@ -122,11 +124,7 @@ export class KubernetesSource implements MirrorSource {
 
   async *#watch(version: string, signal: AbortSignal): AsyncGenerator<SliceEvent> {
     const query = `watch=1&timeoutSeconds=${WATCH_TIMEOUT_S}&resourceVersion=${version}`;
-    const response = await this.#request(
-      query,
-      signal,
-      WATCH_TIMEOUT_S * 1000 + REQUEST_TIMEOUT_MS,
-    );
+    const response = await this.#request(query, signal, WATCH_TIMEOUT_S * 1000 + WATCH_MARGIN_MS);
     let partialLine = '';
     let charactersLeft = KUBERNETES_LIST_CHARACTERS_MAX;
     for await (const text of readUntilError(response)) {
@@ -234,8 +232,10 @@ interface ParsedSlice {
   readonly version: string;
   readonly service: string;
   readonly addressType: string;
+  readonly hasEndpoints: boolean;
+  /** The name of the port that its instances have. Undefined if it has no TCP port. */
+  readonly portName: string | undefined;
   readonly instances: readonly InstanceSpec[];
-  readonly error: string | undefined;
 }
 
 const SERVICE_LABEL = 'kubernetes.io/service-name';
@@ -293,17 +293,17 @@ export class EndpointSliceCache {
     const selectedSlices = slices.filter(
       ({ service, addressType }) => addressType !== 'IPv6' || !servicesWithIpv4.has(service),
     );
+    const { copied, unusable } = selectByPort(selectedSlices);
     const instancesByAddress = new Map<string, InstanceSpec>();
-    for (const instance of selectedSlices.flatMap(({ instances }) => instances)) {
+    for (const instance of copied.flatMap(({ instances }) => instances)) {
       const addressKey = `${instance.service} ${instance.address} ${instance.port}`;
       // Slices from different controllers can disagree about an endpoint. Prefer the one that
       // reports it as UP.
       if (instancesByAddress.get(addressKey)?.state !== 'UP')
         instancesByAddress.set(addressKey, instance);
     }
-    const errors = new Set(selectedSlices.flatMap(({ error }) => error ?? []));
     const instances = this.#markFailed([...instancesByAddress.values()]);
-    return { instances: withLastResort(instances, otherServices), unusable: [...errors] };
+    return { instances: withLastResort(instances, otherServices), unusable };
   }
 
   /**
@@ -350,6 +350,39 @@ function withLastResort(
   );
 }
 
+/**
+ * Selects one port name for each Service, and the slices that have it. Pods that lack a named target
+ * port, such as workers that match the selector, are in slices of their own.
+ */
+function selectByPort(slices: readonly ParsedSlice[]) {
+  const best = new Map<string, ParsedSlice>();
+  for (const slice of slices) {
+    const other = best.get(slice.service);
+    if (slice.instances.length > 0 && (other === undefined || compareSlices(slice, other) < 0))
+      best.set(slice.service, slice);
+  }
+  const errors = new Set<string>();
+  const copied = slices.filter(({ service, portName, hasEndpoints }) => {
+    const name = best.get(service)?.portName;
+    if (hasEndpoints && name === undefined)
+      errors.add(`${service}: its Service defines no TCP port`);
+    else if (hasEndpoints && name !== portName)
+      errors.add(`${service}: some of its pods lack the port "${name}"`);
+    return name === portName;
+  });
+  return { copied, unusable: [...errors] };
+}
+
+/** Prefers a port that ready pods have, so that a version with a new port can start. */
+function compareSlices(a: ParsedSlice, b: ParsedSlice): number {
+  const [nameA, nameB] = [a.portName!, b.portName!];
+  return (
+    Number(OPERATIONS_PORT.test(nameA)) - Number(OPERATIONS_PORT.test(nameB)) ||
+    Number(b.instances.some(isHealthy)) - Number(a.instances.some(isHealthy)) ||
+    comparePorts({ name: nameA }, { name: nameB })
+  );
+}
+
 function sliceKey({ metadata }: EndpointSlice): string {
   return `${metadata.namespace}/${metadata.name}`;
 }
@@ -359,11 +392,9 @@ function parseSlice(slice: EndpointSlice, service: string): ParsedSlice {
   const endpoints = slice.endpoints ?? [];
   const ports = (slice.ports ?? []).filter(isTcp).sort(comparePorts);
   const [primaryPort] = ports;
-  const sliceInfo = { version: metadata.resourceVersion, service, addressType };
-  if (primaryPort === undefined) {
-    const error = endpoints.length > 0 ? `${service}: its Service defines no TCP port` : undefined;
-    return { ...sliceInfo, instances: [], error };
-  }
+  const hasEndpoints = endpoints.length > 0;
+  const sliceInfo = { version: metadata.resourceVersion, service, addressType, hasEndpoints };
+  if (primaryPort === undefined) return { ...sliceInfo, portName: undefined, instances: [] };
   const namedPorts = ports.flatMap(({ name, port }) => (name ? [[name, port] as const] : []));
   const commonFields = {
     service,
@@ -386,7 +417,7 @@ function parseSlice(slice: EndpointSlice, service: string): ParsedSlice {
     if (conditions?.terminating && conditions.serving) stillServing.add(instance);
     return [instance];
   });
-  return { ...sliceInfo, instances, error: undefined };
+  return { ...sliceInfo, portName: primaryPort.name ?? '', instances };
 }
 
 function isTcp(port: Port): port is NumberedPort {

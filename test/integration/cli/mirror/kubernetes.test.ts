@@ -137,6 +137,29 @@ test('a pod listed in two EndpointSlices counts once, and each slice uses its ow
   );
 });
 
+test.each([
+  // A worker has the labels of the Service's selector, but only one of its named ports.
+  ['metrics', UP, '10.0.0.1:8080 UP'],
+  ['metrics', { ready: false }, '10.0.0.1:8080 STARTING'],
+  ['grpc', UP, '10.0.0.1:8080 UP'],
+  ['', UP, '10.0.0.1:8080 UP'],
+  // The first pod of a version that renames the port is not ready yet.
+  ['web', { ready: false }, '10.0.0.2:9000 UP'],
+])(
+  'all copies of a Service use one port name, beside pods with only "%s" (%j)',
+  (name, conditions, expected) => {
+    const slices = [
+      slice('web-x', [pod('a', '10.0.0.1', conditions)]),
+      slice('web-y', [pod('b', '10.0.0.2')], { ports: name ? [{ name, port: 9000 }] : null }),
+      slice('web-z', null, { ports: [{ name: 'http', port: 1 }] }),
+    ];
+    for (const order of [slices, slices.toReversed()]) {
+      expect(describeInstances(...order)).toBe(expected);
+      expect(read(...order).unusable).toEqual([mentioning('web', 'some of its pods')]);
+    }
+  },
+);
+
 test('when two EndpointSlices list the same address, the ready endpoint wins in either order', () => {
   const starting = { addresses: ['10.0.0.1'], conditions: { ready: false } };
   const [manualSlice, mirroredSlice] = [
