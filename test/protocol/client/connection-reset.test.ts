@@ -77,4 +77,4 @@ test('a call that is cancelled as it starts does not keep a closed channel conne
   await call.catch(ignore);
   channel.close();
   expect(await wasReset).toBe(false);
-}, 20_000);
+});
