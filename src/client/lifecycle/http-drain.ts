@@ -7,6 +7,7 @@
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
+import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { IS_BUN } from '../../common/lib/runtime.js';
 import { intercept } from './graceful-shutdown.js';
 import { DRAIN_IDLE_MS_MAX } from './limits.js';
@@ -37,6 +38,7 @@ export function isHttpServer(server: unknown): server is Server | SecureServer {
   return server instanceof Server || server instanceof SecureServer;
 }
 
+/** On an HTTP/2 server with `allowHTTP1`, it drains only the HTTP/1.1 connections. */
 export class HttpDrain {
   readonly #server: Server | SecureServer;
   readonly #connectionEvent: 'connection' | 'secureConnection';
@@ -57,7 +59,7 @@ export class HttpDrain {
     this.#server = server;
     this.#nowMs = nowMs;
     this.#attachedAtMs = nowMs();
-    this.#connectionEvent = server instanceof SecureServer ? 'secureConnection' : 'connection';
+    this.#connectionEvent = server instanceof TlsServer ? 'secureConnection' : 'connection';
     server.on('connection', this.#onSocket);
     // Run before other listeners, which may close the connection immediately.
     server.prependListener(this.#connectionEvent, this.#onOpen);
@@ -75,11 +77,14 @@ export class HttpDrain {
     this.#closeGuards.push(
       // `server.close()` calls this method too.
       intercept(this.#server, 'closeIdleConnections', () => undefined),
-      intercept(this.#server, 'closeAllConnections', (callOriginal) => {
-        this.#removeCloseGuards();
-        return callOriginal();
-      }),
     );
+    if ('closeAllConnections' in this.#server)
+      this.#closeGuards.push(
+        intercept(this.#server, 'closeAllConnections', (callOriginal) => {
+          this.#removeCloseGuards();
+          return callOriginal();
+        }),
+      );
     for (const [socket, state] of this.#connections) {
       if (state.requests > 0) closeAfterLatestResponse(state);
       this.#guardAgainstClose(socket, state);
@@ -148,7 +153,7 @@ export class HttpDrain {
   forceClose(): void {
     this.#removeCloseGuards();
     for (const socket of [...this.#connections.keys(), ...this.#sockets]) socket.destroy();
-    this.#server.closeAllConnections();
+    this.#server.closeAllConnections?.();
     // Destroyed sockets close in the next event-loop iteration, so finish then. Do not wait for the
     // server's `close` event: connections that were upgraded (such as WebSockets) before tracking
     // began never close.
@@ -169,9 +174,12 @@ export class HttpDrain {
     socket.once('close', () => this.#sockets.delete(socket));
   };
 
-  readonly #onOpen = (socket: Socket): void => void this.#getConnectionState(socket);
+  readonly #onOpen = (socket: Socket): void => {
+    if ((socket as TLSSocket).alpnProtocol !== 'h2') this.#getConnectionState(socket);
+  };
 
   readonly #onRequest = (request: IncomingMessage, response: ServerResponse): void => {
+    if (request.httpVersionMajor === 2) return;
     const { socket } = request;
     const state = this.#getConnectionState(socket);
     state.requests++;
@@ -246,7 +254,7 @@ export class HttpDrain {
     // Only the server knows the connections that have sent no request since tracking began.
     if (this.#hasExpired(this.#attachedAtMs, quietMs)) {
       this.#removeCloseGuards();
-      this.#server.closeIdleConnections();
+      this.#server.closeIdleConnections?.();
     }
     const streams = this.#connections.size;
     if (streams === 0) return;

@@ -5,6 +5,8 @@
  */
 import { subscribe } from 'node:diagnostics_channel';
 import type { Http2Server, ServerHttp2Session } from 'node:http2';
+import type { Server as SecureServer } from 'node:https';
+import { Server as TlsServer } from 'node:tls';
 import {
   DeferredCalls,
   GracefulShutdown,
@@ -35,7 +37,7 @@ class NodeServerDrainer implements ServerDrainer {
   readonly #server: Closable;
   readonly #deferredCalls: DeferredCalls;
   readonly #onPortNeeded: () => void;
-  readonly #drain: Pick<HttpDrain, 'begin' | 'finish' | 'forceClose' | 'detach'>;
+  readonly #drain: HttpDrain | GenericDrain;
   #undo: (() => void)[] = [];
   #restoreApplication: (() => void) | undefined;
   #listensAgain = false;
@@ -67,8 +69,8 @@ class NodeServerDrainer implements ServerDrainer {
       this.#undo.push(onPortRequested(address.port, this.#onPortNeeded));
   }
 
-  async acceptBacklog(timeoutMs: number): Promise<void> {
-    if (this.#drain instanceof HttpDrain) await this.#drain.acceptBacklog(timeoutMs);
+  acceptBacklog(timeoutMs: number): Promise<void> {
+    return this.#drain.acceptBacklog(timeoutMs);
   }
 
   async finish(quietMs: number, onOnlyStreams: () => void): Promise<void> {
@@ -156,38 +158,56 @@ interface Closable {
 }
 
 /**
- * Drains a server whose connections are not tracked. HTTP/2 sessions are closed gracefully after
- * their current streams.
+ * Drains any server other than one for HTTP/1.1. HTTP/2 sessions are closed gracefully after their
+ * current streams. Other connections are not tracked.
  */
 class GenericDrain {
   readonly #server: Closable;
   readonly #sessions = new Set<ServerHttp2Session>();
+  /** Set for an HTTP/2 server that may also serve HTTP/1.1, as with `allowHTTP1`. */
+  readonly #http1: HttpDrain | undefined;
   #resolveFinished: () => void = () => undefined;
 
   constructor(server: Closable) {
     this.#server = server;
-    if (isHttp2(server)) server.on('session', this.#onSession);
+    if (!isHttp2(server)) return;
+    server.on('session', this.#onSession);
+    // A first listener for requests would change how the server handles its streams.
+    if (server instanceof TlsServer && server.listenerCount('request') > 0)
+      this.#http1 = new HttpDrain(server as TlsServer as SecureServer);
   }
 
-  /** Does nothing, because only HTTP/1.1 responses can tell clients that the server is draining. */
-  begin(): void {}
+  /** Only HTTP/1.1 responses can tell clients that the server is draining. */
+  begin(): void {
+    this.#http1?.begin();
+  }
+
+  async acceptBacklog(timeoutMs: number): Promise<void> {
+    await this.#http1?.acceptBacklog(timeoutMs);
+  }
 
   /** Resolves when the last connection has closed or `forceClose` was called. */
-  finish(_quietMs: number, close: () => void): Promise<void> {
+  finish(quietMs: number, close: () => void, onOnlyStreams: () => void): Promise<void> {
+    const closeWithSessions = (): void => {
+      close();
+      for (const session of this.#sessions) session.close();
+    };
+    if (this.#http1) return this.#http1.finish(quietMs, closeWithSessions, onOnlyStreams);
     return new Promise((resolve) => {
       this.#resolveFinished = resolve;
       this.#server.once('close', resolve);
-      close();
-      for (const session of this.#sessions) session.close();
+      closeWithSessions();
     });
   }
 
   forceClose(): void {
     for (const session of this.#sessions) session.destroy();
+    this.#http1?.forceClose();
     this.#resolveFinished();
   }
 
   detach(): void {
+    this.#http1?.detach();
     if (isHttp2(this.#server)) this.#server.off('session', this.#onSession);
   }
 

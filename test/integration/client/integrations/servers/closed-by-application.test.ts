@@ -3,9 +3,13 @@
  * and the instance is deregistered even if connections remain open.
  */
 import { once } from 'node:events';
-import { createServer, get, type Server as HttpServer } from 'node:http';
-import { createServer as createHttp2, createSecureServer } from 'node:http2';
-import { createServer as createHttps } from 'node:https';
+import { createServer, get, type Server as HttpServer, type IncomingMessage } from 'node:http';
+import {
+  connect as connectHttp2,
+  createServer as createHttp2,
+  createSecureServer,
+} from 'node:http2';
+import { createServer as createHttps, get as getSecurely, Agent as SecureAgent } from 'node:https';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer as createTcp, type Server } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -52,6 +56,8 @@ const SERVER_FACTORIES: Readonly<Record<string, () => Promise<Closable>>> = {
   https: () => startListening(createHttps({ cert, key })),
   http2: () => startListening(createHttp2()),
   'http2 with TLS': () => startListening(createSecureServer({ cert, key })),
+  'http2 with HTTP1': () =>
+    startListening(createSecureServer({ cert, key, allowHTTP1: true }, () => undefined)),
   net: () => startListening(createTcp()),
   express: () => startListening(express().listen(0, HOST)),
   hono: () => startListening(createAdaptorServer({ fetch: new Hono().fetch }) as Server),
@@ -85,6 +91,34 @@ describe.each(Object.keys(SERVER_FACTORIES))('%s', (kind) => {
     if (!registration.signal.aborted) await once(registration.signal, 'abort');
     expect([registration.state, server.listening]).toEqual(['CLOSED', false]);
   });
+});
+
+test('an HTTP/2 server drains its HTTP/1.1 connections too', async () => {
+  const body = 'x'.repeat(20_000_000);
+  const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ url }, response) =>
+    response.end(url === '/large' ? body : 'hello'),
+  );
+  await startListening(server);
+  await stage.client.register('both-versions', server);
+  const origin = `https://${HOST}:${getPort(server)}`;
+  const agent = new SecureAgent({ keepAlive: true, rejectUnauthorized: false });
+  const session = connectHttp2(origin, { rejectUnauthorized: false });
+  onTestFinished(() => agent.destroy());
+  const send = async (path: string): Promise<IncomingMessage> =>
+    (await once(getSecurely(origin + path, { agent }), 'response'))[0];
+  const download = await send('/large');
+  const stream = session.request({ ':path': '/large' });
+  await Promise.all([once(stream, 'response'), text(await send('/'))]);
+  const closed = once(server, 'close');
+  server.close();
+  await once(session, 'goaway');
+  // The port is closed now, so this request needs the idle connection.
+  const late = await send('/');
+  expect([await text(late), late.headers.connection]).toEqual(['hello', 'close']);
+  for (const response of [download, stream])
+    expect((await text(response)).length).toBe(body.length);
+  agent.destroy();
+  await closed;
 });
 
 /**
