@@ -85,7 +85,7 @@ export const CONNECTION_BROKEN_CODES: readonly string[] = [
 /** The errors of Deno's `fetch` have no code. The URL in their messages cannot contain a space. */
 const DENO_CONNECT_FAILURE = /^error sending request for url \((\S+)\): client error \(Connect\)/;
 const DENO_CONNECTION_BROKEN =
-  /^Connection reset by peer |^error sending request .*: client error \(SendRequest\): connection (?:closed|error)/;
+  /^Connection reset by peer |^peer closed connection without |^error sending request .*: client error \(SendRequest\): connection (?:closed|error)/;
 
 /** Hard limit on the attempts of one call, including attempts that failed to connect. */
 const TOTAL_ATTEMPTS_MAX = 10;

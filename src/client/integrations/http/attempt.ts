@@ -163,13 +163,13 @@ export class RequestControl implements Controller {
   }
 
   get rawHeaders(): NonNullable<Controller['rawHeaders']> | null {
-    const rawHeaderList = this.#current?.rawHeaders ?? null;
-    if (this.rewriteLocation === undefined || !Array.isArray(rawHeaderList)) return rawHeaderList;
-    return rewriteLocationHeaders(rawHeaderList as Buffer[], this.rewriteLocation);
+    const rawHeaderList = toHeaderList(this.#current?.rawHeaders);
+    if (this.rewriteLocation === undefined || rawHeaderList === null) return rawHeaderList;
+    return rewriteLocationHeaders(rawHeaderList, this.rewriteLocation);
   }
 
   get rawTrailers(): NonNullable<Controller['rawTrailers']> | null {
-    return this.#current?.rawTrailers ?? null;
+    return toHeaderList(this.#current?.rawTrailers);
   }
 
   abort(reason: Error): void {
@@ -203,6 +203,15 @@ export class RequestControl implements Controller {
     this.#isFinished = true;
     return !wasFinished;
   }
+}
+
+/** Returns alternating names and values. Over HTTP/2, undici 8 provides an object instead. */
+function toHeaderList(headers: Controller['rawHeaders']): Buffer[] | null {
+  if (!headers || Array.isArray(headers)) return (headers ?? null) as Buffer[] | null;
+  return Object.entries(headers)
+    .filter(([name]) => !name.startsWith(':'))
+    .flatMap(([name, values]) => [values].flat().flatMap((value) => [name, String(value)]))
+    .map((text) => Buffer.from(text, 'latin1'));
 }
 
 export type Handler = Dispatcher.DispatchHandler;

@@ -157,10 +157,12 @@ export function createDispatcher(
 
 /**
  * Creates the dispatcher for origins that are not services. Like Node's own `fetch`, it honors
- * `http_proxy` and related variables only if NODE_USE_ENV_PROXY is 1.
+ * `http_proxy` and related variables only with NODE_USE_ENV_PROXY=1 or `--use-env-proxy`.
  */
 function createFallbackDispatcher(): Dispatcher {
-  return process.env.NODE_USE_ENV_PROXY === '1' ? new EnvHttpProxyAgent() : new Agent();
+  const { NODE_USE_ENV_PROXY, NODE_OPTIONS = '' } = process.env;
+  const hasFlag = [...process.execArgv, ...NODE_OPTIONS.split(' ')].includes('--use-env-proxy');
+  return NODE_USE_ENV_PROXY === '1' || hasFlag ? new EnvHttpProxyAgent() : new Agent();
 }
 
 function rejectRequest(handler: Dispatcher.DispatchHandler, error: Error): boolean {

@@ -25,6 +25,9 @@ import { type AttemptFailure, HEADERS_TIMEOUT_CODE, isInstanceAtFault } from './
 /** Whether the runtime's `fetch` accepts an undici dispatcher. */
 export const HAS_DISPATCHERS = !IS_BUN && !IS_DENO;
 
+/** Without these options, the `fetch` of Node.js keeps a whole upload in memory. */
+const UNRETAINED_BODY = { redirect: 'error', window: null };
+
 /** Deno repeats any request whose reused connection breaks. This client reuses none. */
 let unpooledDenoClient: object | undefined;
 
@@ -55,7 +58,8 @@ export function sendOnce(
   const { method, headers, init } = request;
   const body = request.body instanceof StreamBody ? request.body.open() : request.body;
   const fields = { method, headers, body, redirect: 'manual', duplex: 'half' };
-  return fetch(url, Object.assign({}, init, fields, overrides));
+  const streaming = HAS_DISPATCHERS && init.redirect === 'error' ? UNRETAINED_BODY : undefined;
+  return fetch(url, Object.assign({}, init, fields, streaming, overrides));
 }
 
 /**

@@ -69,20 +69,26 @@ describe('instance selection', () => {
     await otherServer[Symbol.asyncDispose]();
   });
 
-  test('the dispatcher applies proxy environment variables to other hosts but not to service instances', async () => {
-    const { server } = await world.serve('a');
-    const [proxyUrl, expectedError] = ['http://127.0.0.1:9', { code: 'ECONNREFUSED', port: 9 }];
-    for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxyUrl);
-    vi.stubEnv('NODE_USE_ENV_PROXY', '1');
-    onTestFinished(() => void vi.unstubAllEnvs());
-    const dispatcher = createDispatcher(world.client);
-    dispatchers.push(dispatcher);
-    expect(await fetchServerName(dispatcher)).toBe('a');
-    const directRequest = fetchServerName(dispatcher, {
-      origin: `http://127.0.0.1:${server.port}`,
-    });
-    await expect(directRequest).rejects.toMatchObject(expectedError);
-  });
+  test.each([
+    ['NODE_USE_ENV_PROXY', '1'],
+    ['NODE_OPTIONS', '--no-warnings --use-env-proxy'],
+  ])(
+    'with %s, the dispatcher applies proxy environment variables to other hosts but not to service instances',
+    async (variable, value) => {
+      const { server } = await world.serve('a');
+      const [proxyUrl, expectedError] = ['http://127.0.0.1:9', { code: 'ECONNREFUSED', port: 9 }];
+      for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxyUrl);
+      vi.stubEnv(variable, value);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      const dispatcher = createDispatcher(world.client);
+      dispatchers.push(dispatcher);
+      expect(await fetchServerName(dispatcher)).toBe('a');
+      const directRequest = fetchServerName(dispatcher, {
+        origin: `http://127.0.0.1:${server.port}`,
+      });
+      await expect(directRequest).rejects.toMatchObject(expectedError);
+    },
+  );
 
   test('a dispatcher that exceeds its limit of cached services stops watching only the least recently used ones', async () => {
     await world.serve('a');

@@ -4,7 +4,11 @@ import { type ClientRequest, get, request } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { createServer, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import {
+  adaptLegacyHandler,
+  RequestControl,
+} from '../../../../../src/client/integrations/http/attempt.js';
 import {
   type AgentOptions,
   createAgent,
@@ -214,3 +218,38 @@ test.each(['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'])(
     expect([wasConnectionBroken(error), wasConnectFailure(error)]).toEqual([true, false]);
   },
 );
+
+test("createFetch passes on `redirect: 'error'`, without which Node.js retains a whole upload", async () => {
+  await world.serve('live', {
+    handler: ({ url }, response) =>
+      response.writeHead(url === '/moved' ? 302 : 200, { location: '/' }).end(),
+  });
+  const spy = vi.spyOn(globalThis, 'fetch');
+  onTestFinished(() => spy.mockRestore());
+  const serviceFetch = createFetch(world.discovery);
+  await (await serviceFetch('/', { method: 'PUT', body: 'a', redirect: 'error' })).text();
+  expect(spy.mock.lastCall![1]).toMatchObject({ redirect: 'error', window: null });
+  await expect(serviceFetch('/moved', { redirect: 'error' })).rejects.toMatchObject({
+    cause: { message: 'unexpected redirect' },
+  });
+});
+
+test('the headers of HTTP/2, which undici 8 provides as an object, reach the handler of `fetch`', () => {
+  const control = new RequestControl(() => undefined);
+  const rawHeaders = { ':status': 302, location: '/v2/a', 'set-cookie': ['a=1', 'b=2'] };
+  control.setCurrentAttempt({ rawHeaders, rawTrailers: { sum: '1' } } as never);
+  control.rewriteLocation = (location) => location.slice('/v2'.length);
+  const [onHeaders, onComplete] = [vi.fn(), vi.fn()];
+  const handler = adaptLegacyHandler({ onHeaders, onComplete } as never);
+  handler.onResponseStart!(control, 302, {});
+  handler.onResponseEnd!(control, {});
+  expect(String(onHeaders.mock.lastCall![1])).toBe('location,/a,set-cookie,a=1,set-cookie,b=2');
+  expect(String(onComplete.mock.lastCall![0])).toBe('sum,1');
+});
+
+test("Deno's error for a TLS connection that ends without close_notify is a broken connection", () => {
+  const cause = new Error(
+    'peer closed connection without sending TLS close_notify: see the manual',
+  );
+  expect(wasConnectionBroken(new TypeError('fetch failed', { cause }))).toBe(true);
+});
