@@ -4,7 +4,6 @@
  */
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { truncateText } from '../../common/lib/truncate-text.js';
-import { DRAIN_WAIT_MS_MIN } from '../../common/model/limits.js';
 import {
   type Copy,
   type ImportStatus,
@@ -80,11 +79,11 @@ export class LinkImporter {
   tick(): void {
     this.#remote.tick();
     for (const service of this.#writtenAtMs.keys()) {
-      // Without a failover, report only clients that poll another region. The local wait includes
+      // Without a failover, count only the pollers that name a region. The local wait includes
       // the reverse link's report, so reporting it would create a feedback loop.
       const isSelected = Boolean(this.#deps.getImport(service)?.selectedSince);
       const waitMs = this.#deps.getDrainWaitMs(service, isSelected ? '' : REMOTE_POLL_SUFFIX);
-      if (isSelected || waitMs > DRAIN_WAIT_MS_MIN) this.#remote.reportDrainWait(service, waitMs);
+      this.#remote.reportDrainWait(service, waitMs);
     }
     this.#scheduleFlush();
   }

@@ -32,7 +32,7 @@ const VERIFY_TIMEOUT_MS = 4_000;
 /** The pause before a watch that has failed is started again. */
 const WATCH_PAUSE_MS = 5_000;
 /** Covers the way of a change across the WAN and into the log, and that of a last call back. */
-const IMPORT_DELAY_MS = 750;
+export const IMPORT_DELAY_MS = 750;
 
 interface Subscription {
   readonly service: string;

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { DRAIN_WAIT_MS_MIN } from '../../../../src/common/model/limits.js';
 import { REGION_EXPIRY_MS, REGION_STALE_MS } from '../../../../src/common/model/regions.js';
+import { IMPORT_DELAY_MS } from '../../../../src/server/regions/remote-region.js';
 import {
   createLookups,
   openLookups,
@@ -51,10 +52,10 @@ describe.each(SERVERS)('Consul on %s', (server) => {
         await Promise.all([east.time.advance(2_000), sleep(2 * DRAIN_WAIT_MS_MIN)]);
       };
       for (let i = 0; i < 4; i++) await pollOnce('east');
-      expect(getWaitMs()).toBe(DRAIN_WAIT_MS_MIN);
+      expect(getWaitMs()).toBe(DRAIN_WAIT_MS_MIN + IMPORT_DELAY_MS);
       await vi.waitFor(async () => {
         await pollOnce('west');
-        expect(getWaitMs()).toBeGreaterThan(2 * DRAIN_WAIT_MS_MIN);
+        expect(getWaitMs()).toBeGreaterThan(2 * DRAIN_WAIT_MS_MIN + IMPORT_DELAY_MS);
       }, WAIT_TIMEOUT_MS);
     },
   );

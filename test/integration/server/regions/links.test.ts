@@ -9,6 +9,7 @@ import {
 } from '../../../../src/common/model/limits.js';
 import { REGION_EXPIRY_MS, REMOTE_POLL_SUFFIX } from '../../../../src/common/model/regions.js';
 import { SERVICE_COPIES_MAX } from '../../../../src/server/regions/limits.js';
+import { IMPORT_DELAY_MS } from '../../../../src/server/regions/remote-region.js';
 import { connect } from '../../../support/client/connect.js';
 import { poll, startPair, TestRegion } from '../../../support/regions/region.js';
 import { getTargets } from '../../../support/regions/targets.js';
@@ -235,6 +236,8 @@ test('no client can write a copy', async () => {
   expect(await east.list('*')).toEqual(['@west:w1', 'e1']);
 });
 
+const WATCHER_WAIT_MS = DRAIN_WAIT_MS_MIN + IMPORT_DELAY_MS;
+
 test('a server that drains in west waits for the polling clients of a failed-over east', async () => {
   const { east, west } = await startPair();
   const getDrainWaitMs = () => west.member.service.readers.waitMs('/', 'web');
@@ -245,6 +248,11 @@ test('a server that drains in west waits for the polling clients of a failed-ove
   await poll(getDrainWaitMs).toBeGreaterThan(5_000);
 });
 
+test('a server that drains in west waits for the watchers of east without a failover', async () => {
+  const { west } = await startPair();
+  await poll(() => west.member.service.readers.waitMs('/', 'web')).toBe(WATCHER_WAIT_MS);
+});
+
 test('links in both directions do not report a drain wait back', async () => {
   const { east, west } = await startPair();
   await west.link(east);
@@ -253,7 +261,7 @@ test('links in both directions do not report a drain wait back', async () => {
   await poll(() => getDrainWaitMs(west)).toBeGreaterThan(5_000);
   for (let i = 0; i < 3; i++)
     await Promise.all([east, west].map(({ time }) => time.advance(2_000)));
-  expect(getDrainWaitMs(east)).toBe(DRAIN_WAIT_MS_MIN);
+  expect(getDrainWaitMs(east)).toBe(WATCHER_WAIT_MS);
 });
 
 test("a test region accepts a write however far its clock has skipped ahead of its client's", async () => {
