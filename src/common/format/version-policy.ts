@@ -117,7 +117,7 @@ export function describeVersionSummary(service: string, summary: VersionSummary)
   if (isAboveWeight(split)) return describeShareDeviation(service, summary)!;
   if (unapproved.length > 0) return suggestApproval(service, summary);
   const advice = requiresRollout
-    ? 'stop them, or start their rollout'
+    ? 'start their rollout, or stop them if the approved version is UP'
     : 'stop them unless they await a rollout, because they receive traffic once the other version is gone';
   return `instances of an idle version are running (${idle}); ${advice}`;
 }
