@@ -3,7 +3,7 @@
  * pipe non-blocking, also for every other process that writes to it, and programs such as cat(1)
  * then fail or lose output. They also ignore a short write to a file.
  */
-import { writeSync } from 'node:fs';
+import { write, writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
 import { IS_WINDOWS } from './windows.js';
@@ -15,7 +15,15 @@ const RETRY_INTERVAL_MS = 2;
 export function replaceStandardStreams(): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     if (IS_WINDOWS || isatty(fd)) continue;
-    const stream = new Writable({ write: (data, _, callback) => writeAll(fd, data, callback) });
+    // Text is written at once, because the process may exit next. The writer of bytes awaits them,
+    // and its connections must stay alive while a reader pauses.
+    const stream = new Writable({
+      decodeStrings: false,
+      write: (data: string | Buffer, encoding, callback) =>
+        typeof data !== 'string' && fd === 1
+          ? writeInBackground(data, callback)
+          : writeAll(fd, Buffer.from(data as string, encoding), callback),
+    });
     Object.defineProperty(process, name, { value: Object.assign(stream, { fd }) });
   }
 }
@@ -31,4 +39,13 @@ function writeAll(fd: number, data: Buffer, callback: (error?: Error) => void): 
     if (fd === 1) return callback(error as Error);
   }
   callback();
+}
+
+function writeInBackground(data: Buffer, callback: (error?: Error) => void): void {
+  write(1, data, (error, count) => {
+    if (error?.code === 'EAGAIN') setTimeout(writeInBackground, RETRY_INTERVAL_MS, data, callback);
+    else if (error === null && count < data.length)
+      writeInBackground(data.subarray(count), callback);
+    else callback(error ?? undefined);
+  });
 }

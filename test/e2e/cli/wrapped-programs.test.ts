@@ -256,6 +256,18 @@ describe('in a shell script', () => {
     expect(Number(output)).toBe(1_000_000);
   });
 
+  it('the event loop runs while the reader of a large output pauses', async () => {
+    // Otherwise a member closes the connection of `backup save -` for its missed keepalives.
+    await client.create('/paused', 'x'.repeat(500_000));
+    const output = await runScript(`dir=$(mktemp -d); trap 'rm -r "$dir"' EXIT
+      echo "setInterval(() => require('fs').writeFileSync('$dir/tick', ''), 10).unref()" >"$dir/a.cjs"
+      NODE_OPTIONS="-r $dir/a.cjs" rollcall tree get /paused | {
+        dd bs=1 count=1 of=/dev/null 2>/dev/null; rm -f "$dir/tick"
+        for _ in $(seq 200); do [ -e "$dir/tick" ] || sleep 0.1; done
+        ls "$dir"; wc -c; }`);
+    expect(output).toMatch(/tick\s+499999/);
+  });
+
   it('diagnostics resume after a write to standard error has failed', async () => {
     // The file is at its size limit until the wrapped program empties it.
     const program = `"${process.execPath}" "${MAIN}" wait full-log >/dev/null 2>&1
