@@ -58,6 +58,7 @@ When cron runs it with -n on several machines, 1 is normal: another machine is r
 another machine's cron starts runs again there, so let it last longer than their clocks differ, or make it idempotent.
 COMMAND has no controlling terminal, so it cannot prompt for a password as sudo and ssh do.
 It inherits only standard input, output and error, and so not the jobserver of make.
+Under systemd, set KillMode=mixed, or COMMAND gets SIGTERM twice.
 
 When the cluster stops responding, COMMAND gets SIGTERM; before the lock can pass to another process, COMMAND
 is killed with its children. If this process is killed, COMMAND exits too, and the next waiter gets the lock

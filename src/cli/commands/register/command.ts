@@ -54,7 +54,8 @@ registration, for example because the ID is in use. The instance is STARTING unt
 connections. If the port is already open and a live registration has the ID, COMMAND starts, but is registered
 only once the ID is free, unless you specify --takeover.
 Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING and its callers know.
-That takes up to 20 s if some poll, so raise a process manager's stop timeout of 10 s to at least 30 s. When
+That takes up to 20 s if some poll, so raise a process manager's stop timeout of 10 s to at least 30 s.
+The manager must signal only this command: set KillMode=mixed in systemd, and --no-treekill in PM2. When
 COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
 If it fails or is killed without having been asked to stop, the instance is marked DOWN, and counts as lost.
 Without COMMAND the instance stays registered until Ctrl-C.
