@@ -158,7 +158,8 @@ groups:
         # After a restore, all instances are suspects for a minute, so that reason must last for
         # two. Members retain 50 departures per service, so they cannot determine whether a larger
         # loss is more than half of the service. The last term detects a crash loop, which is never
-        # down for a whole minute: it has recovered three times in five minutes.
+        # down for a whole minute: it has recovered three times in five minutes. A mirror cannot tell
+        # a pod that crashes from one that starts, so ten minutes of starting count as down.
         expr: |
           max by (cluster, service) (
             rollcall:service_health{reason=~"none_up|most_missing"}
@@ -166,6 +167,9 @@ groups:
             or rollcall:service_health{reason=~"instances_lost|calls_failing"} and on (cluster, service) (
               rollcall:service_lost > 50 and rollcall:service_up < 0.5 * rollcall:service_up_recent
             )
+            or (rollcall:service_health{reason="not_ready"} and rollcall:service_health offset 10m)
+              and on (cluster, service) rollcall_instances{job="rollcall", state="STARTING"} > 0
+              unless on (cluster, service) max_over_time(rollcall:service_listed[10m]) > 0
             or resets(rollcall:service_down[5m]) >= 3
           )
         for: 1m
@@ -174,7 +178,7 @@ groups:
           summary: "More than half of {{ $labels.service }} is down"
           description: >-
             For one minute, none or fewer than half of the instances of {{ $labels.service }} have
-            been UP, or that has happened three times in five minutes.
+            been UP, or that has happened three times in five minutes. Starting instances get ten minutes.
           hurts_users: "Yes: the remaining instances, if any, carry the whole load."
           act_now: "Yes: find the common cause of the failures and fix it."
           first_step: "Run `rollcall events --since 15m` to see the common attributes of the lost instances."

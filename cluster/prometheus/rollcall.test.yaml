@@ -96,6 +96,23 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 14m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
+  - name: RollcallServiceDown fires for instances that never finish starting, but not for a drain or for two restarts
+    interval: 1m
+    input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="not_ready"}', values: '1x30' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="STARTING"}', values: '2x30' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="drained", status="down", reason="not_ready"}', values: '1x30' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="drained", state="DRAINING"}', values: '2x30' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="db", status="down", reason="not_ready"}', values: '1x3 stale _x5 1x3 stale' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="db", state="STARTING"}', values: '1x3 stale _x5 1x3 stale' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="db", state="UP"}', values: '_x4 1x5 stale _x3 1x10' }
+    promql_expr_test:
+      - { eval_time: 9m, expr: 'ALERTS{severity="page"}' }
+      - eval_time: 12m
+        expr: ALERTS{severity="page"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
+
   - name: RollcallServiceDown fires when a service without an expected size loses all instances
     interval: 15s
     input_series:
@@ -319,6 +336,7 @@ tests:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="calls_failing"}', values: '1x12 stale' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="api", status="degraded", reason="below_expected"}', values: '1x30 stale' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="single", status="down", reason="not_ready"}', values: '1x30 stale' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="single", state="STARTING"}', values: '1x30 stale' }
     promql_expr_test:
       - { eval_time: 3m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
       - { eval_time: 7m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
