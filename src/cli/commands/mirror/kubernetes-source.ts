@@ -1,7 +1,7 @@
 /**
  * Mirror source that reads Kubernetes Services through a watch on their EndpointSlices. It relists
- * after each watch, so it depends neither on how long the API server retains changes nor on detecting a
- * dead connection.
+ * after each watch, so it depends neither on how long the API server retains changes nor on
+ * detecting a dead connection.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
