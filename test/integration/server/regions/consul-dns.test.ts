@@ -51,6 +51,7 @@ describe.each(SERVERS)('Consul on %s', (server) => {
         // The agent measures the interval in real time.
         await Promise.all([east.time.advance(2_000), sleep(2 * DRAIN_WAIT_MS_MIN)]);
       };
+      await poll(getWaitMs).toBe(DRAIN_WAIT_MS_MIN + IMPORT_DELAY_MS);
       for (let i = 0; i < 4; i++) await pollOnce('east');
       expect(getWaitMs()).toBe(DRAIN_WAIT_MS_MIN + IMPORT_DELAY_MS);
       await vi.waitFor(async () => {

@@ -257,6 +257,7 @@ test('links in both directions do not report a drain wait back', async () => {
   const { east, west } = await startPair();
   await west.link(east);
   const getDrainWaitMs = ({ member }: TestRegion) => member.service.readers.waitMs('/', 'web');
+  await poll(() => getDrainWaitMs(east)).toBe(WATCHER_WAIT_MS);
   east.member.service.readers.recordPoll('/', `web${REMOTE_POLL_SUFFIX}`, 5_000);
   await poll(() => getDrainWaitMs(west)).toBeGreaterThan(5_000);
   for (let i = 0; i < 3; i++)
