@@ -246,6 +246,9 @@ class Simulation {
     }
     await this.#advance(LONG_SYNC_MS);
     const getCores = () => cluster.activeMembers.flatMap(({ member }) => member?.core ?? []);
+    // A graceful restart that began before the faults ended may have stopped the only member.
+    for (let i = 0; i < COMMIT_WITHIN_SYNCS && getCores().length === 0; i++)
+      await this.#advance(syncMs);
     if (random.below(2) === 0) for (const { raft } of getCores()) raft.resign();
     for (const { parts } of getCores()) parts.digestMarkers.requestSoon();
     const lastIndex = Math.max(...getCores().map(({ raft }) => raft.lastIndex));
