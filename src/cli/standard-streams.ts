@@ -15,8 +15,8 @@ const RETRY_INTERVAL_MS = 2;
 export function replaceStandardStreams(): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     if (IS_WINDOWS || isatty(fd)) continue;
-    // Text is written at once, because the process may exit next. The writer of bytes awaits them,
-    // and its connections must stay alive while a reader pauses.
+    // Strings are written synchronously, because `process.exit` may follow. Buffers on stdout are
+    // written asynchronously, so that a full pipe does not block the event loop and its keepalives.
     const stream = new Writable({
       decodeStrings: false,
       write: (data: string | Buffer, encoding, callback) =>

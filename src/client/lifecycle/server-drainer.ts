@@ -172,7 +172,7 @@ class GenericDrain {
     this.#server = server;
     if (!isHttp2(server)) return;
     server.on('session', this.#onSession);
-    // A first listener for requests would change how the server handles its streams.
+    // HttpDrain adds a `request` listener, and the first one enables Node's HTTP/2 compatibility API.
     if (server instanceof TlsServer && server.listenerCount('request') > 0)
       this.#http1 = new HttpDrain(server as TlsServer as SecureServer);
   }

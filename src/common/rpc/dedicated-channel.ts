@@ -42,8 +42,8 @@ export function closeClient(client: grpc.Client): void {
 }
 
 /**
- * Cancels a call, and again in a later event-loop iteration. If a call is cancelled as it starts,
- * grpc-js reports that but sends it, and it keeps the connection open until its deadline.
+ * Cancels a call now, and again in the next event-loop iteration. grpc-js still sends a call that is
+ * cancelled in the tick in which it starts, and its stream then keeps the connection open.
  */
 export function cancelCall(call: grpc.ClientUnaryCall): void {
   call.cancel();

@@ -405,8 +405,8 @@ export class SlowReaders implements PollerTracker {
   }
 
   /**
-   * Takes over the pollers of a peer that has restarted, because it knows their intervals again
-   * only after two polls. Call it before `status` replaces the peer's previous one.
+   * Copies the poll intervals of a peer that has restarted, because that peer needs two polls to
+   * measure them again. Call it before `Peers.recordStatus`, which replaces the previous status.
    */
   recordStatus(status: MemberStatus): void {
     const previous = this.#peers.statuses.get(status.id)?.status;

@@ -79,8 +79,8 @@ export class LinkImporter {
   tick(): void {
     this.#remote.tick();
     for (const service of this.#writtenAtMs.keys()) {
-      // Without a failover, count only the pollers that name a region. The local wait includes
-      // the reverse link's report, so reporting it would create a feedback loop.
+      // Without a failover, count only the pollers that name a region. The full drain wait includes
+      // what the remote region has reported to us, and sending that back would create a feedback loop.
       const isSelected = Boolean(this.#deps.getImport(service)?.selectedSince);
       const waitMs = this.#deps.getDrainWaitMs(service, isSelected ? '' : REMOTE_POLL_SUFFIX);
       this.#remote.reportDrainWait(service, waitMs);

@@ -31,7 +31,7 @@ import {
 const NO_SERVICE_ACCOUNT_HINT =
   'run this in a pod that has a service account, or use the address of a local kubectl proxy';
 const REQUEST_TIMEOUT_MS = 20_000;
-/** With its margin, it bounds the time that a dead connection goes unnoticed. */
+/** A dead connection is detected after at most this timeout plus `WATCH_MARGIN_MS`. */
 const WATCH_TIMEOUT_S = 25;
 const WATCH_MARGIN_MS = 5_000;
 /** Number of EndpointSlices per list page. Each slice has up to 1000 endpoints. */
@@ -373,7 +373,7 @@ function selectByPort(slices: readonly ParsedSlice[]) {
   return { copied, unusable: [...errors] };
 }
 
-/** Prefers a port that ready pods have, so that a version with a new port can start. */
+/** Prefers the port of ready pods, or a rollout that renames the port would drop the old pods early. */
 function compareSlices(a: ParsedSlice, b: ParsedSlice): number {
   const [nameA, nameB] = [a.portName!, b.portName!];
   return (
