@@ -2,6 +2,7 @@
 import { encodeBody } from '../../../src/common/codec/command.js';
 import type { TreeEvent } from '../../../src/common/model/event.js';
 import { listEras } from '../checkers/steps.js';
+import { clientNetOf } from '../clients/net/client-net.js';
 import { Machine } from '../clients/sdk/machine.js';
 import type { SimCluster } from '../interfaces.js';
 import { ignoreOperationalError, type StormClient, TIMEOUT_MS } from './clients.js';
@@ -104,6 +105,12 @@ export class LoadMonitor {
   calibrate(): void {
     const unitMs = BASE_UTILIZATION / mean(this.#unitsPerMs);
     for (const { cpu } of this.#cluster.members) cpu.unitMs = unitMs;
+  }
+
+  /** The time in which spare CPU discards the longest accept queue. No member can skip that work. */
+  get discardMs(): number {
+    const listeners = clientNetOf(this.#cluster).listeners.flat();
+    return Math.max(0, ...listeners.map(({ discardMs }) => discardMs)) / (1 - BASE_UTILIZATION);
   }
 
   /** Returns a description of the load, or undefined if it is normal. */

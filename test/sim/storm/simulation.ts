@@ -144,20 +144,25 @@ export class StormSimulation {
 
   async #awaitNormal(faultNames: string): Promise<void> {
     const { world, problem } = this.#cluster;
+    const loadWithinMs = NORMAL_WITHIN_MS + this.#load.discardMs;
     await this.#advance(LOAD_WINDOW_MS);
     // The measured window must begin within the limit.
-    const deadlineMs = world.nowMs() + NORMAL_WITHIN_MS;
-    while (this.#describeAnomaly() !== undefined && world.nowMs() < deadlineMs)
+    const startMs = world.nowMs();
+    for (;;) {
+      const failure = this.#describeClientFailure();
+      const anomaly = failure ?? this.#load.describeExcess();
+      if (anomaly === undefined) break;
+      const waitedMs = world.nowMs() - startMs;
+      if (waitedMs >= (failure === undefined ? loadWithinMs : NORMAL_WITHIN_MS)) {
+        problem(`I23: ${waitedMs.toFixed(0)} ms after ${faultNames}, ${anomaly}`);
+        break;
+      }
       await this.#advance(POLL_MS);
-    const anomaly = this.#describeAnomaly();
-    if (anomaly !== undefined)
-      problem(`I23: ${NORMAL_WITHIN_MS} ms after ${faultNames}, ${anomaly}`);
+    }
     this.#isRecovering = false;
   }
 
-  #describeAnomaly(): string | undefined {
-    const excess = this.#load.describeExcess();
-    if (excess !== undefined) return excess;
+  #describeClientFailure(): string | undefined {
     const unhealthy = this.#liveClients.filter((client) => !client.isHealthy());
     if (unhealthy.length > 0)
       return `${unhealthy.length} clients have not recovered, such as ${unhealthy[0]!.path}`;

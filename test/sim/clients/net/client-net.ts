@@ -100,7 +100,10 @@ export class ClientNet {
   }
 
   /** The protocol listeners of each running member. */
-  get listeners(): readonly (readonly Pick<SimGrpcListener, 'redirectAllClients'>[])[] {
+  get listeners(): readonly (readonly Pick<
+    SimGrpcListener,
+    'redirectAllClients' | 'discardMs'
+  >[])[] {
     const runningHosts = [...this.#hosts.values()].filter(({ grpc }) => grpc !== undefined);
     return runningHosts.map(({ grpc, zookeeper }) => [
       grpc!,

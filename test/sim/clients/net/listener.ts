@@ -75,6 +75,11 @@ export abstract class MemberListener<E extends MemberSide> {
     return this.#backlog.length >= BACKLOG_MAX;
   }
 
+  /** The CPU time that the waiting connections need even if all their clients give up. */
+  get discardMs(): number {
+    return this.#backlog.length * COSTS.discard * this.process.cpu.unitMs;
+  }
+
   /** Accepts a connection after those that already wait, even if its client gives up meanwhile. */
   accept(link: Link<E>, onAccepted: (member: E) => void): void {
     this.#links.add(link);
