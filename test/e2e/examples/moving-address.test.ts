@@ -163,9 +163,11 @@ function report(label: string, outageMs: number): void {
   recordMeasurement(`${label}: without a response`, formatSeconds(outageMs));
 }
 
-/** Returns the PID of the command that `rollcall lock` runs. */
+/** Returns the PID of the command that `rollcall lock` runs. Its other child is the watchdog. */
 function childPid({ pid }: Program): number {
-  return Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ')[0]);
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ');
+  const isScript = (child: string) => readFileSync(`/proc/${child}/cmdline`).includes(HOLD_IP);
+  return Number(children.find(isScript));
 }
 
 describe.concurrent('a floating IP fails over and is never on two hosts', () => {
