@@ -31,10 +31,15 @@ afterAll(() => compiled?.remove());
  * Starts a server that registers through Curator and prints the instances that Curator's discovery
  * sees.
  */
-function startCuratorServer(port: number, id: string, serverPort: number): Program {
+function startCuratorServer(
+  port: number,
+  service: string,
+  id: string,
+  serverPort: number,
+): Program {
   const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'CuratorDiscovery'];
   const program = new Program(
-    [...java, `127.0.0.1:${port}`, 'web', id, `${serverPort}`],
+    [...java, `127.0.0.1:${port}`, service, id, `${serverPort}`],
     process.cwd(),
   );
   onTestFinished(() => program.kill());
@@ -76,13 +81,17 @@ test(
       { id: 'r2' },
     );
     const [firstCurator, secondCurator] = [
-      startCuratorServer(zookeeper.port, 'c1', 8801),
-      startCuratorServer(zookeeper.port, 'c2', 8802),
+      startCuratorServer(zookeeper.port, 'web', 'c1', 8801),
+      startCuratorServer(zookeeper.port, 'web', 'c2', 8802),
+      startCuratorServer(zookeeper.port, 'db', 'only', 8803),
     ];
     await firstCurator.until(/^\{c1=.*, c2=.*\}$/);
     const source = `zk://127.0.0.1:${zookeeper.port}/services`;
     const mirror = processes.start('mirror', source, '--as', 'zk');
     await waitForInstances('r1,r2,zk-c1,zk-c2');
+    const dbSizes: number[] = [];
+    client.discover('db').subscribe(({ instances }) => dbSizes.push(instances.length));
+    await until(() => dbSizes.includes(1), 'the only instance of db', WAIT_TIMEOUT_MS);
 
     const before = observedLists.length;
     const killedAtMs = performance.now();
@@ -99,15 +108,18 @@ test(
       'a join and a leave here meanwhile, seen after',
       await waitForInstances('r1,r3,zk-c1,zk-c2'),
     );
+    const outageLists = observedLists.slice(before);
+    expect(outageLists.filter((ids) => !/zk-c1/.test(ids) || !/zk-c2/.test(ids))).toEqual([]);
     await zookeeper.start();
     recordMeasurement(
       'an instance that died during the outage is removed, time since ZooKeeper restarted',
       await waitForInstances('r1,r3,zk-c1'),
     );
     await mirror.until(({ err }) => err.includes('is reachable again') || undefined);
-    // Instance c1 stayed alive, so every instance list since the ZooKeeper outage must contain it.
-    // The mirror hides the brief gap in which c1 recreates its node after ZooKeeper restarts.
-    expect(observedLists.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);
+    // Curator recreates its nodes after ZooKeeper restarts. The mirror hides that gap if the service
+    // has no other instance in ZooKeeper. Otherwise it cannot tell the gap from a server that stops.
+    expect(observedLists.slice(before).filter((ids) => !ids.includes('zk-'))).toEqual([]);
+    expect(dbSizes.slice(dbSizes.indexOf(1))).not.toContain(0);
     recordMeasurement('lists that callers here were shown', observedLists.join(' | '));
     recordMeasurement("lists that Curator's callers were shown", firstCurator.lines.join(' | '));
   },
