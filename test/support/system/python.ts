@@ -3,7 +3,7 @@
  * represents all languages that have gRPC but no Rollcall SDK.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,7 +11,6 @@ import { fileURLToPath } from 'node:url';
 const PYTHON_CANDIDATES = ['/usr/bin/python3', 'python3'];
 const PROTO_DIR = fileURLToPath(new URL('../../../proto', import.meta.url));
 const CLIENT_SCRIPT = fileURLToPath(new URL('../programs/grpc_client.py', import.meta.url));
-const PROTO_FILES = ['errors', 'tree', 'catalog', 'sessions', 'cluster'];
 const TIMEOUT_MS = 20_000;
 
 export function findPython(): string | undefined {
@@ -28,7 +27,8 @@ export class Python {
 
   constructor(python: string) {
     this.#python = python;
-    const files = PROTO_FILES.map((name) => join(PROTO_DIR, 'rollcall', 'v1', `${name}.proto`));
+    const publicDir = join(PROTO_DIR, 'rollcall', 'v1');
+    const files = readdirSync(publicDir).map((name) => join(publicDir, name));
     const outputs = [
       `--python_out=${this.#generatedDir}`,
       `--grpc_python_out=${this.#generatedDir}`,
