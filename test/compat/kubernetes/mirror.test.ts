@@ -201,12 +201,14 @@ test(
     await waitForInstances('k8s-a-one UP', 'k8s-b-one UP', 'k8s-c-one UP');
     await waitForOutput('is reachable again');
 
-    // When Kubernetes redistributes pods among EndpointSlices, some pods are briefly in no slice.
-    expect(await request('PUT', `${SLICES_PATH}/x`, createSlice('x', { a: TERMINATING }))).toBe(
-      200,
-    );
+    const replacePods = async (pods: Readonly<Record<string, object>>) =>
+      expect(await request('PUT', `${SLICES_PATH}/x`, createSlice('x', pods))).toBe(200);
+    await replacePods({ a: TERMINATING, b: UP, c: {} });
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-c-one UP');
-    expect(await request('POST', SLICES_PATH, createSlice('y', { b: UP }))).toBe(201);
+    // When Kubernetes redistributes pods among EndpointSlices, all may briefly be in no slice.
+    await replacePods({});
+    const moved = createSlice('y', { a: TERMINATING, b: UP });
+    expect(await request('POST', SLICES_PATH, moved)).toBe(201);
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP');
     expect(await listDepartedIds()).toEqual(['k8s-c-one']);
 
@@ -215,12 +217,13 @@ test(
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP');
     run();
     await waitUntilReady();
-    expect(
-      await request('PUT', `${SLICES_PATH}/x`, createSlice('x', { a: TERMINATING, d: UP })),
-    ).toBe(200);
+    await replacePods({ a: TERMINATING, d: UP });
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-d-one UP');
     expect(await request('DELETE', `${SLICES_PATH}/y`)).toBe(200);
     await waitForInstances('k8s-a-one DRAINING', 'k8s-d-one UP');
+    // A terminating pod that still serves is the last resort of its service.
+    await replacePods({ a: TERMINATING });
+    await waitForInstances('k8s-a-one UP');
   },
   TEST_MS,
 );
