@@ -20,7 +20,7 @@ test('a release reports each step before it runs it', async () => {
   for await (const line of createInterface({ input: release.stdout })) {
     const verb = /^\[ *\d+ s\] (\w+)/.exec(line)?.[1];
     if (verb !== undefined)
-      steps.push({ verb, isFinished: readdirSync(out).includes('SHA256SUMS') });
+      steps.push({ verb, isFinished: readdirSync(out).includes('NOTES.md') });
   }
   expect(await exit).toEqual([0, null]);
   expect(steps.map(({ verb }) => verb)).toEqual(['packing', 'building', 'writing']);
