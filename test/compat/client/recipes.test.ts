@@ -150,7 +150,7 @@ vi.setConfig({ testTimeout: TEST_TIMEOUT_MS, hookTimeout: INSTALL_MS });
 
 beforeAll(async () => {
   cwd = mkdtempSync(join(tmpdir(), 'rollcall-recipes-'));
-  const programs = BLOCKS.filter(({ language }) => language !== 'console').map(
+  const programs = BLOCKS.filter(({ language }) => ['js', 'ts', 'proto'].includes(language)).map(
     ({ text }) => [/^\/\/ (\S+):/.exec(text)![1]!, text] as const,
   );
   for (const [name, text] of [...Object.entries(FILES), ...programs]) {
