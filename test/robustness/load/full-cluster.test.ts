@@ -7,7 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Client, Registration } from '../../../src/client/index.js';
+import type { Client, ClientOptions, Registration } from '../../../src/client/index.js';
 import { startGenerator } from '../../bench/generators/generator.mjs';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
@@ -86,8 +86,8 @@ async function startCluster({ hasReaders }: Load) {
     cluster.start(name, limit);
   }
   for (const name of limits.keys()) await cluster.untilReady(name);
-  const open = () => {
-    const client = connect(cluster.endpoints, { timeoutMs: TIMEOUT_MS });
+  const open = (options?: ClientOptions) => {
+    const client = connect(cluster.endpoints, { timeoutMs: TIMEOUT_MS, ...options });
     onTestFinished(() => client.close(), TIMEOUT_MS);
     return client;
   };
@@ -187,7 +187,16 @@ test.for(LOADS)(
       ),
     );
 
-    const count = await fill(load, Array.from({ length: load.clients }, open));
+    // Each client has its own identity, because the fair share of one does not fill the cluster.
+    const tokens = await Promise.all(
+      Array.from({ length: load.clients }, (_, i) =>
+        client.admin.access.createToken(`client-${i}`, { roles: ['admin'] }),
+      ),
+    );
+    const count = await fill(
+      load,
+      tokens.map((token) => open({ token })),
+    );
     const nodes = (await client.status()).nodes - leaving.length;
     endPhase(`${load.name}, ${count} writes, ${nodes} nodes`);
     if (load.hasReaders) {
