@@ -416,6 +416,8 @@ export class WatchAssembler {
   readonly #options: AssemblerOptions;
   readonly #root: PathPrefix;
   #revision: api.RevisionNumber;
+  /** False until a watch from `now` has learned its revision, which is 0 in a new cluster. */
+  #hasRevision: boolean;
   #needsSnapshot: boolean;
   #isNextSnapshotResync = false;
   #pendingSnapshot: PendingSnapshot | undefined;
@@ -428,6 +430,7 @@ export class WatchAssembler {
     this.#root = options.root ?? NO_ROOT;
     this.#needsSnapshot = options.from === 'snapshot';
     this.#revision = typeof options.from === 'number' ? options.from : 0;
+    this.#hasRevision = options.from !== 'now';
   }
 
   get path(): string {
@@ -457,7 +460,7 @@ export class WatchAssembler {
    * a snapshot or from the current revision.
    */
   get isResumable(): boolean {
-    return !this.#needsSnapshot && (this.#revision > 0 || this.#options.from !== 'now');
+    return !this.#needsSnapshot && this.#hasRevision;
   }
 
   /** Makes the next start request a resync snapshot, because buffered events were dropped. */
@@ -502,7 +505,7 @@ export class WatchAssembler {
   confirm(revision: api.RevisionNumber): api.WatchEvent[] {
     const snapshotEvents = this.#emitSnapshotIfCaughtUp(revision);
     if (this.#needsSnapshot || this.#pendingSnapshot !== undefined) return snapshotEvents;
-    if (revision > this.#revision) this.#revision = revision;
+    this.#advanceTo(Math.max(this.#revision, revision));
     if (this.#liveness === 'live') return snapshotEvents;
     this.#liveness = 'live';
     return [...snapshotEvents, { type: 'live', revision: this.#revision }];
@@ -512,6 +515,11 @@ export class WatchAssembler {
     if (this.#liveness === 'stale') return [];
     this.#liveness = 'stale';
     return [{ type: 'stale', ageMs }];
+  }
+
+  #advanceTo(revision: api.RevisionNumber): void {
+    this.#revision = revision;
+    this.#hasRevision = true;
   }
 
   /**
@@ -534,7 +542,7 @@ export class WatchAssembler {
     if (this.#pendingSnapshot !== undefined)
       return this.#applyToSnapshot(this.#pendingSnapshot, events);
     if (this.#needsSnapshot || revision <= this.#revision) return [];
-    this.#revision = revision;
+    this.#advanceTo(revision);
     return [{ type: 'change', revision, changes: this.#toChanges(events) }];
   }
 
@@ -586,7 +594,7 @@ export class WatchAssembler {
     this.#pendingSnapshot = undefined;
     this.#needsSnapshot = false;
     this.#isNextSnapshotResync = true;
-    this.#revision = revision;
+    this.#advanceTo(revision);
     const clusterEpoch = this.#options.getEpoch();
     const { epochAgeMs = 0 } = pendingSnapshot;
     const age = epochAgeMs > 0 && { epochAgeMs };

@@ -209,6 +209,15 @@ describe('start position of a watch', () => {
     expect(feed.start()).toMatchObject({ afterRevision: 7 });
   });
 
+  test.each([
+    ['a bookmark', response({ bookmark: 0 })],
+    ['a snapshot', snapshot(0, [], { resync: true })],
+  ])('a watch from "now" resumes after %s at revision 0', (_, message) => {
+    const feed = createChildrenFeed('now');
+    feed.receive(message);
+    expect(feed.start()).toMatchObject({ afterRevision: 0 });
+  });
+
   test('a watch can start after any given revision, including 0', () => {
     expect(createChildrenFeed(0).start()).toMatchObject({ afterRevision: 0 });
     expect(createChildrenFeed(9).start()).toMatchObject({ afterRevision: 9 });
