@@ -19,8 +19,7 @@ test('a release reports each step before it runs it', async () => {
   const steps: { verb: string; isFinished: boolean }[] = [];
   for await (const line of createInterface({ input: release.stdout })) {
     const verb = /^\[ *\d+ s\] (\w+)/.exec(line)?.[1];
-    if (verb !== undefined)
-      steps.push({ verb, isFinished: readdirSync(out).includes('NOTES.md') });
+    if (verb !== undefined) steps.push({ verb, isFinished: readdirSync(out).includes('NOTES.md') });
   }
   expect(await exit).toEqual([0, null]);
   expect(steps.map(({ verb }) => verb)).toEqual(['packing', 'building', 'writing']);
