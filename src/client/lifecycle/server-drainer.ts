@@ -172,7 +172,8 @@ class GenericDrain {
     this.#server = server;
     if (!isHttp2(server)) return;
     server.on('session', this.#onSession);
-    // HttpDrain adds a `request` listener, and the first one enables Node's HTTP/2 compatibility API.
+    // HttpDrain adds a `request` listener. On a server without one, that would enable Node's HTTP/2
+    // compatibility API, so such a server is skipped.
     if (server instanceof TlsServer && server.listenerCount('request') > 0)
       this.#http1 = new HttpDrain(server as TlsServer as SecureServer);
   }

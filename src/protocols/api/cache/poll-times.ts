@@ -1,6 +1,6 @@
 /**
- * Measures poll intervals by key. The key is a client's identities in a view of the catalog, and a
- * service's path in a ZooKeeper connection.
+ * Measures poll intervals by key. A catalog view uses the client's identities as the key. A
+ * ZooKeeper connection uses the path of the service.
  */
 import { POLLER_IDLE_TIMEOUT_MS } from '../../../common/model/limits.js';
 import { POLLERS_PER_SERVICE_MAX } from '../limits.js';
