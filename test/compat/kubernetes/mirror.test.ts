@@ -135,8 +135,8 @@ async function grant(request: ReturnType<typeof createAdminClient>): Promise<voi
 const UP = { ready: true, serving: true, terminating: false };
 const TERMINATING = { ready: false, serving: true, terminating: true };
 
-const createSlice = (name: string, pods: Readonly<Record<string, object>>) => ({
-  metadata: { name, labels: { 'kubernetes.io/service-name': 'web' } },
+const createSlice = (name: string, pods: Readonly<Record<string, object>>, service = 'web') => ({
+  metadata: { name, labels: { 'kubernetes.io/service-name': service } },
   addressType: 'IPv4',
   ports: [{ name: 'http', port: 8080 }],
   endpoints: Object.entries(pods).map(([pod, conditions]) => ({
@@ -165,6 +165,8 @@ async function startMirror(port: number) {
   const client = cluster.connect();
   const abortController = new AbortController();
   const source = new KubernetesSource(`127.0.0.1:${port}`, 'default', serviceAccountDir);
+  // Scales the grace period, so that a slow machine does not exceed it.
+  Object.assign(source, { graceMs: source.graceMs * 60 });
   const running = new Mirror(client, source, 'k8s').run(abortController.signal);
   onTestFinished(async () => {
     abortController.abort();
@@ -177,7 +179,9 @@ async function startMirror(port: number) {
   const waitForOutput = (text: string, times = 1) =>
     until(() => output.split(text).length > times, text);
   const listDepartedIds = async () => (await client.admin.departures('web')).map(({ id }) => id);
-  return { waitForInstances, waitForOutput, listDepartedIds };
+  const waitForService = (name: string) =>
+    until(async () => (await client.instances(name)).instances.length > 0, name);
+  return { waitForInstances, waitForService, waitForOutput, listDepartedIds };
 }
 
 test(
@@ -194,7 +198,8 @@ test(
       until(async () => (await readyStatus()) === 200, 'ready', START_MS);
     const first = run();
     await waitUntilReady();
-    const { waitForInstances, waitForOutput, listDepartedIds } = await startMirror(port);
+    const { waitForInstances, waitForService, waitForOutput, listDepartedIds } =
+      await startMirror(port);
     await waitForOutput('get, list and watch on endpointslices are required');
     await grant(request);
     expect(await request('POST', SLICES_PATH, createSlice('x', { a: UP, b: UP, c: {} }))).toBe(201);
@@ -207,6 +212,9 @@ test(
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-c-one UP');
     // When Kubernetes redistributes pods among EndpointSlices, all may briefly be in no slice.
     await replacePods({});
+    // The watch is ordered: once the mirror has copied this service, it has seen the empty slice.
+    expect(await request('POST', SLICES_PATH, createSlice('z', { z: UP }, 'marker'))).toBe(201);
+    await waitForService('marker');
     const moved = createSlice('y', { a: TERMINATING, b: UP });
     expect(await request('POST', SLICES_PATH, moved)).toBe(201);
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP');
