@@ -5,7 +5,11 @@
  */
 
 import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
-import { SECTOR_BYTES, segmentName } from '../../../src/server/storage/log/segment.js';
+import {
+  FRAME_HEADER_BYTES,
+  frameBytes,
+  segmentName,
+} from '../../../src/server/storage/log/segment.js';
 import { scanSegment } from '../../../src/server/storage/log/segment-scan.js';
 import {
   decodeOperations,
@@ -88,16 +92,25 @@ async function createDataDir() {
 
 const FRESH = await createDataDir();
 
+/** The offset of the payload's length in a frame header. See docs/internals/storage.md. */
+const PAYLOAD_LENGTH_OFFSET = 16;
+
 /**
  * Whether `bytes` are the segment `original` without its last frames. That is the segment as it was
  * earlier, so storage cannot detect the loss; the other members do (`detectLostWrites` in integrity.ts).
+ * The padding of a frame is ignored, because it holds no data and has no checksum.
  */
-function endsBetweenFrames(bytes: Uint8Array, original: Uint8Array): boolean {
-  const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
-  const end = Math.ceil(used / SECTOR_BYTES) * SECTOR_BYTES;
-  const isPrefix = original.subarray(0, end).every((byte, i) => byte === (bytes[i] ?? 0));
+function endsBetweenFrames(bytes: Uint8Array, original: Buffer): boolean {
   const magic = original.subarray(0, 4);
-  return end > 0 && isPrefix && magic.every((byte, i) => byte === original[end + i]);
+  const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
+  for (let offset = 0; magic.equals(original.subarray(offset, offset + magic.length)); ) {
+    if (offset >= used) return offset > 0;
+    const payloadBytes = original.readUInt32LE(offset + PAYLOAD_LENGTH_OFFSET);
+    const end = offset + FRAME_HEADER_BYTES + payloadBytes;
+    if (!original.subarray(offset, end).equals(bytes.subarray(offset, end))) return false;
+    offset += frameBytes(payloadBytes);
+  }
+  return false;
 }
 
 const start: Target = {
@@ -107,7 +120,7 @@ const start: Target = {
   run: async (input) => {
     const { disk, openStorage, stored, names } = await createDataDir();
     const name = names[(input[0] ?? 0) % names.length]!;
-    const isShorterLog = endsBetweenFrames(input.slice(1), disk.contents(name));
+    const isShorterLog = endsBetweenFrames(input.slice(1), Buffer.from(disk.contents(name)));
     disk.overwrite(name, input.slice(1));
     const { kind, reason, bad, index } = await startMember(openStorage, stored);
     if (bad !== undefined) throw new Error(`${kind}: ${bad}`);
