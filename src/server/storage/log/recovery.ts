@@ -89,7 +89,8 @@ async function checkMarker(disk: Disk): Promise<boolean> {
   const storedJson = await readStoredJson(disk, MARKER_FILE);
   if (storedJson.type !== 'value') return storedJson.type === 'damaged';
   const formatVersion = getCountField(storedJson.value, 'formatVersion');
-  if (formatVersion !== LOG_FORMAT_VERSION) {
+  // A marker without a version is damaged too, such as by a misdirected write.
+  if (formatVersion !== undefined && formatVersion !== LOG_FORMAT_VERSION) {
     throw new RollcallError(
       'NEWER_VERSION',
       `the log has format version ${formatVersion}, but this build reads only version ${LOG_FORMAT_VERSION}`,
