@@ -107,6 +107,11 @@ const deregister: Operation = async ({ registrations }, { service, id }) => {
   await (await registration)?.close();
 };
 
+const grantRead =
+  (service: string): Operation =>
+  ({ admin }) =>
+    admin.admin.access.setRole('changing', [`read ${service}`, 'read /config']);
+
 function inSequence(...operations: readonly Operation[]): Operation {
   return async (workload, draw) => {
     for (const operation of operations) await operation(workload, draw);
@@ -192,6 +197,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       `read ${draw.pick(['db', 'rare', '*'])}`,
       `read ${draw.pick(['/config', '/config/a'])}`,
     ]),
+  changeWhileDenied: inSequence(grantRead('rare'), register, grantRead('*')),
   // ZooKeeper clients read `web`, and in their protocol a new ACL fires no watch.
   acl: ({ admin }, draw) => admin.setAcl(`/services/db/${draw.id}`, [draw.pick(ACLS)]),
 };

@@ -78,6 +78,14 @@ export class WatchAclFilter {
     return cache.get(key);
   }
 
+  /** Returns the reason if the client's roles no longer allow the watch. */
+  getDenial({ subscriber, channel }: Watch): string | undefined {
+    const { rbac } = this.#tree;
+    const { identities } = subscriber.binding;
+    if (rbac.mode !== 'enforce' || canWatch(rbac, identities, channel)) return undefined;
+    return rbac.authorize(identities, 'read', channel.path).reason;
+  }
+
   /**
    * Returns whether a new ACL has hidden or revealed an instance of the batch since its event. The
    * watch then needs a resync, because it may be sent no event that would correct its list.

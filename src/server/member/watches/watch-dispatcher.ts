@@ -204,7 +204,13 @@ export class WatchHub {
         subscriber.scheduleCatchUp();
         continue;
       }
-      if (visibleBatch === undefined) continue;
+      if (visibleBatch === undefined) {
+        if (this.#aclFilter.getDenial(watch) === undefined) continue;
+        // The catch-up evicts the client, or replays this event if access is granted again first.
+        markLagging(watch, asRevision(batch.revision - 1));
+        subscriber.scheduleCatchUp();
+        continue;
+      }
       // Flush the connection's completed responses first, because they reflect an older revision
       // than this event.
       subscriber.release();
@@ -298,8 +304,13 @@ class WatchCatchUp {
     const laggingWatches = [...subscriber.watches.values()].filter(
       ({ position }) => position !== undefined,
     );
-    for (const watch of laggingWatches)
+    for (const watch of laggingWatches) {
+      // A denied watch would skip its events or get an empty snapshot. The periodic check of
+      // permissions is too late for that, and misses a revocation that is undone before it runs.
+      const reason = this.#aclFilter.getDenial(watch);
+      if (reason !== undefined) return subscriber.push({ type: 'evicted', reason });
       if (watch.position! < this.#tree.compactRevision) this.resync(watch);
+    }
     // A snapshot that has sent no page yet has no events to replay.
     const watchesToReplay = laggingWatches.filter(
       ({ scan }) => scan === undefined || scan.cursor !== undefined,

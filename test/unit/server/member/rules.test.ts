@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../../src/common/model/access.js';
 import type { CommandBody } from '../../../../src/common/model/command.js';
+import type { Tuning } from '../../../../src/server/member/tuning-parameters.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { create, set } from '../../../support/state/driver.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
@@ -14,8 +15,8 @@ const mode = (name: 'open' | 'report' | 'enforce'): Rule => ({ kind: 'mode', mod
 const ADMIN = { identities: ['cert:root'] };
 
 /** Starts a cluster with a node /a, an admin, and a user (ann) who may read /a. */
-function setUp() {
-  const solo = SingleMemberCluster.elected();
+function setUp(tuning: Partial<Tuning> = {}) {
+  const solo = SingleMemberCluster.elected(tuning);
   const admin = solo.connect(ADMIN);
   const setRule = (name: string, definition: Rule) => {
     apply(solo, admin, { kind: 'setRule', name, rule: definition, actor: 'ann', reason: '' });
@@ -106,6 +107,38 @@ describe('access rules in enforce mode', () => {
     expect(takeDisconnects()).toEqual([true, false]);
   });
 });
+
+describe.each([
+  { kind: 'live', isBlocked: false, tuning: {} },
+  { kind: 'lagging', isBlocked: true, tuning: {} },
+  { kind: 'resyncing', isBlocked: true, tuning: { historyEventsMax: 1 } },
+])(
+  'a $kind watch whose permission is revoked and granted between two session ticks',
+  ({ isBlocked, tuning }) => {
+    it('is evicted, and neither skips events nor gets an empty snapshot', () => {
+      const { solo, admin, rule } = setUp(tuning);
+      rule('', mode('enforce'));
+      const ann = solo.connect({ identities: ['cert:ann'] });
+      ann.watch('/a');
+      solo.advance(200);
+      if (isBlocked) {
+        ann.bufferedBytes = Number.POSITIVE_INFINITY;
+        apply(solo, admin, create('/a/first'));
+      }
+      ann.takeDeliveries();
+      admin.takeDeliveries();
+      rule('cert:ann', roleBinding('service'));
+      for (const name of ['x', 'y', 'z']) apply(solo, admin, create(`/a/${name}`));
+      ann.bufferedBytes = 0;
+      ann.attachment.drained();
+      solo.turn();
+      rule('cert:ann', roleBinding('reader'));
+      solo.advance(200);
+      const expected = isBlocked ? ['created /a/first', 'evicted'] : ['evicted'];
+      expect(ann.takeDeliveries().slice(0, expected.length)).toEqual(expected);
+    });
+  },
+);
 
 it('in report mode requests without permission succeed and the missing permission is reported', () => {
   const { solo, rule } = setUp();
