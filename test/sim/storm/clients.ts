@@ -2,8 +2,8 @@
  * The clients of the `storm` scenario. Each one owns one ephemeral node with the default timeout,
  * and does nothing but keep it.
  */
-import type { Registration } from '../../../src/client/index.js';
-import { instancePath } from '../../../src/common/codec/instance.js';
+import type { Discovery, Registration } from '../../../src/client/index.js';
+import { instancePath, servicePath } from '../../../src/common/codec/instance.js';
 import { isRollcallError } from '../../../src/common/model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
@@ -62,10 +62,16 @@ export function startSdkClient(cluster: SimCluster, index: number): StormClient 
     path: instancePath(service, name),
     failedRegistrations: 0,
     isHealthy: () =>
-      registration?.state === 'REGISTERED' && views.every(({ state }) => state === 'LIVE'),
+      registration?.state === 'REGISTERED' && views.every((view) => isCurrent(cluster, view)),
     die: (mode) => machine.die(mode),
   };
   return client;
+}
+
+/** A service is empty if all its indexes went to other kinds of clients, or its clients died. */
+function isCurrent({ members }: SimCluster, { service, state }: Discovery): boolean {
+  if (state !== 'CONFIRMED_EMPTY') return state === 'LIVE';
+  return members.every(({ member }) => !member?.core.tree.stat(servicePath(service))?.childCount);
 }
 
 export function startZooKeeperClient(cluster: SimCluster, index: number): StormClient {
