@@ -74,6 +74,8 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   const { client, open } = uiFixture();
   await client.create('/windows', 'a = 1  \r\nb = 2');
   const { page } = await open('tree/windows');
+  // count() does not wait, and the page's code and data arrive after the load event.
+  await page.getByRole('button', { name: 'Edit' }).waitFor();
   expect(await page.locator('.trailing-space').count()).toBe(1);
   await page.getByRole('button', { name: 'Edit' }).click();
   expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
