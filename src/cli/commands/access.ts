@@ -14,7 +14,6 @@ import {
   ACCESS_MODES,
   type AccessMode,
   BUILT_IN_ROLES,
-  builtInGrants,
   findIssuerName,
   KUBERNETES_KEYS,
   serviceOfRole,
@@ -22,6 +21,7 @@ import {
   VERBS,
   type Verb,
 } from '../../common/model/access.js';
+import { builtInGrants } from '../../common/model/built-in-grants.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { JWKS_FETCH_MS_MAX } from '../../common/model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
@@ -137,7 +137,7 @@ function addTokens(group: Command): void {
     .argument('[name]', 'name of the token, whose identity is token:NAME; default: the service')
     .option(
       '--service <name>',
-      'may register this service, discover all, and use /config/NAME, /kv/config/NAME, /locks/NAME and /elections/NAME',
+      'may register this service, discover all, and use NAME below /config, /locks, /elections, /groups, /kv/config, /kv/service and /kv/locks',
       parseName,
     )
     .option('--role <role...>', 'roles of the token: caller, operator, admin, or a custom role')
@@ -265,8 +265,9 @@ const MODE_DESCRIPTIONS: Readonly<Record<AccessMode, string>> = {
 
 export async function listRules(client: Client, { output }: Pick<Flags, 'output'>): Promise<void> {
   const rules = await client.admin.access.rules();
+  const { clusterVersion } = await client.status();
   const rows = [
-    ...listBuiltInRoles(rules),
+    ...listBuiltInRoles(rules, clusterVersion),
     ...rules.filter(({ kind }) => kind !== 'mode').map(toRuleRow),
   ];
   await printRows(rows, output, { row: toJsonRow, columns: COLUMNS });
@@ -413,13 +414,18 @@ function findAccessMode(rules: readonly AccessRuleView[]): AccessMode {
 
 const isServiceRole = (role: string) => serviceOfRole(role) !== undefined;
 
-function listBuiltInRoles(rules: readonly AccessRuleView[]): RuleRow[] {
+function listBuiltInRoles(rules: readonly AccessRuleView[], clusterVersion: number): RuleRow[] {
   const customRoles = new Set(rules.filter(({ kind }) => kind === 'role').map(({ name }) => name));
   // Every service has a built-in role. List only those that are assigned to an identity.
   const assignedServiceRoles = new Set(rules.flatMap(({ roles }) => roles).filter(isServiceRole));
   return [...Object.keys(BUILT_IN_ROLES), ...[...assignedServiceRoles].sort()]
     .filter((name) => !customRoles.has(name))
-    .map((name) => ({ kind: 'role', name, permissions: builtInGrants(name)!, expiresAt: 0 }));
+    .map((name) => ({
+      kind: 'role',
+      name,
+      permissions: builtInGrants(name, clusterVersion)!,
+      expiresAt: 0,
+    }));
 }
 
 function toRuleRow(rule: AccessRuleView): RuleRow {

@@ -130,8 +130,8 @@ export interface AccessAdmin {
 export interface TokenOptions {
   /**
    * Gives the token the role `service:NAME`. It may register this service and no other, discover and
-   * report on all services, and read and write `/config/NAME`, `/kv/config/NAME`, `/locks/NAME` and
-   * `/elections/NAME`.
+   * report on all services, and read and write the subtree `NAME` below `/config`, `/locks`,
+   * `/elections`, `/groups`, `/kv/config`, `/kv/service` and `/kv/locks`.
    */
   readonly service?: string | undefined;
   /** Roles to assign to the token. Required unless `service` is set. */

@@ -279,20 +279,8 @@ export function serviceOfRole(role: string): string | undefined {
   return role.startsWith(SERVICE_ROLE_PREFIX) ? role.slice(SERVICE_ROLE_PREFIX.length) : undefined;
 }
 
-/** The grants of a built-in role; undefined if `role` is not one. */
-export function builtInGrants(role: string): readonly string[] | undefined {
-  const service = serviceOfRole(role);
-  if (service === undefined)
-    return Object.hasOwn(BUILT_IN_ROLES, role) ? BUILT_IN_ROLES[role] : undefined;
-  const paths = ['/config', '/kv/config', '/locks', '/elections'].map(
-    (parent) => `${parent}/${service}`,
-  );
-  return [
-    `register ${service}`,
-    'read *',
-    'report *',
-    ...paths.flatMap((path) => [`read ${path}`, `write ${path}`]),
-  ];
+export function isBuiltInRole(role: string): boolean {
+  return serviceOfRole(role) !== undefined || Object.hasOwn(BUILT_IN_ROLES, role);
 }
 
 /** The result of an authorization check, with an explanation. */

@@ -20,7 +20,13 @@ export const FIRST_VERSION = 13;
  * The features that each cluster version added, starting with the first version at index 0. Append
  * only.
  */
-const VERSION_FEATURES: readonly string[] = ['everything up to the first release'];
+const VERSION_FEATURES: readonly string[] = [
+  'everything up to the first release',
+  "a service's token covers /groups/NAME, and Consul's keys below service/NAME and locks/NAME",
+];
+
+/** The cluster version from which the role of a service covers its groups and its Consul locks. */
+export const SERVICE_GROUPS_VERSION = 14;
 
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;

@@ -105,7 +105,9 @@ export class TreeState {
   readonly access = new AccessTable();
   /** An opaque object whose identity changes whenever a node's ACL is replaced. */
   aclVersionToken: object = {};
-  readonly version = new ClusterVersion(this.tracker);
+  readonly version = new ClusterVersion(this.tracker, (version) =>
+    this.rbac.setClusterVersion(version),
+  );
   readonly origins = new OriginTable(this.tracker);
   readonly overrides = new OverrideTable(this.tracker);
   readonly quotas = new QuotaTable(this.tracker);
@@ -357,9 +359,11 @@ type Mutable<Row> = { -readonly [Name in keyof Row]: Row[Name] };
 class ClusterVersion {
   #record: RetainedRow<VersionRow> | undefined;
   readonly #tracker: DirtyTracker;
+  readonly #onChange: (version: number) => void;
 
-  constructor(tracker: DirtyTracker) {
+  constructor(tracker: DirtyTracker, onChange: (version: number) => void) {
     this.#tracker = tracker;
+    this.#onChange = onChange;
   }
 
   get current(): number {
@@ -385,10 +389,12 @@ class ClusterVersion {
     if (this.#record === undefined) return this.#tracker.markCreated(this.load(row));
     this.#tracker.touch(this.#record);
     this.#record.row = row;
+    this.#onChange(row.version);
   }
 
   load(row: VersionRow): TrackedRow {
     this.#record = new RetainedRow('v', row);
+    this.#onChange(row.version);
     return this.#record;
   }
 

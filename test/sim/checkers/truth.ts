@@ -6,6 +6,7 @@
  */
 import { decodeCommand, peekEnvelope } from '../../../src/common/codec/command.js';
 import { decodeConfiguration } from '../../../src/common/codec/log-batch.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import type { Command, EntryContext } from '../../../src/common/model/command.js';
 import type { EventBatch, TreeEvent } from '../../../src/common/model/event.js';
 import {
@@ -24,7 +25,7 @@ import { ValueHistoryChecker } from './value-history.js';
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 export class TruthLog {
-  readonly tree = new Tree();
+  readonly tree = Tree.createForNewCluster(MAX_SUPPORTED_VERSION, {});
   /** The revision at which each ended session ended, by session ID. */
   readonly ended = new Map<number, number>();
   readonly #reportViolation: ReportViolation;

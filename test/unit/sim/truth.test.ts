@@ -4,6 +4,7 @@
  * own invariants. Uses a hand-written log.
  */
 import { describe, expect, it } from 'vitest';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import { asIndex, asTerm } from '../../../src/common/model/id-types.js';
 import type { LogBatch } from '../../../src/common/model/raft-log.js';
 import { createNoopBatch } from '../../../src/server/raft/log.js';
@@ -28,7 +29,7 @@ describe("the simulator's ground truth", () => {
     groundTruth.add(entry(1, bytes, 'noop'));
     groundTruth.add(entry(2, encodeEntry(create('/a'))));
     groundTruth.recordApplied(2, 50);
-    const member = new Tree();
+    const member = Tree.createForNewCluster(MAX_SUPPORTED_VERSION, {});
     member.advance(asIndex(1));
     expect(groundTruth.digestAt(1)).toBe(member.digest());
     expect(groundTruth.digestAt(2)).not.toBe(member.digest());

@@ -1,7 +1,7 @@
 /** Computes the changes that make a cluster match the files, and rejects unsafe ones. Pure. */
 import type { AccessDecision, AccessRuleView } from '../../../client/index.js';
 import { count } from '../../../common/format/units.js';
-import { builtInGrants, findIssuerName, type Rule } from '../../../common/model/access.js';
+import { findIssuerName, isBuiltInRole, type Rule } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
   qualifyName,
@@ -200,10 +200,7 @@ function checkReferences(
   if (!hasNamespace(result, namespace, scope))
     throw invalidFile(position, `the namespace "${namespace}" is not defined: add a Namespace`);
   for (const name of resource.kind === 'RoleBinding' ? resource.roles : [])
-    if (
-      builtInGrants(name) === undefined &&
-      !result.has(getResourceKey({ kind: 'Role', namespace, name }))
-    )
+    if (!isBuiltInRole(name) && !result.has(getResourceKey({ kind: 'Role', namespace, name })))
       throw invalidFile(position, `the role "${name}" is not defined: add a Role`);
 }
 
@@ -230,7 +227,7 @@ function listDependents(namespace: string, { resources, rules }: ClusterState): 
 
 /** Throws if a token, or a binding that files cannot hold, would lose the role. */
 function checkRoleUnused(role: Resource, current: ResourcesByKey, { rules }: ClusterState): void {
-  if (builtInGrants(role.name) !== undefined) return;
+  if (isBuiltInRole(role.name)) return;
   for (const { kind, name, roles } of rules.get(role.namespace)!) {
     const isManaged =
       kind === 'holder' && current.has(getResourceKey({ ...role, kind: 'RoleBinding', name }));

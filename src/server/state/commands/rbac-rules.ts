@@ -4,8 +4,8 @@
  * lock themselves out.
  */
 import {
-  builtInGrants,
   type IssuerRule,
+  isBuiltInRole,
   type NamedRule,
   type Rule,
   type RuleKind,
@@ -52,7 +52,7 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
 /** Removes a role from all bindings and tokens. A token without roles stays, since ACLs may name it. */
 function revokeRole(role: string, { root, state: { rbac } }: ApplyContext): void {
   // Removing the override of a built-in role restores its default.
-  if (builtInGrants(role) !== undefined) return;
+  if (isBuiltInRole(role)) return;
   for (const { name, rule } of rbac.rules(root)) {
     if (!('roles' in rule) || !rule.roles.includes(role)) continue;
     const roles = rule.roles.filter((other) => other !== role);
@@ -184,8 +184,7 @@ function checkRule(
   if (rule.kind === 'role' && name === 'admin')
     return rejected('INVALID_ARGUMENT', 'the admin role has all permissions and cannot be changed');
   const roles = 'roles' in rule ? rule.roles : [];
-  const isRole = (role: string) =>
-    rbac.has(root, 'role', role) || builtInGrants(role) !== undefined;
+  const isRole = (role: string) => rbac.has(root, 'role', role) || isBuiltInRole(role);
   const unknownRole = roles.find((role) => !isRole(role));
   if (unknownRole === undefined) return undefined;
   return rejected('INVALID_ARGUMENT', `role "${unknownRole}" does not exist: create it first`);

@@ -5,12 +5,12 @@ import { type Grant, parseGrant } from '../../../common/codec/rbac-grant.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../../common/lib/net/address.js';
 import {
   BUILT_IN_ROLES,
-  builtInGrants,
   isMemberIdentity,
   type NamedRule,
   type Rule,
   type RuleKind,
 } from '../../../common/model/access.js';
+import { builtInGrants } from '../../../common/model/built-in-grants.js';
 import { isForeignToken, qualifyName, toNamespaceName } from '../../../common/model/namespace.js';
 import { compareNames, ROOT } from '../../../common/model/path.js';
 import { RetainedRow } from '../dirty-tracking.js';
@@ -91,11 +91,11 @@ export class NamespaceRules {
     this.#prefixes = undefined;
   }
 
-  resolveGrants(identity: string): readonly ResolvedGrant[] {
+  resolveGrants(identity: string, clusterVersion: number): readonly ResolvedGrant[] {
     if (isMemberIdentity(identity))
       return parseRoleGrants('admin', identity, BUILT_IN_ROLES.admin!);
     return this.#findRoles(identity).flatMap((role) => {
-      return parseRoleGrants(role, identity, this.#getRoleGrants(role));
+      return parseRoleGrants(role, identity, this.#getRoleGrants(role, clusterVersion));
     });
   }
 
@@ -155,9 +155,9 @@ export class NamespaceRules {
       .flatMap(({ namedRule: { rule } }) => (rule.kind === 'holder' ? rule.roles : []));
   }
 
-  #getRoleGrants(role: string): readonly string[] {
+  #getRoleGrants(role: string, clusterVersion: number): readonly string[] {
     const customGrants = role === 'admin' ? undefined : this.rule('role', role)?.grants;
-    return customGrants ?? builtInGrants(role) ?? [];
+    return customGrants ?? builtInGrants(role, clusterVersion) ?? [];
   }
 }
 

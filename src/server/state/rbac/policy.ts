@@ -28,6 +28,7 @@ import {
   type TokenRule,
   type Verb,
 } from '../../../common/model/access.js';
+import { FIRST_VERSION } from '../../../common/model/cluster-version.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { ALL_SERVICES } from '../../../common/model/hosts.js';
 import { RULES_MAX } from '../../../common/model/limits.js';
@@ -64,6 +65,7 @@ export class RbacPolicy {
   readonly #rulesByRoot = new Map<string, NamespaceRules>();
   readonly #tracker: DirtyTracker;
   #mode: AccessMode = 'open';
+  #clusterVersion = FIRST_VERSION;
   #size = 0;
   /** Cache of resolved grants, keyed by namespace and client identities. */
   #grantCache = new Map<string, readonly ResolvedGrant[]>();
@@ -79,7 +81,13 @@ export class RbacPolicy {
     return this.#mode;
   }
 
-  /** An opaque object whose identity changes whenever a rule changes. */
+  /** Sets the cluster version, on which the grants of the built-in roles depend. */
+  setClusterVersion(version: number): void {
+    this.#clusterVersion = version;
+    this.#invalidateCaches();
+  }
+
+  /** An opaque object whose identity changes whenever a rule or the cluster version changes. */
   get versionToken(): object {
     return this.#grantCache;
   }
@@ -242,6 +250,7 @@ export class RbacPolicy {
    */
   withRuleChanged(root: string, kind: RuleKind, name: string, rule?: Rule): RbacPolicy {
     const copy = new RbacPolicy(this.#tracker);
+    copy.#clusterVersion = this.#clusterVersion;
     for (const [namespaceRoot, namespaceRules] of this.#rulesByRoot)
       for (const namedRule of namespaceRules.rules())
         if (namespaceRoot !== root || namedRule.rule.kind !== kind || namedRule.name !== name)
@@ -399,7 +408,9 @@ export class RbacPolicy {
     if (this.#grantCache.size >= PERMISSION_CACHE_ENTRIES_MAX) this.#grantCache.clear();
     const grants = [ANONYMOUS_IDENTITY, ...identities]
       .filter((identity) => isIdentityValidIn(root, identity) && this.#isTrusted(identity))
-      .flatMap((identity) => this.#getNamespaceRules(root).resolveGrants(identity));
+      .flatMap((identity) =>
+        this.#getNamespaceRules(root).resolveGrants(identity, this.#clusterVersion),
+      );
     if (root !== ROOT) {
       const clusterAdminGrants = this.#getGrants(identities, ROOT).filter(isClusterAdminGrant);
       grants.push(...clusterAdminGrants.map((grant) => ({ ...grant, isClusterWide: true })));

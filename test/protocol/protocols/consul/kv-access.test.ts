@@ -145,3 +145,21 @@ test('session/info returns a session only to a client that may read one of its k
     expect(await send(token, 'GET', `info/${ID}`)).toHaveLength(count);
   }
 });
+
+test.each(['service', 'locks'])(
+  "a service's token acquires and deletes the locks below %s/NAME, and no others",
+  async (prefix) => {
+    const name = `${prefix}-user`;
+    const token = await admin.admin.access.createToken(name, { service: name });
+    const init = { method: 'PUT', headers: { 'x-consul-token': token } };
+    const session = await fetch(new URL('/v1/session/create', consul.base), init);
+    const { ID } = (await session.json()) as { ID: string };
+    const client = withToken(token);
+    const key = `${prefix}/${name}/leader`;
+    expect((await client.put(`${key}?acquire=${ID}`)).body).toBe(true);
+    expect((await client.get(`${prefix}/${name}/?recurse`)).body).toMatchObject([{ Session: ID }]);
+    expect((await client.put(`${prefix}/other/leader?acquire=${ID}`)).status).toBe(403);
+    expect((await client.put(`${key}?release=${ID}`)).body).toBe(true);
+    expect((await client.delete(key)).body).toBe(true);
+  },
+);
