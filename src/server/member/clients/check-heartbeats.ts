@@ -97,7 +97,7 @@ export class CheckHeartbeatSender {
       for (const { slot } of batch.heartbeats) {
         if (slot.deadlineMs <= nowMs) slot.connection.fail(slot, TIMED_OUT);
         else this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
-        isAwaited ||= slot.done === undefined && !slot.connection.isClosed;
+        isAwaited ||= !slot.isDone && !slot.connection.isClosed;
       }
       if (!isAwaited) this.#remove(number, batch);
     }

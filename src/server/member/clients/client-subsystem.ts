@@ -229,6 +229,7 @@ export class ConnectionFlusher {
     if (isLagging) this.#deps.watches.catchUp(connection);
     const hadCapacity = connection.hasCapacity;
     connection.flush(nowMs);
+    if (connection.writes?.proposeReady()) this.#deps.wake();
     if (connection.isBlocked) return;
     // A lagging watch gets one page of missed events per event-loop iteration. Queue the connection
     // again if it is still behind or has reads waiting.

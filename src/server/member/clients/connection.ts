@@ -45,6 +45,7 @@ import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch-ty
 import { ReportLimiter } from './call-stats.js';
 import { withRelativePath } from './query-context.js';
 import { estimateDeliveryBytes } from './response-size.js';
+import { type WaitingWrite, WriteBackpressure } from './write-backpressure.js';
 
 /**
  * An in-flight request. Reads and watch starts carry the request in `work`; writes only wait for
@@ -70,8 +71,11 @@ export interface Slot {
    * has returned the read index.
    */
   index: number;
-  /** The response. Set exactly once. */
-  done: Delivery | undefined;
+  /** True once the request has its response. */
+  isDone: boolean;
+  /** The response until it moves to the outbox. Queues may refer to the slot for much longer. */
+  response: Delivery | undefined;
+  reservedBytes: number | undefined;
   /** Approximate size of the response in bytes. */
   bytes: number;
   /**
@@ -146,7 +150,9 @@ export class ClientConnection implements Attachment, Subscriber {
   #areReadsPaused = false;
   #openCount = 0;
   #workCount = 0;
+  readonly #memory: ClientMemory | undefined;
   readonly #account: MemoryAccount | undefined;
+  #writes: WriteBackpressure<Slot> | undefined;
   #outbox: Delivery[] = [];
   /** Approximate size of the responses in the outbox. */
   #outboxBytes = 0;
@@ -172,6 +178,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.followsMembers = options.followsMembers === true;
     this.protocol = options.protocol;
     this.#deliveredAtMs = options.openedAtMs;
+    this.#memory = options.memory;
     this.#account = options.memory && new MemoryAccount(options.memory);
     this.#sink = sink;
     this.#handler = handler;
@@ -278,6 +285,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#isClosed = true;
     this.#wasPeerClosed = reason === 'peerClosed';
     this.#account?.set(0);
+    this.#writes?.proposeAll();
     this.#slots.clear();
     this.unaryReads.clear();
     this.#outbox = [];
@@ -298,7 +306,9 @@ export class ClientConnection implements Attachment, Subscriber {
       workBytes: work === undefined ? 0 : estimateWorkBytes(work),
       watchesInstance: false,
       index: Number.POSITIVE_INFINITY,
-      done: undefined,
+      isDone: false,
+      response: undefined,
+      reservedBytes: undefined,
       bytes: 0,
       isReleased: false,
       previous: undefined,
@@ -317,17 +327,36 @@ export class ClientConnection implements Attachment, Subscriber {
    * approximate size.
    */
   complete(slot: Slot, delivery: Delivery, bytes = 0): void {
-    if (slot.done !== undefined || this.#isClosed) return;
-    slot.done = delivery;
+    if (slot.isDone || this.#isClosed) return;
+    slot.isDone = true;
     slot.bytes = bytes;
+    this.#writes?.onCompleted(slot);
     this.#bytesThisIteration += bytes;
     this.#openCount--;
     if (slot.work !== undefined) this.#workCount--;
     this.#charge(-slot.workBytes);
     // A new watch becomes live with its first bookmark.
     if (slot.work?.type === 'watch') this.bookmarkDueMs = 0;
-    if (!this.ordered) this.push(delivery);
-    else this.#handler.markDirty(this);
+    if (!this.ordered) return this.push(delivery);
+    slot.response = delivery;
+    this.#handler.markDirty(this);
+  }
+
+  /** Proposes a write as soon as the responses to the earlier reads fit in memory. */
+  addWrite(write: WaitingWrite<Slot>): void {
+    if (!this.ordered) return write.propose();
+    this.#writes ??= new WriteBackpressure(this.#slots, {
+      charge: (bytes) => this.#charge(bytes),
+      isWithinShare: () => this.#memory?.admits(this.binding.quotaKey) ?? true,
+    });
+    this.#writes.add(write, this.#workCount > 0);
+  }
+
+  /** The backpressure on this connection's writes. Undefined before its first ordered write. */
+  get writes():
+    | Pick<WriteBackpressure<Slot>, 'hasWaitingWrites' | 'isExhausted' | 'proposeReady'>
+    | undefined {
+    return this.#writes;
   }
 
   #charge(bytes: number): void {
@@ -357,15 +386,14 @@ export class ClientConnection implements Attachment, Subscriber {
     if (!this.ordered) return this.#areReadsPaused ? undefined : this.#nextUnaryRead();
     if (this.#laggingCount === 0) this.release();
     const head = this.#slots.peek();
-    if (head?.work === undefined || head.done !== undefined || head.index > appliedIndex)
-      return undefined;
+    if (head?.work === undefined || head.isDone || head.index > appliedIndex) return undefined;
     return this.#laggingCount === 0 || isResumedWatch(head.work) ? head : undefined;
   }
 
   /** Dequeues the next unary read, skipping those that have failed in the meantime. */
   #nextUnaryRead(): Slot | undefined {
     let slot = this.unaryReads.shift();
-    while (slot?.done !== undefined) slot = this.unaryReads.shift();
+    while (slot?.isDone) slot = this.unaryReads.shift();
     return slot;
   }
 
@@ -387,14 +415,13 @@ export class ClientConnection implements Attachment, Subscriber {
     if (slot.isReleased) return;
     for (const earlierSlot of this.#slots) {
       if (earlierSlot === slot) return;
-      if (earlierSlot.work !== undefined && earlierSlot.done === undefined) yield earlierSlot;
+      if (earlierSlot.work !== undefined && !earlierSlot.isDone) yield earlierSlot;
     }
   }
 
   /** Yields the pending reads and watch starts, oldest first. */
   *openWork(): Iterable<Slot> {
-    for (const slot of this.#slots)
-      if (slot.work !== undefined && slot.done === undefined) yield slot;
+    for (const slot of this.#slots) if (slot.work !== undefined && !slot.isDone) yield slot;
   }
 
   /**
@@ -520,7 +547,7 @@ export class ClientConnection implements Attachment, Subscriber {
         this.#outboxBytes = 0;
       } else this.#dropLiveAndBookmarks();
     }
-    if (this.canRespond && this.#slots.peek()?.done !== undefined) this.#handler.markDirty(this);
+    if (this.canRespond && this.#slots.peek()?.isDone) this.#handler.markDirty(this);
     if (batch.length === 0) return;
     this.#deliveredAtMs = nowMs;
     this.#waitingSinceMs = undefined;
@@ -555,9 +582,9 @@ export class ClientConnection implements Attachment, Subscriber {
    * `last` or at the byte limit per event-loop iteration.
    */
   release(last?: Slot): void {
-    for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
+    for (let head = this.#slots.peek(); head?.response; head = this.#slots.peek()) {
       if (this.#isBackedUp) return;
-      this.#moveToOutbox(head, head.done);
+      this.#moveToOutbox(head, head.response);
       if (head === last) return;
     }
   }
@@ -567,10 +594,10 @@ export class ClientConnection implements Attachment, Subscriber {
    * connection's watches have received all events.
    */
   releaseOlder(revision: Revision): void {
-    for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
-      const isNewer = 'revision' in head.done && head.done.revision >= revision;
+    for (let head = this.#slots.peek(); head?.response; head = this.#slots.peek()) {
+      const isNewer = 'revision' in head.response && head.response.revision >= revision;
       if (isNewer || this.#isBackedUp) return;
-      this.#moveToOutbox(head, head.done);
+      this.#moveToOutbox(head, head.response);
     }
   }
 
@@ -580,7 +607,7 @@ export class ClientConnection implements Attachment, Subscriber {
    */
   hasWatchStartingBefore(revision: Revision): boolean {
     const head = this.#slots.peek();
-    if (head?.work === undefined || head.done !== undefined) return false;
+    if (head?.work === undefined || head.isDone) return false;
     return isResumedWatch(head.work) && head.index < revision && head.work.start < revision;
   }
 
@@ -588,7 +615,9 @@ export class ClientConnection implements Attachment, Subscriber {
     this.#outbox.push(response);
     this.#outboxBytes += head.bytes;
     this.#slots.shift();
+    head.response = undefined;
     head.isReleased = true;
+    this.#writes?.onReleased(head);
   }
 }
 

@@ -23,7 +23,7 @@ import type { InstanceCounts } from './instance-counts.js';
 import type { OmittedInstances } from './omitted-instances.js';
 import { executeQuery } from './queries.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
-import { estimateResponseBytes } from './response-size.js';
+import { estimateResponseBytes, predictResponseBytes } from './response-size.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader, VersionReader } from './service-health.js';
 import { advanceIndexes } from './service-queries.js';
@@ -48,6 +48,11 @@ interface ReadSchedulerDeps {
  * heap is compacted.
  */
 const STALE_QUEUE_ENTRIES_MAX = 1_000;
+
+const RESPONSES_TOO_LARGE = notApplied(
+  'OVERLOADED',
+  'the responses to the reads before a write do not fit in memory: send fewer reads at once',
+);
 
 export class ReadScheduler {
   readonly #deps: ReadSchedulerDeps;
@@ -154,6 +159,7 @@ export class ReadScheduler {
     this.#roundBatches.add(slots);
     readIndexRounds.enqueue((index, lastIndex) => {
       this.#roundBatches.delete(slots);
+      if (this.#lastBatch === slots) this.#lastBatch = [];
       for (const slot of slots) this.#onReadIndex(slot, index, lastIndex);
     });
   }
@@ -196,11 +202,21 @@ export class ReadScheduler {
       this.#deps.wake();
   }
 
+  /** Calls `propose` once `runBefore` can afford to run the reads that precede the write. */
+  addWrite(slot: Slot, bodyBytes: number, propose: () => void): void {
+    slot.connection.addWrite({ slot, bodyBytes, predictBytes: this.#predictBytes, propose });
+  }
+
+  readonly #predictBytes = ({ work, connection }: Slot): number =>
+    work?.type === 'read'
+      ? predictResponseBytes(this.#deps.state.tree, work.query, connection.binding.root)
+      : 0;
+
   /**
    * Called before a write of an ordered connection is applied. Runs the reads and watch starts that
    * preceded it, to preserve request order (guarantee C5). No ReadIndex round is needed: the write
    * was proposed after they arrived, so everything completed by then has a lower index and is
-   * applied.
+   * applied. `addWrite` has reserved memory for their responses.
    */
   runBefore(slot: Slot | undefined): void {
     if (slot === undefined || slot.connection.workCount === 0 || !slot.connection.ordered) return;
@@ -215,7 +231,8 @@ export class ReadScheduler {
     const { work, connection } = slot;
     const { revision } = this.#deps.state.tree;
     if (work?.type === 'read') {
-      if (work.minRevision <= revision) this.#execute(slot);
+      if (connection.writes?.isExhausted) this.fail(slot, RESPONSES_TOO_LARGE);
+      else if (work.minRevision <= revision) this.#execute(slot);
     } else if (work !== undefined && getStartRevision(work) <= revision) {
       // The watch's start response must be sent before its first events.
       if (connection.isNext(slot)) this.#executePrepared(slot);
@@ -310,7 +327,7 @@ export class ReadScheduler {
 
   #execute(slot: Slot): void {
     const { work, connection, id, identities } = slot;
-    if (work === undefined || slot.done !== undefined || connection.isClosed) return;
+    if (work === undefined || slot.isDone || connection.isClosed) return;
     const { state, watches, authorizer, counts, routing, healthOf, versions } = this.#deps;
     const { tree } = state;
     const { revision } = tree;
@@ -359,7 +376,7 @@ export class ReadScheduler {
 }
 
 function isPending(slot: Slot): boolean {
-  return slot.done === undefined && !slot.connection.isClosed;
+  return !slot.isDone && !slot.connection.isClosed;
 }
 
 function getStartRevision({ start }: WatchStart): number {

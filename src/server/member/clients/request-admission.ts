@@ -183,9 +183,10 @@ export class RequestAdmission {
   #write(connection: ClientConnection, request: WriteRequest): void {
     const { kind, seq } = request;
     const { binding } = connection;
-    const { authzPrecheck, writeAdmission } = this.#deps;
+    const { authzPrecheck } = this.#deps;
     const rejection =
       this.#checkOverload(connection, request.body.length) ??
+      (connection.writes?.hasWaitingWrites ? this.#checkMemory(binding) : undefined) ??
       this.#checkClusterVersion(kind) ??
       binding.validateSeq(seq) ??
       // Reject a client that has no role only if the write is outside a session. A session's write
@@ -210,10 +211,15 @@ export class RequestAdmission {
     binding.markAccepted(seq);
     const slot = this.#openWriteSlot(connection, request);
     slot.watchesInstance = request.watchesInstance === true;
-    if (denial === undefined) return writeAdmission.add(sender, request.body, slot);
+    if (denial === undefined) return this.#propose(sender, request.body, slot);
     const bodyHash = hashBody(kind, request.body);
     const body = encodeBody({ kind: 'refuse', bodyHash, rejection: denial });
-    writeAdmission.add({ ...sender, kind: 'refuse' }, body, slot);
+    this.#propose({ ...sender, kind: 'refuse' }, body, slot);
+  }
+
+  #propose(sender: Omit<Envelope, 'origin'>, body: Uint8Array, slot: Slot): void {
+    const { reads, writeAdmission } = this.#deps;
+    reads.addWrite(slot, body.length, () => writeAdmission.add(sender, body, slot));
   }
 
   #openWriteSlot(connection: ClientConnection, request: WriteRequest): Slot {
@@ -276,7 +282,7 @@ export class RequestAdmission {
     request: TimedRequest,
     body: OpenSession | AttachSession,
   ): void {
-    const { handshakes, state, writeAdmission } = this.#deps;
+    const { handshakes, state } = this.#deps;
     // The secret decides the priority, so that a client cannot claim it without having a session.
     const kind = state.tree.findSessionBySecret(body.secretHash) === undefined ? 'open' : 'attach';
     const rejection = this.#checkHasAnyRole(connection) ?? this.#shedHandshake(connection, kind);
@@ -286,7 +292,7 @@ export class RequestAdmission {
     slot.watchesInstance = request.watchesInstance === true;
     const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
     const sender = { kind: body.kind, ...noSession, ...toSenderIdentity(connection.binding) };
-    handshakes.add(kind, slot, () => writeAdmission.add(sender, encodeBody(body), slot));
+    handshakes.add(kind, slot, () => this.#propose(sender, encodeBody(body), slot));
   }
 
   /** Returns the rejection for a handshake if its client has used up its share of the queue. */

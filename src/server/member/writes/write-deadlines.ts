@@ -26,7 +26,7 @@ const WRITE_UNCONFIRMED = unknownOutcome(
 /** Returns for how long a leader may still append the write: 0 if it is cancelled. */
 export function getProposalTimeoutMs(slot: Slot, nowMs: number): number {
   if (!isCancellable(slot)) return REQUEST_TIMEOUT_MS_MAX;
-  if (slot.done !== undefined || slot.connection.isClosed || slot.call?.isOver === true) return 0;
+  if (slot.isDone || slot.connection.isClosed || slot.call?.isOver === true) return 0;
   return Math.max(0, Math.floor(slot.proposeByMs - nowMs));
 }
 
@@ -36,8 +36,8 @@ export function getProposalTimeoutMs(slot: Slot, nowMs: number): number {
  * later writes, of which the oldest would be late in turn. After a disconnect the number stays
  * unused, because the client may resend the write to another member.
  */
-export function usesSeqIfCancelled({ proposeByMs, deadlineMs, done, connection }: Slot): boolean {
-  return proposeByMs < deadlineMs && done === undefined && !connection.isClosed;
+export function usesSeqIfCancelled({ proposeByMs, deadlineMs, isDone, connection }: Slot): boolean {
+  return proposeByMs < deadlineMs && !isDone && !connection.isClosed;
 }
 
 /** Fails a write whose no-op was applied, unless its session has rejected that no-op. */

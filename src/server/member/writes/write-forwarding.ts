@@ -290,7 +290,7 @@ export class OriginQueue {
     let number = this.#applied;
     for (const slot of this.#slots) {
       number++;
-      if (slot.done !== undefined) continue;
+      if (slot.isDone) continue;
       if (slot.deadlineMs <= nowMs) failOverdueWrite(slot, number <= this.#sentMax);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
@@ -659,7 +659,7 @@ export class WriteAdmission {
     if (nowMs < this.#earliestDeadlineMs) return;
     this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
     for (const { slot } of this.#fairQueue) {
-      if (slot.done !== undefined) continue;
+      if (slot.isDone) continue;
       if (slot.deadlineMs <= nowMs) failOverdueWrite(slot, false);
       else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }

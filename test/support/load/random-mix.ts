@@ -1,0 +1,131 @@
+/** Every read, write and recipe of the SDK and of ZooKeeper's protocol, and random mixes of them. */
+import { type Client, ids } from '../../../src/client/index.js';
+import type { Random } from '../../../src/common/lib/environment.js';
+import type { ZkRequest } from '../zookeeper/requests.js';
+
+export const MIX_SIZE = 1_000;
+const WIDE_COUNT = 1_000;
+const LARGE = 'x'.repeat(400_000);
+const MEDIUM = 'x'.repeat(20_000);
+/** The number of operations that make up most of one mix. */
+const MAIN_OPERATIONS = 3;
+const MINOR_SHARE_PERCENT = 10;
+
+const times = <T>(count: number, make: (i: number) => T) =>
+  Array.from({ length: count }, (_, i) => make(i));
+const doNothing = async () => {};
+const endpoint = (i: number) => ({ address: '10.0.0.1', port: 1 + (i % 60_000) });
+
+/** Creates the nodes and instances that make the responses large. */
+export async function createMixData(client: Client): Promise<void> {
+  for (const path of ['/wide', '/heavy', '/scratch', '/small']) await client.create(path);
+  await client.create('/large', LARGE);
+  await client.transact((t) => times(WIDE_COUNT, (i) => t.create(`/wide/${'n'.repeat(40)}${i}`)));
+  await client.transact((t) => times(20, (i) => t.create(`/heavy/${i}`, MEDIUM)));
+  for (let i = 0; i < 10; i++)
+    await client.transact((t) => t.set('/heavy/0', MEDIUM + i), { actor: 'job' });
+  const register = (service: string, i: number) =>
+    client.register(service, endpoint(i), { id: `i${i}`, static: true });
+  await Promise.all(times(WIDE_COUNT / 2, (i) => register('web', i)));
+  await Promise.all(times(WIDE_COUNT / 2, (i) => register(`service-${i}`, WIDE_COUNT + i)));
+}
+
+async function readFirst(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of items) return;
+}
+
+async function readyAndClose(it: { ready(): Promise<unknown>; close(): Promise<void> }) {
+  await it.ready().finally(() => it.close());
+}
+
+/** `n` differs for every call of a run. */
+export const SDK_OPERATIONS: Readonly<
+  Record<string, (client: Client, n: number) => Promise<unknown>>
+> = {
+  get: (client) => client.get('/small'),
+  'large get': (client) => client.get('/large'),
+  'session get': (client) => client.get('/large', { consistency: 'session' }),
+  list: (client) => client.list('/wide'),
+  'list with data': (client) => client.list('/heavy', { withData: true }),
+  'recursive list': (client) => client.list('/heavy', { recursive: true, withData: true }),
+  acl: (client) => client.acl('/large'),
+  history: (client) => client.history('/heavy/0'),
+  services: (client) => client.services(),
+  instances: (client) => client.instances('web'),
+  traffic: (client) => client.traffic('web'),
+  watch: (client) => readFirst(client.watch('/heavy', { scope: 'subtree' })),
+  value: (client) => readyAndClose(client.value('/large')),
+  discover: (client) => readyAndClose(client.discover('web')),
+  explain: (client) => client.admin.explain('web'),
+  hosts: (client) => client.admin.hosts(),
+  sessions: (client) => readFirst(client.admin.sessions()),
+  audit: (client) => readFirst(client.admin.audit({ values: true })),
+  departures: (client) => client.admin.departures('api'),
+  set: (client, n) => client.set('/small', `${n}`),
+  'large set': (client, n) => client.set('/heavy/1', MEDIUM + n),
+  put: (client, n) => client.put(`/scratch/put-${n % 100}`, `${n}`),
+  'create and delete': async (client, n) =>
+    client.delete((await client.create(`/scratch/${n}`)).path),
+  setAcl: (client) => client.setAcl('/small', []),
+  transact: (client, n) => client.transact((t) => t.set('/small', `${n}`).set('/heavy/2', MEDIUM)),
+  register: async (client, n) =>
+    (await client.register('api', endpoint(n), { id: `${n}` })).close(),
+  drain: (client, n) => client.admin.drain('web', `i${n % 10}`, { force: true }),
+  lock: (client) => client.lock('/locks/one').run(doNothing),
+  'many locks': (client, n) => client.lock(`/locks/many-${n}`).run(doNothing),
+  semaphore: (client) => client.semaphore('/locks/three', { limit: 3 }).run(doNothing),
+  election: (client) => client.election('/elections/one').run(doNothing),
+  leader: (client) => client.election('/elections/one').leader(),
+  ids: async (client, n) => (await ids(client, `ids-${n % 100}`)).close(),
+};
+
+const read = (op: 'exists' | 'getData' | 'getChildren' | 'getChildren2', path: string) =>
+  ({ op, path, watch: true }) as const;
+const setData = (path: string, data: string) =>
+  ({ op: 'setData', path, data, version: -1 }) as const;
+const OPEN_ACL = [{ scheme: 'world', id: 'anyone', perms: 31 }];
+const EPHEMERAL_SEQUENTIAL = 3;
+
+export const ZOOKEEPER_OPERATIONS: Readonly<Record<string, ZkRequest>> = {
+  exists: read('exists', '/large'),
+  getData: read('getData', '/large'),
+  getChildren: read('getChildren', '/wide'),
+  getChildren2: read('getChildren2', '/services/web'),
+  multiRead: { op: 'multiRead', parts: [read('getData', '/large'), read('getChildren', '/wide')] },
+  getAcl: { op: 'getAcl', path: '/large' },
+  getEphemerals: { op: 'getEphemerals', path: '/' },
+  getAllChildrenNumber: { op: 'getAllChildrenNumber', path: '/wide' },
+  sync: { op: 'sync', path: '/' },
+  setData: setData('/small', 'x'),
+  'large setData': setData('/heavy/1', MEDIUM),
+  create: { op: 'create', path: '/scratch/', data: '', acl: OPEN_ACL, flags: EPHEMERAL_SEQUENTIAL },
+  multi: { op: 'multi', parts: [setData('/small', 'x'), setData('/heavy/2', MEDIUM)] },
+};
+
+export interface Mix {
+  /** The operations that make up most of the calls. */
+  readonly main: readonly string[];
+  readonly calls: readonly string[];
+}
+
+/**
+ * Deals the operations out to mixes, so that each dominates one. Uniform mixes would hide an
+ * operation whose cost is counted too low behind the backpressure that the others cause. Half of the
+ * mixes send their main operations in runs.
+ */
+export function generateMixes(names: readonly string[], random: Random): Mix[] {
+  const remaining = [...names];
+  const pick = (from: readonly string[]) => from[random.below(from.length)]!;
+  const take = () => remaining.splice(random.below(remaining.length), 1)[0]!;
+  const mixes: Mix[] = [];
+  while (remaining.length > 0) {
+    const main = times(Math.min(MAIN_OPERATIONS, remaining.length), take);
+    const isInRuns = random.below(2) === 0;
+    const calls = times(MIX_SIZE, (i) => {
+      if (random.below(100) < MINOR_SHARE_PERCENT) return pick(names);
+      return isInRuns ? main[Math.floor((i * main.length) / MIX_SIZE)]! : pick(main);
+    });
+    mixes.push({ main, calls });
+  }
+  return mixes;
+}
