@@ -51,9 +51,13 @@ export function getExplicitEndpoints(command: Command): readonly string[] | unde
   return command.optsWithGlobals<GlobalOptions>().endpoints || undefined;
 }
 
-export async function openClient(command: Command, namespace?: string): Promise<Client> {
+export async function openClient(
+  command: Command,
+  namespace?: string,
+  endpoints = getExplicitEndpoints(command) ?? findEndpoints(note),
+): Promise<Client> {
   const { timeout } = command.optsWithGlobals<GlobalOptions>();
-  return getCommandDeps().connect(getExplicitEndpoints(command) ?? findEndpoints(note), {
+  return getCommandDeps().connect(endpoints, {
     namespace,
     failFast: true,
     timeoutMs: timeout,
@@ -208,6 +212,27 @@ export class Command extends PlainCommand {
     run: (client: Client, ...args: Args) => Promise<void>,
   ): this {
     return this.timeout().clientAction(run);
+  }
+
+  /**
+   * Like `quickAction`, for a command that only reads. Without a quorum, it shows a member's last
+   * state before it fails.
+   */
+  inspectAction<Args extends readonly unknown[]>(
+    run: (client: Client, ...args: Args) => Promise<void>,
+  ): this {
+    return this.timeout().action(async (...args) => {
+      const action = (client: Client) => run(client, ...(args as unknown as Args));
+      try {
+        await withClient(this, action);
+      } catch (error) {
+        if (!isRollcallError(error, 'NO_QUORUM')) throw error;
+        const { showStaleState } = await import('./stale-state.js');
+        const connect = (endpoint: string) => openClient(this, undefined, endpoint);
+        await showStaleState(resolveEndpoints(this), connect, action);
+        throw error;
+      }
+    });
   }
 
   /** Adds `--if-version` for compare-and-set. */

@@ -23,7 +23,7 @@ import { isPort, parseEndpoint } from '../common/lib/net/address.js';
 import { TIMER_MS_MAX } from '../common/lib/time/system-clock.js';
 import { INSTANCE_STATES, type InstanceState } from '../common/model/instance.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../common/model/node.js';
-import { validateName, validatePath } from '../common/model/path.js';
+import { childPath, ROOT, validateName, validatePath } from '../common/model/path.js';
 
 /** Machine-readable output formats. */
 export type DataFormat = 'json' | 'yaml';
@@ -227,6 +227,17 @@ export const parsePath = createTextParser(
   (text) => validatePath(text),
   (error) => `Expected a path, as in /services/web: ${error}.`,
 );
+
+export const LOCKS_ROOT = '/locks';
+
+/**
+ * Converts a lock name to the path of its node. A relative name, such as `web/report`, is placed
+ * under /locks.
+ */
+export function parseLockPath(text: string): string {
+  if (text.startsWith(ROOT)) return parsePath(text);
+  return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS_ROOT);
+}
 
 /**
  * Parses the path of a node to create. The last segment may be empty, because a sequential node

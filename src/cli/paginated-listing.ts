@@ -2,17 +2,18 @@
 import type { Client, TreeNode } from '../client/index.js';
 
 /**
- * Yields the children of a node in name order, without their data. With `recursive`, yields the
- * node itself and all its descendants, parents first.
+ * Yields the children of a node in name order, by default without their data. With `recursive`,
+ * yields the node itself and all its descendants, parents first.
  */
 export async function* listNodes(
   client: Client,
   path: string,
   recursive = false,
+  withData = false,
 ): AsyncGenerator<TreeNode> {
   let pageCursor: string | undefined;
   do {
-    const { nodes, next } = await client.list(path, { after: pageCursor, recursive });
+    const { nodes, next } = await client.list(path, { after: pageCursor, recursive, withData });
     yield* nodes;
     pageCursor = next;
   } while (pageCursor !== undefined);

@@ -43,6 +43,7 @@ const COMMAND_GROUPS: Readonly<
     services: async () => (await import('./commands/services.js')).addServices,
     instances: async () => (await import('./commands/instances.js')).addInstances,
     hosts: async () => (await import('./commands/hosts.js')).addHosts,
+    holders: async () => (await import('./commands/holders.js')).addHolders,
     regions: async () => (await import('./commands/regions.js')).addRegions,
     traffic: async () => (await import('./commands/traffic.js')).addTraffic,
     watch: async () => (await import('./commands/watch/command.js')).addWatch,

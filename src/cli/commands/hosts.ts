@@ -30,7 +30,7 @@ export function addHosts(program: Command): void {
   group
     .list('list hosts with their agents and instances')
     .output('wide', 'name')
-    .quickAction(listHosts)
+    .inspectAction(listHosts)
     .examples([['', 'a host whose agent is down stays listed for a day']]);
   group
     .child('remove', 'remove a host whose agent is down, and lift its drain')

@@ -120,7 +120,7 @@ export function addInstances(program: Command): void {
       'list the copies from this region, or "*" for all regions (default: local)',
     )
     .output('wide', 'name')
-    .quickAction(listInstances)
+    .inspectAction(listInstances)
     .examples([
       ['web', 'a table'],
       ['web -o wide', 'with host, tags, named ports, order, revision, URL and full check output'],

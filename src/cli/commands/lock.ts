@@ -12,7 +12,7 @@ import { systemTime } from '../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../common/lib/time/timeout.js';
 import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
-import { childPath, isWithin, ROOT } from '../../common/model/path.js';
+import { childPath, isWithin } from '../../common/model/path.js';
 import { findQuorumError } from '../cluster-status.js';
 import { type Command, diagnose, resolveEndpoints, withClient } from '../command-helpers.js';
 import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';
@@ -20,9 +20,9 @@ import { type ProgramExit, runProgram } from '../exec/run-program.js';
 import { execInitShellIfPid1, onSignals, terminationSignals } from '../exec/signals.js';
 import { WrongAddressError } from '../hints/connection-failure.js';
 import {
+  LOCKS_ROOT,
   parseCount,
-  parseName,
-  parsePath,
+  parseLockPath,
   parsePositiveDuration,
   parsePositiveInteger,
 } from '../option-parsers.js';
@@ -75,7 +75,7 @@ export function addLock(program: Command): void {
     .argument(
       '<name>',
       'name of the lock, such as report or web/report, or path of its node',
-      parseLock,
+      parseLockPath,
     )
     .argument('<command...>', 'after --: the command to run while holding the lock')
     .option(
@@ -217,15 +217,6 @@ async function hasQuorum(client: Client): Promise<boolean> {
   } catch (error) {
     return isRollcallError(error, 'UNAUTHENTICATED') || isRollcallError(error, 'DENIED');
   }
-}
-
-/**
- * Converts a lock name to the path of its node. A relative name, such as `web/report`, is placed
- * under /locks.
- */
-function parseLock(text: string): string {
-  if (text.startsWith(ROOT)) return parsePath(text);
-  return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS_ROOT);
 }
 
 /** Delay before telling the user that the command is waiting for the lock. */
@@ -402,8 +393,6 @@ function monitorLock(client: Client, lockSignal: AbortSignal) {
     },
   };
 }
-
-const LOCKS_ROOT = '/locks';
 
 export class LockHeldError extends Exit {}
 

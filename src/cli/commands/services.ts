@@ -106,7 +106,7 @@ export function addServices(program: Command): void {
   group
     .list('list services with their instance states and health')
     .output('name')
-    .quickAction(async (client, { output }: Flags) => {
+    .inspectAction(async (client, { output }: Flags) => {
       const services = await client.services();
       if (output !== 'name')
         return printRows(services, output, {
@@ -127,7 +127,7 @@ export function addServices(program: Command): void {
     .child('show', 'show settings, instances and subscribers of a service')
     .argument('<service>', 'name of the service', parseName)
     .output()
-    .quickAction((client, service: string, { output }: Flags) =>
+    .inspectAction((client, service: string, { output }: Flags) =>
       showService(client, service, output),
     )
     .examples([

@@ -116,7 +116,7 @@ export function addWhy(program: Command): void {
       parseTarget,
     )
     .output()
-    .quickAction((client, target: InstanceName | string, { output }: Flags) =>
+    .inspectAction((client, target: InstanceName | string, { output }: Flags) =>
       typeof target === 'string'
         ? explainService(client, target, output)
         : explainInstance(client, target, output),

@@ -1,0 +1,159 @@
+/**
+ * `rollcall holders`: shows who holds and who waits for each lock, semaphore and election, and who is
+ * in each group.
+ */
+import type { Client, TreeNode } from '../../client/index.js';
+import { describeSession } from '../../common/format/addresses-and-ids.js';
+import { describeAge } from '../../common/format/units.js';
+import { isRollcallError } from '../../common/model/errors.js';
+import { wallMs } from '../command-deps.js';
+import type { Command, Flags } from '../command-helpers.js';
+import { Failure } from '../errors.js';
+import { toIsoTime } from '../json-output.js';
+import { parseLockPath } from '../option-parsers.js';
+import { type Column, note, paint, printRows } from '../output.js';
+import { listNodes } from '../paginated-listing.js';
+import { listQueueEntries, type QueueEntry, readText } from '../queue-entries.js';
+
+const DEFAULT_PATHS = ['/locks', '/elections', '/groups'];
+
+const HELP = `
+AGE is the time since the client asked for the lock or joined, so a holder's includes its wait.
+HOST comes from the client's label, which ends in "on HOST" unless the program has set its own.
+Without the permission "operate /", a client that has set a value has no HOST or CLIENT.
+A client that has died keeps its place until its session expires.`;
+
+interface Row extends QueueEntry {
+  /** The label of the session, or undefined if it is unknown. */
+  readonly client: string | undefined;
+  readonly host: string | undefined;
+  /** The value of a candidate or a participant. */
+  readonly value: string | undefined;
+}
+
+export function addHolders(program: Command): void {
+  program
+    .child('holders', 'show who holds and waits for locks and elections, and who is in groups')
+    .argument(
+      '[path...]',
+      `only these subtrees, or locks such as web/report (default: ${DEFAULT_PATHS.join(' ')})`,
+      (text: string, paths: readonly string[] = []) => [...paths, parseLockPath(text)],
+    )
+    .output('wide')
+    .inspectAction(showHolders)
+    .examples([
+      ['', 'all locks, semaphores, elections and groups'],
+      ['web/report', 'the holder of /locks/web/report, and its waiters in order'],
+      ['/groups/orders -o wide', 'with sessions, for `rollcall sessions remove`'],
+      ['/', 'search the whole tree'],
+    ])
+    .addHelpText('after', HELP);
+}
+
+async function showHolders(
+  client: Client,
+  paths: readonly string[],
+  { output }: Flags,
+): Promise<void> {
+  const nodes = await readEphemeralNodes(client, paths.length > 0 ? paths : DEFAULT_PATHS);
+  const entries = listQueueEntries(nodes);
+  const labels = await readSessionLabels(client, entries);
+  const rows = entries.map((entry) => toRow(entry, labels.get(entry.node.stat.owner)));
+  await printRows(rows, output, {
+    row: toJsonRow,
+    columns: listColumns(rows, wallMs()),
+    wide: [
+      { title: 'SESSION', value: ({ node }) => describeSession(node.stat.owner) },
+      { title: 'NODE', value: ({ node }) => node.path },
+    ],
+  });
+  if (rows.length === 0 && paths.length === 0)
+    note(
+      `nothing below ${DEFAULT_PATHS.join(', ')}; \`rollcall holders /\` searches the whole tree`,
+    );
+}
+
+async function readEphemeralNodes(client: Client, paths: readonly string[]): Promise<TreeNode[]> {
+  // The subtrees may overlap.
+  const nodesByPath = new Map<string, TreeNode>();
+  for (const path of paths) {
+    try {
+      for await (const node of listNodes(client, path, true, true))
+        if (node.stat.kind === 'ephemeral') nodesByPath.set(node.path, node);
+    } catch (error) {
+      if (isRollcallError(error, 'DENIED') && paths === DEFAULT_PATHS)
+        throw new Failure(
+          error.message,
+          'name the paths that you may read, as in `rollcall holders /locks/web /groups/web`',
+        );
+      if (!isRollcallError(error, 'NO_NODE')) throw error;
+    }
+  }
+  return [...nodesByPath.values()];
+}
+
+/** Returns no labels if the client may not list sessions. */
+async function readSessionLabels(
+  client: Client,
+  entries: readonly QueueEntry[],
+): Promise<ReadonlyMap<number, string>> {
+  const labels = new Map<number, string>();
+  const missing = new Set<number>(entries.map(({ node }) => node.stat.owner));
+  if (missing.size === 0) return labels;
+  try {
+    for await (const { id, label } of client.admin.sessions()) {
+      if (missing.delete(id)) labels.set(id, label);
+      if (missing.size === 0) break;
+    }
+  } catch (error) {
+    if (!isRollcallError(error, 'DENIED')) throw error;
+  }
+  return labels;
+}
+
+const findHost = (label: string) => / pid \d+ on (\S+)$/.exec(label)?.[1];
+
+/** A node's data is its client's label, unless a candidate or a participant has set a value. */
+function toRow(entry: QueueEntry, sessionLabel: string | undefined): Row {
+  const text = readText(entry.node);
+  const hasValue = entry.kind === 'election' || entry.kind === 'group';
+  const client = sessionLabel ?? (hasValue && findHost(text) === undefined ? undefined : text);
+  return { ...entry, client, host: client && findHost(client), value: hasValue ? text : undefined };
+}
+
+function listColumns(rows: readonly Row[], now: number): Column<Row>[] {
+  const formatValue = ({ value, client }: Row) => (value === client ? '' : (value ?? ''));
+  const optionalColumns: Column<Row>[] = [
+    { title: 'KEYS', value: ({ keyCount }) => `${keyCount ?? ''}`, align: 'right' },
+    { title: 'VALUE', value: formatValue, isText: true },
+  ];
+  return [
+    { title: 'PATH', value: ({ path }) => path },
+    { title: 'KIND', value: ({ kind, limit }) => (limit ? `${kind} of ${limit}` : kind) },
+    {
+      title: 'STATE',
+      value: ({ state }) => state,
+      paint: (text, { state }) => paint(state === 'waiting' ? 'yellow' : 'green', text),
+    },
+    { title: 'HOST', value: ({ host }) => host ?? '' },
+    { title: 'AGE', value: ({ node }) => describeAge(node.stat.createTime, now), align: 'right' },
+    ...optionalColumns.filter(({ value }) => rows.some((row) => value(row) !== '')),
+    { title: 'CLIENT', value: ({ client }) => client ?? '', isText: true },
+  ];
+}
+
+function toJsonRow({ path, kind, state, host, client, value, limit, keyCount, node }: Row) {
+  return {
+    path,
+    kind,
+    state,
+    host: host ?? null,
+    client: client ?? null,
+    since: toIsoTime(node.stat.createTime),
+    session: node.stat.owner,
+    node: node.path,
+    value: value ?? null,
+    limit: limit ?? null,
+    keys: keyCount ?? null,
+  };
+}

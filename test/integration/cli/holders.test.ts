@@ -1,0 +1,113 @@
+/** Tests `rollcall holders` on the nodes that the SDK's recipes create. */
+import { hostname } from 'node:os';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { runInProcess } from '../../support/cli/run-in-process.js';
+import { connect } from '../../support/client/connect.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+
+let harness: Harness;
+let admin: Client;
+const clients: Client[] = [];
+const tokens = { operator: '', web: '' };
+
+const countChildren = async (path: string) => (await admin.get(path))?.stat.childCount;
+
+/** Each host joins the queue after the previous one. */
+async function enqueue(path: string, join: (client: Client, i: number) => Promise<unknown>) {
+  for (const [i, client] of clients.entries()) {
+    join(client, i).catch(() => {});
+    await vi.waitUntil(async () => (await countChildren(path)) === i + 1, WAIT_TIMEOUT_MS);
+  }
+}
+
+async function createGroup(path: string): Promise<void> {
+  for (const parent of ['/groups', '/groups/web', path, `${path}/keys`, `${path}/shares`])
+    await admin.create(parent);
+  await admin.create(`${path}/shares/hash`);
+  for (const [i, client] of clients.slice(0, 2).entries()) {
+    const session = await client.session();
+    const name = `participant-seq-000000000${i}`;
+    await session.create(`${path}/${name}`, `shards-${i}`);
+    await session.create(`${path}/shares/hash/${name}`);
+    if (i === 0) await session.create(`${path}/keys/lock-seq-0000000001`, name);
+  }
+}
+
+beforeAll(async () => {
+  harness = await Harness.start();
+  admin = connect(harness.address, { token: (await harness.readDataFile('owner.token')).trim() });
+  tokens.operator = await admin.admin.access.createToken('operator', { roles: ['admin'] });
+  tokens.web = await admin.admin.access.createToken('web', { service: 'web' });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  for (const label of ['job pid 1 on host-a', 'job pid 2 on host-b', undefined])
+    clients.push(connect(harness.address, { token: tokens.web, label }));
+  await enqueue('/locks/web/report', (client) => client.lock('/locks/web/report').acquire());
+  await enqueue('/locks/web/render', (client) =>
+    client.semaphore('/locks/web/render', { limit: 2 }).acquire(),
+  );
+  await enqueue('/elections/web/main', (client, i) =>
+    client.election('/elections/web/main').campaign(`candidate-${i}`),
+  );
+  await createGroup('/groups/web/workers');
+});
+
+afterAll(async () => {
+  await Promise.all([admin, ...clients].map((client) => client.close()));
+  await harness.stop();
+});
+
+function run(token: string, line: string): Promise<string> {
+  vi.stubEnv('ROLLCALL_TOKEN', token);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  return runInProcess(harness.address, line);
+}
+
+async function readRows(token: string, paths: string): Promise<Record<string, unknown>[]> {
+  return JSON.parse(await run(token, `holders ${paths} -o json`));
+}
+
+test('`holders` lists holders, waiters and participants in order, with host and age', async () => {
+  const rows = (await run(tokens.operator, 'holders'))
+    .replace(/\S+ pid \d{3,} on \S+/g, 'DEFAULT')
+    .replaceAll(` ${hostname()} `, ' here ')
+    .replace(/ [\d.]+m?s /g, ' AGE ')
+    .replace(/ {2,}/g, ' | ');
+  expect(rows).toMatchInlineSnapshot(`
+    "PATH | KIND | STATE | HOST | AGE | KEYS | VALUE | CLIENT
+    /elections/web/main | election | leading | host-a | AGE | - | candidate-0 | job pid 1 on host-a
+    /elections/web/main | election | waiting | host-b | AGE | - | candidate-1 | job pid 2 on host-b
+    /elections/web/main | election | waiting | here | AGE | - | candidate-2 | DEFAULT
+    /groups/web/workers | group | joined | host-a | AGE | 1 | shards-0 | job pid 1 on host-a
+    /groups/web/workers | group | joined | host-b | AGE | 0 | shards-1 | job pid 2 on host-b
+    /locks/web/render | semaphore of 2 | holding | host-a | AGE | - | - | job pid 1 on host-a
+    /locks/web/render | semaphore of 2 | holding | host-b | AGE | - | - | job pid 2 on host-b
+    /locks/web/render | semaphore of 2 | waiting | here | AGE | - | - | DEFAULT
+    /locks/web/report | lock | holding | host-a | AGE | - | - | job pid 1 on host-a
+    /locks/web/report | lock | waiting | host-b | AGE | - | - | job pid 2 on host-b
+    /locks/web/report | lock | waiting | here | AGE | - | - | DEFAULT
+    "
+  `);
+});
+
+test('`holders` takes the name of a lock, and lists a node of overlapping paths once', async () => {
+  const rows = await readRows(tokens.operator, 'web/report /locks/web/report /missing');
+  expect(rows.map(({ state }) => state)).toEqual(['holding', 'waiting', 'waiting']);
+  const session = await admin.admin.session(rows[0]!.session as number);
+  expect(session).toMatchObject({ label: rows[0]!.client });
+  expect(session!.paths).toContain(rows[0]!.node);
+});
+
+test("with a service's token, `holders` shows its own paths, and says how to name them", async () => {
+  await expect(run(tokens.web, 'holders')).rejects.toMatchObject({
+    hint: expect.stringContaining('rollcall holders /locks/web'),
+  });
+  expect(await readRows(tokens.web, 'web/report /groups/web')).toMatchObject([
+    { kind: 'group', host: null, value: 'shards-0', keys: 1 },
+    { kind: 'group', host: null, value: 'shards-1', keys: 0 },
+    { kind: 'lock', host: 'host-a' },
+    { kind: 'lock', host: 'host-b' },
+    { kind: 'lock', host: hostname() },
+  ]);
+});
