@@ -18,6 +18,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --case TEXT         run only cases whose label contains TEXT
   --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout (10,100,1000,3000)
+  --waiters N,N       numbers of waiters for lock (10,100,1000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --catalogs N,N      the small and the large number of instances for growth (500,5000)
   --sessions N        number of sessions for zk-idle (9000)
@@ -49,6 +50,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
 const SETTING_FLAGS = {
   seconds: parsePositiveNumber,
   watchers: parseNumberList,
+  waiters: parseNumberList,
   nodes: parseNumberList,
   catalogs: parseNumberList,
   sessions: parsePositiveNumber,

@@ -10,6 +10,7 @@ const FULL = {
   minuteSeconds: 60,
   watchers: [10, 100, 1000, 3000],
   callers: [10, 300],
+  waiters: [10, 100, 1000],
   serviceSizes: [50, 5000],
   sessions: 9000,
   /** Longer than the session timeout, so that the sessions depend on their heartbeats. */
@@ -54,6 +55,7 @@ const QUICK = {
   minuteSeconds: 1,
   watchers: [20],
   callers: [3],
+  waiters: [2],
   serviceSizes: [10],
   sessions: 100,
   idleSeconds: 1,

@@ -16,6 +16,7 @@ import { follow } from './follow.mjs';
 import { growth } from './growth.mjs';
 import { incident } from './incident.mjs';
 import { consulList } from './list.mjs';
+import { lock } from './lock.mjs';
 import { memberCrash } from './member-crash.mjs';
 import { memory, restart } from './memory.mjs';
 import { million } from './million.mjs';
@@ -34,6 +35,7 @@ export const WORKLOADS = [
   sdkClients,
   notify,
   caller,
+  lock,
   fanout,
   zkSet,
   zkIdle,
