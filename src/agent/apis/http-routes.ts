@@ -6,12 +6,14 @@ import {
   INSTANCE_ROUTES,
   PROMETHEUS_ROUTES,
 } from '../../protocols/http/routes/discovery-routes.js';
+import { createNodeReadRoute } from '../../protocols/http/routes/node-reads.js';
 import { getPrincipal, type Request } from '../../protocols/http/routes/request-params.js';
 import type { DiscoveryDeps, Route } from '../../protocols/http/routes/route-builders.js';
 import type { AgentContext } from '../context.js';
 import { parseBearerToken } from './listener.js';
+import { createAgentNodeReader, type NodeReaderDeps } from './node-reader.js';
 
-export interface AgentRouteDeps extends DiscoveryDeps {
+export interface AgentRouteDeps extends DiscoveryDeps, NodeReaderDeps {
   readonly agent: Pick<AgentContext, 'client' | 'connect'>;
 }
 
@@ -28,11 +30,19 @@ export const AGENT_ROUTES: readonly Route<AgentRouteDeps>[] = [
   },
   ...INSTANCE_ROUTES,
   ...PROMETHEUS_ROUTES,
+  createNodeReadRoute((c, deps) => {
+    rejectNamespace(c);
+    return createAgentNodeReader(c, deps);
+  }),
 ];
+
+function rejectNamespace(c: Request): void {
+  if (getPrincipal(c).namespace) throw createMembersOnlyError('a request with a namespace');
+}
 
 /** Forwards the request to the cluster, because only a member can evaluate a service's health. */
 async function listServices(c: Request, { agent }: AgentRouteDeps): Promise<Response> {
-  if (getPrincipal(c).namespace) throw createMembersOnlyError('a request with a namespace');
+  rejectNamespace(c);
   const authorization = c.req.header('authorization');
   const tokenClient =
     authorization === undefined

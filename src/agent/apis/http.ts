@@ -54,7 +54,10 @@ export async function startHttpApi(
   app.get('/', (c) => c.text(GUIDE));
   if (context.network === undefined) addMetrics(app, options.registries ?? [context.metrics]);
   const longPollLimiter = new LongPollLimiter(memory);
-  app.route('/api/v1', createApi(context, options.catalog, sendBufferBudget, longPollLimiter));
+  // On the `--listen` address, the default is that address's token. A blank one is anonymous.
+  const defaultClient = context.connect(context.network === undefined ? { token: () => '' } : {});
+  const resources = { memory, sendBufferBudget, longPollLimiter, defaultClient };
+  app.route('/api/v1', createApi(context, options.catalog, resources));
   app.notFound(rejectRoute);
   const listener = await startHttpListener(listenerDeps, {
     name: 'http',
@@ -63,9 +66,10 @@ export async function startHttpApi(
   });
   return {
     address: listener.address,
-    close: (timeoutMs) => {
+    close: async (timeoutMs) => {
       longPollLimiter.close('the agent is stopping: send the request again');
-      return listener.close(timeoutMs);
+      await listener.close(timeoutMs);
+      await defaultClient.close();
     },
   };
 }
@@ -118,11 +122,15 @@ function rejectRoute(c: Request): Response {
   return problemResponse(c, createMembersOnlyError(`${c.req.method} ${c.req.path}`));
 }
 
+interface ApiResources extends Pick<AgentRouteDeps, 'memory' | 'defaultClient'> {
+  readonly sendBufferBudget: SendBufferBudget;
+  readonly longPollLimiter: LongPollLimiter;
+}
+
 function createApi(
   context: AgentContext,
   catalog: AgentCatalog,
-  sendBufferBudget: SendBufferBudget,
-  longPollLimiter: LongPollLimiter,
+  { memory, defaultClient, sendBufferBudget, longPollLimiter }: ApiResources,
 ): Hono<HttpEnv> {
   const { time, logger } = context;
   const requests = new Counter({
@@ -135,6 +143,9 @@ function createApi(
     agent: context,
     context: { deps: time, onFault: createFaultHandler(logger) },
     catalogCache: catalog,
+    authorizers: catalog,
+    defaultClient,
+    memory,
     streams: {
       deps: time,
       ticker: new SharedTicker(time),

@@ -16,6 +16,8 @@ export interface WatchListener {
   onEvent(event: WatchEvent): void;
   /** Called when the watch is denied by access rules. The watch keeps retrying. */
   onDenied?(error: RollcallError): void;
+  /** Called after each page of an incomplete snapshot. */
+  checkSnapshot?: SnapshotCheck;
   /**
    * Called once when the watch ends: with an error if it failed, or undefined if it was closed or
    * aborted.

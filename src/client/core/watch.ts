@@ -104,6 +104,11 @@ export class TreeWatch implements api.Watch {
     return this.assembler.revision;
   }
 
+  /** The cluster epoch to which the revisions of the latest events belong. */
+  get clusterEpoch(): api.ClusterEpoch | undefined {
+    return this.#connection.clusterEpoch;
+  }
+
   get isLive(): boolean {
     return this.assembler.isLive;
   }
@@ -141,7 +146,7 @@ export class TreeWatch implements api.Watch {
     if (unknownEvent !== undefined) return this.#handleUnknownEvent(unknownEvent);
     if (!this.#isPaused) this.#deliver(this.assembler.receive(response));
     const nodes = this.assembler.pendingNodes;
-    const error = nodes && this.#checkSnapshot?.(nodes);
+    const error = nodes && (this.#checkSnapshot ?? this.#listener?.checkSnapshot)?.(nodes);
     if (error !== undefined) this.cancel(error);
   }
 

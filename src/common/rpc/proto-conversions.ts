@@ -200,7 +200,9 @@ export function toEventsMessage(batch: EventBatch): Outgoing<wire.Events> {
   return { revision: batch.revision, events: batch.events.map(toEventMessage) };
 }
 
-export function toEventMessage(event: TreeEvent): Outgoing<wire.Event> {
+export function toEventMessage(
+  event: TreeNode & Pick<TreeEvent, 'type' | 'cause'>,
+): Outgoing<wire.Event> {
   return {
     type: toEventTypeEnum(event.type),
     node: toNodeMessage(event),

@@ -121,7 +121,7 @@ test("a token's event stream ends when the token is revoked", async () => {
 test.each([
   ['PUT', '/api/v1/services/web/instances/b'],
   ['DELETE', '/api/v1/services/web'],
-  ['GET', '/api/v1/nodes/config'],
+  ['PUT', '/api/v1/nodes/config'],
   ['GET', '/ui/'],
 ])('%s %s fails with an error that points to the members', async (method, path) => {
   expect(await readJson(path, { method })).toMatchObject({
@@ -131,10 +131,13 @@ test.each([
   });
 });
 
-test.each(['/services', '/services/web'])('GET %s in a namespace is rejected', async (path) => {
-  const headers = { 'rollcall-namespace': 'other' };
-  expect(await readJson(`/api/v1${path}`, { headers })).toMatchObject({ code: 'UNIMPLEMENTED' });
-});
+test.each(['/services', '/services/web', '/nodes/config'])(
+  'GET %s in a namespace is rejected',
+  async (path) => {
+    const headers = { 'rollcall-namespace': 'other' };
+    expect(await readJson(`/api/v1${path}`, { headers })).toMatchObject({ code: 'UNIMPLEMENTED' });
+  },
+);
 
 test('the OpenAPI document has only the routes of the agent', async () => {
   const { paths } = await readJson('/api/v1/openapi.json');
@@ -143,6 +146,7 @@ test('the OpenAPI document has only the routes of the agent', async () => {
     '/services/{service}',
     '/services/{service}/pick',
     '/prometheus',
+    '/nodes/{path}',
   ]);
 });
 

@@ -220,6 +220,9 @@ export const READERS: Readonly<Record<string, OpenReader>> = {
   'agent service events': viaAgent((h, at) =>
     streamEvents(`${at.http}/api/v1/services/${RELAYED}?watch=true`, toHeaders(h)),
   ),
+  'agent node events': viaAgent((h, at) =>
+    streamEvents(`${at.http}/api/v1/nodes/kv/${WATCHED}?watch=true`, toHeaders(h)),
+  ),
   'agent xDS': viaAgent((h, at) => subscribeXds(at.xds!, RELAYED, h)),
   'region import': (h) => h.agent && importRegion(h),
 };

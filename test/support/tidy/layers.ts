@@ -217,9 +217,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'prom-client node:',
   },
   'agent/apis': {
-    imports: `common/model common/codec common/catalog common/gen common/rpc common/lib/fs
-      common/lib/memory protocols/api server/member/* protocols client/registration agent/catalog
-      agent/*`,
+    imports: `common/model common/admission common/codec common/catalog common/gen common/rpc
+      common/lib/fs common/lib/memory protocols/api server/member/* protocols client/registration
+      agent/catalog agent/*`,
     types: 'client agent',
     packages: 'hono prom-client valibot node:',
   },

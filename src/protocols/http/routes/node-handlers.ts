@@ -3,7 +3,6 @@
  * so that a client can make a write conditional on the value it has read.
  */
 
-import { isUtf8 } from 'node:buffer';
 import type * as wire from '../../../common/gen/index.js';
 import type { ChangeAuthor } from '../../../common/model/audit-records.js';
 import {
@@ -13,15 +12,16 @@ import {
   RollcallError,
 } from '../../../common/model/errors.js';
 import { NODE_DATA_BYTES_MAX } from '../../../common/model/limits.js';
-import { parentPath, ROOT, validatePath } from '../../../common/model/path.js';
+import { parentPath } from '../../../common/model/path.js';
 import type { Outgoing } from '../../../common/rpc/message-types.js';
-import { fromJson, toJson } from '../../../common/rpc/proto-json.js';
+import { toJson } from '../../../common/rpc/proto-json.js';
 import { codec } from '../../../common/rpc/service-definitions.js';
 import { copyUnpooled } from '../../api/cache/response-cache.js';
 import type { LocalClient } from '../../api/local-client.js';
 import { TREE_OPERATIONS } from '../../api/tree-operations.js';
 import { getSharedBody, internBody } from '../../http-common/response-body-cache.js';
 import { formatJson, getLease, send, sendJson } from '../response-writer.js';
+import { type NodeReader, parseNodePath } from './node-reads.js';
 import { streamValue } from './node-stream.js';
 import {
   getPrincipal,
@@ -33,34 +33,23 @@ import {
   type WriteCondition,
 } from './request-params.js';
 import { type RouteDeps, withRequestClient } from './route-builders.js';
-import { wantsEventStream } from './sse-format.js';
 
-export async function readValue(
-  c: Request,
-  deps: RouteDeps,
-  query: RequestParams,
-): Promise<Response> {
-  const path = parseNodePath(c);
-  const { list, history, at, watch: _, ...page } = query;
-  if (wantsEventStream(c, query)) {
-    const { watch, recursive, ...otherParams } = query;
-    if (Object.keys(otherParams).length === 0)
-      return streamValue(c, deps, { path, isSubtree: recursive === true });
-    throw invalidArgument('watch can only be combined with recursive');
-  }
-  if ([list, history, at !== undefined].filter((isSet) => isSet === true).length > 1)
-    throw invalidArgument('use only one of list, history and at');
-  return withRequestClient(c, deps, async (localClient) => {
-    if (list === true)
-      return sendList(c, deps, fromJson('ListRequest', { path, ...page }), localClient);
-    if (Object.keys(page).length > 0)
-      throw invalidArgument(`${Object.keys(page).join(', ')} can only be used with list=true`);
-    if (history === true)
-      return sendJson(c, toJson('HistoryResponse', await readHistory(path, localClient)));
-    return at === undefined
-      ? sendCurrentValue(c, path, localClient)
-      : sendValueAtRevision(c, { path, at }, localClient);
-  });
+export function createMemberNodeReader(c: Request, deps: RouteDeps): NodeReader {
+  const read = <Result>(task: (localClient: LocalClient) => Promise<Result>) =>
+    withRequestClient(c, deps, task);
+  return {
+    async get(path) {
+      const request = createMessage('GetRequest', { path });
+      const { node } = await read((client) => client.run(TREE_OPERATIONS.Get, request));
+      return node && { data: node.data!, revision: node.stat!.modifyRevision! };
+    },
+    history(path) {
+      const request = createMessage('HistoryRequest', { path });
+      return read((client) => client.run(TREE_OPERATIONS.History, request));
+    },
+    sendList: (request) => read((client) => sendList(c, deps, request, client)),
+    stream: (target) => streamValue(c, deps, target),
+  };
 }
 
 /** Each request makes its own read. Those of one client at one revision share the encoding. */
@@ -76,55 +65,6 @@ async function sendList(
     internBody(copyUnpooled(formatJson(toJson('ListResponse', page)))),
   );
   return send(c, ['', body, ''], { 'content-type': 'application/json' });
-}
-
-async function sendCurrentValue(
-  c: Request,
-  path: string,
-  localClient: LocalClient,
-): Promise<Response> {
-  const { node } = await localClient.run(
-    TREE_OPERATIONS.Get,
-    createMessage('GetRequest', { path }),
-  );
-  if (node === undefined) throw new RollcallError('NO_NODE', `${path} does not exist`);
-  return sendValue(c, node.data!, node.stat!.modifyRevision!);
-}
-
-async function sendValueAtRevision(
-  c: Request,
-  { path, at }: { readonly path: string; readonly at: unknown },
-  localClient: LocalClient,
-): Promise<Response> {
-  const { values = [] } = await readHistory(path, localClient);
-  const entry = values.find(({ revision }) => revision === at);
-  if (entry !== undefined) return sendValue(c, entry.data!, entry.revision!);
-  const text = `no value written to ${path} at revision ${at} is retained: see ?history=true`;
-  throw new RollcallError('NO_NODE', text);
-}
-
-function readHistory(
-  path: string,
-  localClient: LocalClient,
-): Promise<Outgoing<wire.HistoryResponse>> {
-  return localClient.run(TREE_OPERATIONS.History, createMessage('HistoryRequest', { path }));
-}
-
-/**
- * Responds with a node's value. The headers prevent stored content from executing in a browser
- * (XSS).
- */
-function sendValue(c: Request, data: Uint8Array, revision: number): Promise<Response> {
-  const etag = toEtag(revision);
-  const headers = {
-    etag,
-    'cache-control': 'no-cache',
-    'content-type': isUtf8(data) ? 'text/plain; charset=utf-8' : 'application/octet-stream',
-    'content-security-policy': "default-src 'none'; sandbox",
-    'x-content-type-options': 'nosniff',
-  };
-  if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
-  return send(c, data, headers);
 }
 
 export async function writeValue(
@@ -309,29 +249,4 @@ function createMessage<Name extends keyof wire.Messages & string>(
   const validationError = validate(message);
   if (validationError !== undefined) throw invalidArgument(validationError);
   return decode(encode(message));
-}
-
-const NODES_URL_PREFIX = '/api/v1/nodes';
-
-/**
- * Returns the node path that follows /api/v1/nodes in the URL. Its segments may be percent-encoded,
- * but not the slashes between them.
- */
-function parseNodePath(c: Request): string {
-  const encodedPath = new URL(c.req.url).pathname.slice(NODES_URL_PREFIX.length);
-  const names = encodedPath.split('/').map(decodeSegment);
-  if (names.some((name) => name.includes('/')))
-    throw invalidArgument('a path segment must not contain /');
-  const path = names.join('/') || ROOT;
-  const validationError = validatePath(path);
-  if (validationError !== undefined) throw invalidArgument(validationError);
-  return path;
-}
-
-function decodeSegment(name: string): string {
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    throw invalidArgument(`path segment "${name}" is not valid percent-encoding: URL-encode it`);
-  }
 }

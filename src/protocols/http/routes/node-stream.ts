@@ -18,14 +18,10 @@ import type { Attachment, Delivery, WatchStart } from '../../../server/member/me
 import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
 import { getRejection } from '../../api/operation.js';
 import { type EncodedText, EventStream, encodeText } from '../sse-stream.js';
+import type { WatchTarget } from './node-reads.js';
 import { getPrincipal, type Request } from './request-params.js';
 import type { RouteDeps } from './route-builders.js';
 import { formatSseEvent, parseLastEventId } from './sse-format.js';
-
-export interface WatchTarget {
-  readonly path: string;
-  readonly isSubtree: boolean;
-}
 
 export function streamValue(c: Request, deps: RouteDeps, target: WatchTarget): Promise<Response> {
   const clusterEpoch = formatEpochToken(deps.context.service.status().clusterEpoch);

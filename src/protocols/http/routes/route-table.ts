@@ -13,15 +13,9 @@ import { SESSION_OPERATIONS } from '../../api/session-operations.js';
 import { INSTANCE_ROUTES, PROMETHEUS_ROUTES } from './discovery-routes.js';
 import { explainDepartures, registerInstance, removeInstance } from './instance-handlers.js';
 import { LOCKS_SCHEMA, listLocks } from './lock-handlers.js';
-import { deleteValue, readValue, writeValue } from './node-handlers.js';
-import {
-  booleanParam,
-  EVENT_STREAM_MEDIA,
-  integerParam,
-  RESUME_HEADERS,
-  stringParam,
-  WATCH,
-} from './parameter-schemas.js';
+import { createMemberNodeReader, deleteValue, writeValue } from './node-handlers.js';
+import { createNodeReadRoute } from './node-reads.js';
+import { booleanParam, integerParam, stringParam } from './parameter-schemas.js';
 import { type RequestParams, readDuration } from './request-params.js';
 import {
   memberRoute,
@@ -254,31 +248,7 @@ const WRITE_RESULT_SCHEMA: JsonSchema = objectSchema({
 });
 
 const NODE_ROUTES: readonly Route[] = [
-  {
-    verb: 'GET',
-    path: '/nodes/{path}',
-    isPrivate: true,
-    summary: "a node's value; ?list=true for its children, ?history=true for earlier values",
-    parameters: {
-      at: integerParam('return the value written at this revision'),
-      history: booleanParam('return the current and earlier values, newest first'),
-      list: booleanParam('list the children of the node'),
-      recursive: booleanParam('with list or watch: include the whole subtree'),
-      after: stringParam('with list: `nextAfter` from the previous page'),
-      limit: integerParam('with list: maximum number of nodes'),
-      withData: booleanParam('with list: include the values'),
-      watch: WATCH,
-    },
-    response: {
-      anyOf: [
-        { $ref: '#/components/schemas/ListResponse' },
-        { $ref: '#/components/schemas/HistoryResponse' },
-      ],
-    },
-    media: ['text/plain', 'application/octet-stream', ...EVENT_STREAM_MEDIA],
-    headers: RESUME_HEADERS,
-    handle: readValue,
-  },
+  createNodeReadRoute(createMemberNodeReader),
   {
     verb: 'PUT',
     path: '/nodes/{path}',
