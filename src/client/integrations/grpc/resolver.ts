@@ -12,6 +12,7 @@ import { type OptionSchemaFor, validateOptionNames } from '../../../common/model
 import { invalidArgument } from '../../../common/model/errors.js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../index.js';
 import { createHealthWatches, type HealthOptions } from './health.js';
+import { registerResolver } from './other-copies.js';
 import { ROLLCALL_POLICY, registerRollcallPolicy } from './policy/load-balancer.js';
 import type { PickerOptions } from './policy/picker.js';
 import {
@@ -93,7 +94,7 @@ export function installResolver(client: Client, options: ResolverOptions = {}): 
     client.discover(service, { policy, balancing: viewBalancing });
   const subscribe = createSharedDiscovery({ discover, onView, watchHealth });
   const resolver = createResolverClass(grpc, subscribe, { pick, isFailure });
-  grpc.experimental.registerResolver(scheme, resolver);
+  registerResolver(grpc, scheme, resolver);
 }
 
 /**
