@@ -117,9 +117,7 @@ const HINTS: Readonly<Record<ErrorCode, string>> = {
   WRONG_CLUSTER:
     'list endpoints of only one cluster in --endpoints; run `rollcall status` with each endpoint to see its cluster',
   NEWER_VERSION: 'upgrade the members that run an older build: `rollcall status` lists them',
-  OLDER_VERSION:
-    'to migrate the data, start the cluster with the build that wrote it and run its `rollcall tree export /`; then start this ' +
-    'build on an empty data directory and run `rollcall tree import`',
+  OLDER_VERSION: 'keep the build that wrote it, or start this build on an empty data directory',
   WRONG_MEMBER: 'give each member a data directory of its own with --data-dir',
   REMOVED: 'empty its data directory and start it with --join',
   QUORUM_AT_RISK: 'first restore the unreachable members: `rollcall status` lists them',

@@ -20,6 +20,7 @@ import {
   type JsonObject,
   parseObject,
 } from '../../common/codec/untrusted-json.js';
+import { convertSettings } from '../../common/codec/version-12.js';
 import type { Time } from '../../common/lib/environment.js';
 import { ignoreNotFound, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
 import {
@@ -507,10 +508,13 @@ function toCachedList(
 /** Uses the codec of a service's node, so that newly added fields are cached too. */
 function parseCachedSettings(value: unknown): api.ServiceSettingsView | undefined {
   const settings = asObject(value);
-  const release = asObject(settings?.release);
-  const hasStamp = (part: JsonObject | undefined) =>
-    isCount(part?.version) && isCount(part.revision);
-  return hasStamp(settings) && hasStamp(release) ? parseServiceNode(settings, release) : undefined;
+  const { version, revision } = settings ?? {};
+  if (!isCount(version) || !isCount(revision)) return undefined;
+  // A client of cluster version 12 had the release state among the fields of the settings.
+  if (settings?.release === undefined) return convertSettings(settings, { version, revision });
+  const release = asObject(settings.release);
+  const hasStamp = isCount(release?.version) && isCount(release.revision);
+  return hasStamp ? parseServiceNode(settings, release) : undefined;
 }
 
 /**

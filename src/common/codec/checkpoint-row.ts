@@ -241,6 +241,10 @@ export function isNodeRow({ key }: Pick<Row, 'key'>): boolean {
   return key[0] === NODE_TABLE;
 }
 
+export function isValueHistoryRow({ key }: Pick<Row, 'key'>): boolean {
+  return key[0] === VALUE_HISTORY_TABLE;
+}
+
 export function isSessionRow({ key }: Pick<Row, 'key'>): boolean {
   return key[0] === SESSION_TABLE;
 }

@@ -4,6 +4,7 @@
  */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { crc32 } from 'node:zlib';
 import {
   type BackupHeader,
@@ -12,10 +13,15 @@ import {
 } from '../../common/codec/checkpoint.js';
 import { isNodeRow, isSessionRow } from '../../common/codec/checkpoint-row.js';
 import { isInstancePath, SERVICES_ROOT } from '../../common/codec/instance.js';
+import {
+  convertRow,
+  listHashedParts,
+  VERSION_12,
+  VERSION_13,
+} from '../../common/codec/version-12.js';
 import { writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../../common/lib/fs/directories.js';
 import {
-  FIRST_VERSION,
   MAX_SUPPORTED_VERSION,
   newerVersionError,
   preReleaseFormatError,
@@ -23,6 +29,7 @@ import {
 import { RollcallError } from '../../common/model/errors.js';
 import { BACKUP_BLOCK_BYTES_MAX } from '../../common/model/limits.js';
 import type { CheckpointRow } from '../../common/model/raft-log.js';
+import { Digest } from '../state/dirty-tracking.js';
 import { StoredDigest } from '../state/stored-digest.js';
 
 export interface BackupSummary {
@@ -32,6 +39,15 @@ export interface BackupSummary {
   readonly sessions: number;
   /** Size of the whole file in bytes. */
   readonly bytes: number;
+}
+
+export interface Backup {
+  readonly head: BackupHeader;
+  /**
+   * The rows in key order; they can be iterated only once. Iteration throws CORRUPT if the file is
+   * damaged or truncated.
+   */
+  readonly rows: AsyncIterable<readonly CheckpointRow[]>;
 }
 
 /** The file name that stands for standard input or standard output. */
@@ -44,22 +60,43 @@ const READ_CHUNK_BYTES = 256 * 1024;
  * NEWER_VERSION, OLDER_VERSION, INVALID_ARGUMENT if the file is not a backup, or a file system
  * error. `onBytesRead` is called with the size of each chunk that is read.
  */
-export async function openBackup(file: string, onBytesRead: (bytes: number) => void = () => {}) {
+export async function openBackup(
+  file: string,
+  onBytesRead: (bytes: number) => void = () => {},
+): Promise<Backup> {
   const name = getDisplayName(file);
   const blocks = decodeBackupFile(readChunks(file, onBytesRead), name);
   const firstBlock = await blocks.next();
   const header = firstBlock.done === true ? undefined : decodeBackupHeader(firstBlock.value);
   if (header === undefined) throw invalidContentError(name);
   const requiredVersion = header.meta.formatVersion;
-  if (requiredVersion < FIRST_VERSION) throw preReleaseFormatError(name);
+  if (requiredVersion < VERSION_12) throw preReleaseFormatError(name);
   if (requiredVersion > MAX_SUPPORTED_VERSION)
     throw newerVersionError(name, { needed: requiredVersion, known: MAX_SUPPORTED_VERSION });
-  /**
-   * The rows in key order; they can be iterated only once. Iteration throws CORRUPT if the file is
-   * damaged or truncated.
-   */
-  const rows = decodeRowBlocks(blocks, name);
-  return { head: header, rows };
+  const backup = { head: header, rows: decodeRowBlocks(blocks, name) };
+  return requiredVersion === VERSION_12 ? convertBackup(backup, name) : backup;
+}
+
+/**
+ * Verifies a backup of cluster version 12 and converts it to version 13. It holds all rows in
+ * memory, as a member does, because the header needs the digest of the converted rows.
+ */
+async function convertBackup({ head, rows }: Backup, name: string): Promise<Backup> {
+  const [oldDigest, newDigest] = [new Digest(), new StoredDigest()];
+  const slices: CheckpointRow[][] = [];
+  for await (const slice of rows)
+    slices.push(
+      slice.map((oldRow) => {
+        const row = convertRow(oldRow);
+        if (row === undefined) throw invalidContentError(name);
+        for (const part of listHashedParts(oldRow, row)) oldDigest.add(...part);
+        newDigest.add(...row);
+        return row;
+      }),
+    );
+  if (oldDigest.toHex() !== head.meta.digest) throw invalidContentError(name);
+  const meta = { ...head.meta, formatVersion: VERSION_13, digest: newDigest.toHex() };
+  return { head: { ...head, meta }, rows: Readable.from(slices) };
 }
 
 async function* readChunks(

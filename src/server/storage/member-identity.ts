@@ -72,12 +72,24 @@ export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
   const value = storedJson.type === 'value' ? storedJson.value : undefined;
   const version = getCountField(value, 'version') ?? 0;
   if (getCountField(value, 'boot') !== undefined && version < FIRST_VERSION)
-    throw preReleaseFormatError('the data directory');
+    throw olderVersionError(version);
   const identity = parseIdentity(value);
   if (identity !== undefined) return identity;
   throw new RollcallError(
     'CORRUPT',
     `${IDENTITY_FILE} is damaged: remove this member from the cluster, empty its data directory, and add it as a new one`,
+  );
+}
+
+/** Only a backup of the version before the first release can be converted, not its log. */
+function olderVersionError(version: number): RollcallError {
+  if (version !== FIRST_VERSION - 1) return preReleaseFormatError('the data directory');
+  return new RollcallError(
+    'OLDER_VERSION',
+    `the data directory has cluster version ${version}, which this build reads only from a backup; nothing was changed`,
+    {
+      hint: 'start the cluster with the build that wrote it and run its `rollcall backup save FILE`; then run `rollcall backup restore FILE --to NEW_DIRECTORY` with this build, which converts all data',
+    },
   );
 }
 

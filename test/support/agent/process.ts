@@ -17,7 +17,9 @@ export class AgentProcess {
   ports!: Record<(typeof LISTENERS)[number], number>;
   process!: Process;
 
-  constructor(endpoints: readonly string[]) {
+  /** `main` is the command of another build. */
+  constructor(endpoints: readonly string[], main?: string) {
+    this.cli.main = main;
     this.cli.endpoints = endpoints;
     mkdirSync(this.servicesDir, { mode: 0o700 });
     onTestFinished(() => this.cli.stopAll());

@@ -16,6 +16,8 @@ export interface ProcessResult {
 
 export interface ProcessOptions {
   readonly cwd?: string;
+  /** The main module to run. Default: the command of this build. */
+  readonly main?: string | undefined;
   /** Whether to open a pipe to the process's standard input. */
   readonly withInput?: boolean;
 }
@@ -29,7 +31,7 @@ export class Process {
   #listeners = new Set<() => void>();
 
   constructor(args: readonly string[], env: NodeJS.ProcessEnv, options: ProcessOptions = {}) {
-    this.child = spawn(process.execPath, [MAIN, ...args], {
+    this.child = spawn(process.execPath, [options.main ?? MAIN, ...args], {
       env,
       cwd: options.cwd,
       stdio: [options.withInput ? 'pipe' : 'ignore', 'pipe', 'pipe'],
@@ -109,13 +111,15 @@ export class Process {
 export class Processes {
   readonly #running: Process[] = [];
   endpoints: readonly string[] = [];
+  /** The command of another build. */
+  main: string | undefined;
 
   start(...args: string[]): Process {
     const endpoints = this.endpoints.join(',');
     // Clear `_`, so that `nohup npm test` does not make the CLI think that it runs under nohup
     // itself.
     const env = { ...process.env, _: '', ROLLCALL_ENDPOINTS: endpoints, NO_COLOR: '1' };
-    const child = new Process(args, env);
+    const child = new Process(args, env, { main: this.main });
     this.#running.push(child);
     return child;
   }

@@ -1,145 +1,129 @@
 /**
- * Opens the data directory and the backup that each release has written. Never regenerate those of a
- * published version. To write this version's, run this file with ROLLCALL_GOLDEN=write.
+ * Opens the files that each earlier build has written, and compares their contents with what that
+ * build read from them. Never regenerate a fixture. To add one for a release, list it in `FIXTURES`,
+ * and run this file with ROLLCALL_GOLDEN=write.
  */
-
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { gunzipSync } from 'node:zlib';
+import { describe, expect, test } from 'vitest';
 import { root } from '../../../../scripts/staleness.mjs';
-import type { Client } from '../../../../src/client/index.js';
+import { AgentProcess } from '../../../support/agent/process.js';
+import { errorWith } from '../../../support/assertions/errors.js';
 import { connect } from '../../../support/client/connect.js';
+import { buildCommit, loadBuild } from '../../../support/clusters/commit-build.js';
 import { MAIN, ProcessCluster } from '../../../support/clusters/processes.js';
-import { until } from '../../../support/fault-injection/drill.js';
+import { freePorts } from '../../../support/network/ports.js';
+import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
+import { NAMES, readAgent, readCluster, readViews } from './contents.js';
+import { renameVersion12 } from './version-12-names.js';
+import { writeFixture } from './write-fixture.js';
 
-const FIXTURES = join(import.meta.dirname, 'fixtures');
-const CURRENT: string = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).version;
+const FIXTURES = [
+  { version: 12, commit: '63fdc8373' },
+  { version: 13, commit: '33948b1cc' },
+];
 const CLUSTER = { members: 1, consul: true };
-/** The same data is written twice: before the last checkpoint, and after it, only to the log. */
-const NAMES = ['checkpointed', 'logged'];
-const AUDIT = { actor: 'operator', reason: 'fixture' };
+const CURRENT = loadBuild(root);
 
 const runCli = (...args: string[]) =>
-  execFileSync(process.execPath, [MAIN, ...args], { stdio: 'pipe' });
+  execFileSync(process.execPath, [MAIN, ...args], { stdio: 'pipe', encoding: 'utf8' });
 
-async function consul(cluster: ProcessCluster, path: string, body?: unknown): Promise<unknown> {
-  const url = `http://127.0.0.1:${cluster.member('r1').consulPort}/v1/${path}`;
-  const request = body === undefined ? {} : { method: 'PUT', body: JSON.stringify(body) };
-  const response = await fetch(url, request);
-  const text = await response.text();
-  expect(response.status, text).toBe(200);
-  return text && JSON.parse(text);
-}
+const createDeadEndpoints = async () => (await freePorts(1)).map((port) => `127.0.0.1:${port}`);
 
-async function populate(cluster: ProcessCluster, client: Client, name: string): Promise<void> {
-  const { admin } = client;
-  await client.put(`/config/${name}`, 'old');
-  await client.transact((t) => t.set(`/config/${name}`, 'new'), AUDIT);
-  await client.create(`/config/${name}/job-`, '', { sequential: true });
-  await admin.setQuota(`/config/${name}`, { maxNodes: 10 }, AUDIT);
-  await admin.createNamespace(name, AUDIT);
-  await admin.access.setRole(name, ['read /config'], AUDIT);
-  await admin.access.createToken(`${name}-token`, { roles: [name] }, AUDIT);
-  await admin.setService(name, { policy: 'random' }, AUDIT);
-  await admin.addRegion(name, { endpoints: ['127.0.0.1:1'], services: ['remote'], ...AUDIT });
-  const port = 8_000 + NAMES.indexOf(name);
-  await consul(cluster, 'catalog/register', {
-    Node: name,
-    Address: '127.0.0.2',
-    Service: { Service: name, Port: port, Meta: { role: 'primary' } },
+describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
+  const directory = join(import.meta.dirname, 'fixtures', commit);
+
+  if (process.env.ROLLCALL_GOLDEN === 'write' && !existsSync(join(directory, 'expected.json.gz')))
+    test('is written', async () => writeFixture(await buildCommit(commit), directory), 600_000);
+
+  function readExpected() {
+    const json = JSON.parse(String(gunzipSync(readFileSync(join(directory, 'expected.json.gz')))));
+    return version === 12 ? renameVersion12(json) : json;
+  }
+
+  function extract(name: string, cwd: string): string {
+    mkdirSync(cwd, { recursive: true });
+    execFileSync('tar', ['--no-same-owner', '-xzf', join(directory, `${name}.tar.gz`)], { cwd });
+    return cwd;
+  }
+
+  /** A later build may add fields, so objects match by the recorded ones. Lists match in full. */
+  async function expectContents(
+    cluster: ProcessCluster,
+    { isRestored = false } = {},
+  ): Promise<void> {
+    await cluster.startAll();
+    const { endpoints } = cluster;
+    const { token, cluster: expected } = readExpected();
+    // Consul's API notes on the check that a restored instance is unconfirmed.
+    if (isRestored)
+      for (const name of NAMES) expected.consul[name].services[0].checks[0][2] = 'suspect';
+    const { consulPort } = cluster.member('r1');
+    expect(await readCluster(CURRENT, { endpoints, consulPort, token })).toMatchObject(expected);
+
+    await using anonymous = connect(endpoints);
+    await expect(anonymous.get('/config/logged')).rejects.toEqual(errorWith('DENIED'));
+    await using client = connect(endpoints, { token });
+    for (const name of NAMES) {
+      const job = await client.create(`/config/${name}/job-`, '', { sequential: true });
+      expect(job.path > `/config/${name}/job-0000000002`).toBe(true);
+      const { policy, fields, version } = (await client.admin.service(name)).settings;
+      await client.admin.setService(name, { policy, fields }, { version });
+      const { release } = await client.admin.changeRollout(`${name}-paused`, { action: 'resume' });
+      expect(release.rollout).toMatchObject({ state: 'running', split: { weight: 5 } });
+    }
+  }
+
+  test('its record has something of each kind', () => {
+    const { cluster, agent, views } = readExpected();
+    const { history, services, hosts, ...lists } = cluster.namespaces[''];
+    const kinds = [...Object.values(history), ...Object.values(lists), ...Object.values(agent)];
+    kinds.push(cluster.consul.logged.services, services.logged.departures, hosts.logged);
+    kinds.push(agent.cached.logged, views['logged-split'].settings.release.split);
+    for (const kind of kinds) expect(Object.keys(kind as object)).not.toEqual([]);
   });
-  await client.register(name, port, { id: 'drained', address: '127.0.0.3' });
-  await admin.drain(name, 'drained', { ...AUDIT, force: true });
-  await consul(cluster, `kv/${name}?flags=7`, 1);
-  const released = `${name}-released`;
-  for (const version of ['7', '8']) {
-    const options = { id: version, static: true, tags: { version } };
-    await client.register(
-      released,
-      { address: '127.0.0.4', port: port + Number(version) },
-      options,
-    );
-  }
-  await admin.changeRollout(released, { action: 'requireRollout', version: 'version=7' }, AUDIT);
-  await admin.changeRollout(released, { action: 'start', version: 'version=8' }, AUDIT);
-  await admin.changeRollout(released, { action: 'undo' }, AUDIT);
-}
 
-async function readCheckpointRevision(cluster: ProcessCluster): Promise<number> {
-  const response = await fetch(`http://${cluster.member('r1').httpAddress}/metrics`);
-  return Number(/^rollcall_checkpoint_index\S* (\d+)/m.exec(await response.text())![1]);
-}
+  test('its backup is restored with all contents', async () => {
+    const cluster = await ProcessCluster.create(CLUSTER);
+    const backup = join(directory, 'backup');
+    expect(runCli('backup', 'check', backup)).toContain('all checksums are valid');
+    runCli('backup', 'restore', backup, '--to', cluster.member('r1').dataDir);
+    await expectContents(cluster, { isRestored: true });
+  });
 
-async function writeFixture(): Promise<void> {
-  const directory = join(FIXTURES, CURRENT);
-  mkdirSync(directory, { recursive: true });
-  process.env.ROLLCALL_HOST = 'fixture';
-  const cluster = await ProcessCluster.start({ ...CLUSTER, onEnd: () => {} });
-  const client = connect(cluster.endpoints, { label: 'fixture' });
-  try {
-    await populate(cluster, client, 'checkpointed');
-    const { revision } = await client.put('/config/end', '');
-    await until(async () => (await readCheckpointRevision(cluster)) >= revision, 'a checkpoint');
-    const checkpointRevision = await readCheckpointRevision(cluster);
-    await populate(cluster, client, 'logged');
-    expect(await readCheckpointRevision(cluster)).toBe(checkpointRevision);
-    await cluster.kill('r1');
-    const excluded = ['lock', 'owner.token', 'LOG*'].map((name) => `--exclude=${name}`);
-    const cwd = cluster.member('r1').dataDir;
-    execFileSync('tar', ['-czf', join(directory, 'data.tar.gz'), ...excluded, '.'], { cwd });
-    await cluster.restart('r1');
-    runCli('backup', 'save', join(directory, 'backup'), '--endpoints', cluster.endpoints[0]!);
-  } finally {
-    await client.close();
-    await cluster.close();
-  }
-}
-
-async function expectData(cluster: ProcessCluster): Promise<void> {
-  await cluster.startAll();
-  await using client = connect(cluster.endpoints);
-  const { admin } = client;
-  const like = (fields: object) => expect.objectContaining(fields);
-  for (const name of NAMES) {
-    const path = `/config/${name}`;
-    const history = await client.history(path);
-    expect(history.map(({ data }) => Buffer.from(data).toString())).toEqual(['new', 'old']);
-    expect(await admin.quotas()).toContainEqual(like({ path, maxNodes: 10 }));
-    expect(await admin.namespaces()).toContainEqual(like({ name }));
-    expect(await admin.access.rules()).toContainEqual(like({ name: `${name}-token` }));
-    expect((await admin.service(name)).settings.policy).toBe('random');
-    expect((await admin.service(`${name}-released`)).release).toMatchObject({
-      approved: { value: '7' },
-      split: { value: '8', weight: 0 },
-      rollout: { state: 'rolled_back', reason: AUDIT.reason },
+  if (version === 12)
+    test('its data directory is refused unchanged, with the commands that convert it', async () => {
+      const cluster = await ProcessCluster.create(CLUSTER);
+      const dataDir = extract('data', cluster.member('r1').dataDir);
+      cluster.start('r1');
+      expect(await cluster.exited('r1')).toMatchObject({ code: 1 });
+      await expect
+        .poll(() => cluster.member('r1').log)
+        .toMatch(/cluster version 12.*rollcall backup save.*rollcall backup restore/s);
+      const original = extract('data', temporaryDirectory());
+      execFileSync('diff', ['-r', '--exclude=lock', '--exclude=owner.token', original, dataDir]);
     });
-    expect((await admin.regions()).links).toContainEqual(like({ region: name }));
-    expect(await admin.overrides()).toContainEqual(like({ service: name, id: 'drained' }));
-    expect((await client.instances(name)).instances).toContainEqual(like({ address: '127.0.0.2' }));
-    expect(await consul(cluster, `kv/${name}`)).toMatchObject([{ Flags: 7, Value: btoa('1') }]);
-    const job = await client.create(`${path}/job-`, '', { sequential: true });
-    expect(job.path > `${path}/job-0000000000`).toBe(true);
-  }
-}
+  else
+    test('a member starts on its data directory, which a crash has left', async () => {
+      const cluster = await ProcessCluster.create(CLUSTER);
+      extract('data', cluster.member('r1').dataDir);
+      await expectContents(cluster);
+    });
 
-beforeAll(async () => {
-  if (process.env.ROLLCALL_GOLDEN === 'write') await writeFixture();
-});
-
-describe.each([...new Set([...readdirSync(FIXTURES), CURRENT])])('version %s', (version) => {
-  test('a member starts on its data directory, which a crash has left', async () => {
-    const cluster = await ProcessCluster.create(CLUSTER);
-    const cwd = cluster.member('r1').dataDir;
-    mkdirSync(cwd);
-    execFileSync('tar', ['-xzf', join(FIXTURES, version, 'data.tar.gz')], { cwd });
-    await expectData(cluster);
+  test('an agent without a cluster serves the registrations and the cache in its files', async () => {
+    const agent = new AgentProcess(await createDeadEndpoints());
+    extract('agent', agent.dataDir);
+    await agent.start('--allow-local-registration');
+    expect(await readAgent(agent.ports.consul)).toEqual(readExpected().agent);
+    const files = readdirSync(agent.dataDir, { recursive: true, encoding: 'utf8' });
+    expect(files.filter((name) => name.endsWith('.damaged'))).toEqual([]);
   });
 
-  test('its backup is restored', async () => {
-    const cluster = await ProcessCluster.create(CLUSTER);
-    const { dataDir } = cluster.member('r1');
-    runCli('backup', 'restore', join(FIXTURES, version, 'backup'), '--to', dataDir);
-    await expectData(cluster);
+  test('the SDK without a cluster serves the instances and the splits in its disk cache', async () => {
+    const cacheDir = extract('cache', temporaryDirectory());
+    const views = await readViews(CURRENT, await createDeadEndpoints(), cacheDir);
+    expect(views).toMatchObject(readExpected().views);
   });
 });

@@ -5,6 +5,7 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
   FIRST_VERSION,
@@ -121,4 +122,19 @@ test('a backup that fails midway leaves no partial file, and keeps an existing f
   expect(existsSync(join(dir, 'new'))).toBe(false);
   expect(readdirSync(dir)).toEqual(before);
   expect(readFileSync(file).equals(intact)).toBe(true);
+});
+
+test('a backup of version 12 is verified against its own digest before it is converted', async () => {
+  const fixture = '../../../e2e/core/released-data/fixtures/63fdc8373/backup';
+  const bytes = readFileSync(new URL(fixture, import.meta.url));
+  const blocks: Buffer[] = [];
+  for (let offset = 17; bytes.readUInt32LE(offset) > 0; offset += 12 + blocks.at(-1)!.length)
+    blocks.push(bytes.subarray(offset + 12, offset + 12 + bytes.readUInt32LE(offset)));
+  const rewriteAndVerify = async () => {
+    await writeBackup(join(dir, 'old'), Readable.from(blocks));
+    return verifyBackup(join(dir, 'old'));
+  };
+  expect(await rewriteAndVerify()).toMatchObject({ head: { meta: { formatVersion: 13 } } });
+  bytes.write('READ', bytes.indexOf('read only'));
+  await expect(rewriteAndVerify()).rejects.toEqual(errorWith('CORRUPT'));
 });
