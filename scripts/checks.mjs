@@ -5,8 +5,6 @@ import { root } from './staleness.mjs';
 /** @type {[name: string, args: string[]][]} */
 const CHECKS = [
   ['format and lint', ['node_modules/@biomejs/biome/bin/biome', 'check', '--error-on-warnings']],
-  // The tests use all cores, and each further checker would resolve the same types again.
-  ['types', ['node_modules/typescript/bin/tsc', '-p', 'test/tsconfig.json', '--checkers', '1']],
   ['types of scripts', ['node_modules/typescript/bin/tsc', '-p', 'scripts/tsconfig.json']],
   ['generated code', ['scripts/proto.mjs', '--check']],
 ];

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { npm } from '../../scripts/npm.mjs';
+import { installPackages } from '../../scripts/setup-steps.mjs';
 import { packagesAreCurrent } from '../../scripts/staleness.mjs';
 
 const TOOL_DIR = fileURLToPath(new URL('.', import.meta.url));
@@ -13,12 +13,7 @@ export const requireTool = createRequire(import.meta.url);
 
 /** Installs the tools unless they are current. Throws if that fails. */
 export function installTools() {
-  if (packagesAreCurrent(TOOL_DIR)) return;
-  const { status, stdout, stderr } = npm(['ci', '--ignore-scripts', '--no-progress'], {
-    cwd: TOOL_DIR,
-  });
-  if (status !== 0)
-    throw new Error(`npm ci failed in ${TOOL_DIR}; is the registry reachable?\n${stdout}${stderr}`);
+  if (!packagesAreCurrent(TOOL_DIR)) installPackages(TOOL_DIR, '--include=dev');
 }
 
 /**

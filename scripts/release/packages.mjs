@@ -16,7 +16,13 @@ const CLIENT_DIR = join(root, 'scripts', 'release', 'client');
  * Fields of package.json that only matter for developing this repository. They are removed from the
  * published packages.
  */
-const DEV_ONLY_FIELDS = ['scripts', 'devDependencies', 'overrides', 'allowScripts'];
+const DEV_ONLY_FIELDS = [
+  'scripts',
+  'devDependencies',
+  'bundleDependencies',
+  'overrides',
+  'allowScripts',
+];
 const SERVER_ONLY_EXPORTS = ['./testing'];
 const CLIENT_DOCS = [
   'docs/guides/sdk.md',
@@ -42,7 +48,9 @@ export function packPackages(outDir, scope = '') {
 
 function describeFullPackage(manifest) {
   const [{ files }] = JSON.parse(runNpm(['pack', '--dry-run', '--json', '--ignore-scripts'], root));
-  const names = files.map(({ path }) => path).filter((path) => path !== 'package.json');
+  const names = files
+    .map(({ path }) => path)
+    .filter((path) => path !== 'package.json' && !path.startsWith('node_modules/'));
   const sources = new Map(names.map((name) => [name, join(root, name)]));
   return { manifest: omit(manifest, DEV_ONLY_FIELDS), sources };
 }

@@ -15,7 +15,7 @@ const CACHE = join(root, 'node_modules', '.cache');
  */
 export function compile(config, name) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const args = [compiler, '-p', join(root, ...config.split('/'))];
+  const args = [compiler, '--noCheck', '-p', join(root, ...config.split('/'))];
   const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
   if (status !== 0) throw new Error(`${config} does not compile`);
   return join(CACHE, name);

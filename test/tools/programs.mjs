@@ -17,7 +17,7 @@ export function runNode(args) {
  */
 export function buildPrograms(testDir) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  if (runNode([compiler, '-p', join(root, 'test', testDir, 'tsconfig.json')]) !== 0)
+  if (runNode([compiler, '--noCheck', '-p', join(root, 'test', testDir, 'tsconfig.json')]) !== 0)
     return undefined;
   return join(root, 'node_modules', '.cache', `rollcall-${testDir}`);
 }

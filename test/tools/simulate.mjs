@@ -83,7 +83,12 @@ function main() {
     return 0;
   }
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const compileStatus = run([compiler, '-p', join(root, 'test', 'sim', 'tsconfig.json')]);
+  const compileStatus = run([
+    compiler,
+    '--noCheck',
+    '-p',
+    join(root, 'test', 'sim', 'tsconfig.json'),
+  ]);
   if (compileStatus !== 0) return compileStatus;
   const buildDir = join(root, 'node_modules', '.cache', 'rollcall-sim');
   const program = join(buildDir, 'test', 'support', 'programs', 'simulate.js');

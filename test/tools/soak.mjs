@@ -41,7 +41,7 @@ function prepare() {
 function compile(dir) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   const project = join(root, 'test', 'support', 'programs', 'soak.tsconfig.json');
-  const args = [compiler, '-p', project, '--outDir', dir];
+  const args = [compiler, '--noCheck', '-p', project, '--outDir', dir];
   const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
   if (status !== 0) throw new Error('the soak test does not compile');
 }

@@ -65,7 +65,7 @@ export async function installPython(target: string, packages: readonly string[])
  * Returns the environment without this repository's npm settings, which `npm test` passes on to
  * child npm processes. Machine-wide settings, such as the registry, are kept.
  */
-function envWithoutRepoNpmConfig(): NodeJS.ProcessEnv {
+export function envWithoutRepoNpmConfig(): NodeJS.ProcessEnv {
   const env = { ...process.env };
   for (const [, name] of readFileSync(NPMRC, 'utf8').matchAll(/^([\w-]+)=/gm))
     delete env[`npm_config_${name!.replaceAll('-', '_')}`];

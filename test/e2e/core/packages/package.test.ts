@@ -96,7 +96,7 @@ describe('the packed package', () => {
 
   test('the package contains no tests, sources or source maps and stays under the size limit', () => {
     const allowed =
-      /^(dist\/.*\.(js|d\.ts)|dist\/(ui|command)\/licenses\.txt|dist\/ui\/(index\.html|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|README\.md|LICENSE|(dist\/(library|command)\/)?package\.json)$/;
+      /^(dist\/.*\.(js|d\.ts)|dist\/(ui|command)\/licenses\.txt|dist\/ui\/(index\.html|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|node_modules\/mustache\/.*|README\.md|LICENSE|(dist\/(library|command)\/)?package\.json)$/;
     expect(paths().filter((path) => !allowed.test(path))).toEqual([]);
     expect(paths().filter((path) => /\.test\./.test(path))).toEqual([]);
     expect(packed.size).toBeLessThan(PACKED_BYTES_MAX);
@@ -247,6 +247,7 @@ test('the unpacked package has only the expected top-level entries and no local 
     'README.md',
     'cluster',
     'dist',
+    'node_modules',
     'package.json',
     'proto',
   ]);

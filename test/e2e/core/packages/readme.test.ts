@@ -116,7 +116,7 @@ afterAll(async () => {
 });
 
 test('the README contains only the code blocks that tests run', () => {
-  // test/compat/packages/registry.test.ts runs the block that publishes.
+  // test/compat/packages/sources.test.ts runs the block that installs.
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
     ['console', 'console', 'js', 'js', 'sh', 'sh'].sort(),
   );
@@ -220,7 +220,7 @@ describe("commands and programs run in the demo's directory", () => {
 
 test('the README install command names the tarball that npm pack creates', async () => {
   const { filename } = await pack(dir);
-  expect(README).toContain(`npm install ../rollcall/release/${filename}`);
+  expect(README).toContain(`install the file \`${filename}\``);
 });
 
 test('a member accepts the multi-machine serve command from the clustering guide', async () => {
