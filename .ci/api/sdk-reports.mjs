@@ -10,7 +10,7 @@ import { createTwoFilesPatch } from 'diff';
 import { PROTOS } from '../../dist/common/gen/protos.js';
 import { requireTool } from './tools.mjs';
 
-const BASELINE_DIR = '.ci/api/baseline';
+export const BASELINE_DIR = '.ci/api/baseline';
 const REPORT_SUFFIX = '.api.md';
 
 export function checkReports(root) {
@@ -37,7 +37,7 @@ export function updateReports(root) {
 }
 
 /** Returns the text of each report in a directory, by file name. */
-function readReports(dir) {
+export function readReports(dir) {
   const names = readdirSync(dir).filter((name) => name.endsWith(REPORT_SUFFIX));
   return new Map(names.map((name) => [name, readFileSync(join(dir, name), 'utf8')]));
 }

@@ -7,11 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
-import {
-  checkProtobufCompatibility,
-  lintProtobuf,
-  updateImage,
-} from '../../../../.ci/api/protobuf.mjs';
+import { lintProtobuf } from '../../../../.ci/api/protobuf.mjs';
+import { checkRelease, recordRelease } from '../../../../.ci/api/release.mjs';
 import { checkReports, updateReports } from '../../../../.ci/api/sdk-reports.mjs';
 import { installTools } from '../../../../.ci/api/tools.mjs';
 
@@ -28,34 +25,102 @@ beforeAll(installTools, TIMEOUT_MS);
 function copyCheckout(): string {
   const copy = mkdtempSync(join(tmpdir(), 'rollcall-api-checks-'));
   onTestFinished(() => rmSync(copy, { recursive: true, force: true }));
-  for (const path of ['package.json', 'buf.yaml', 'proto', 'dist/library', '.ci/api/baseline'])
+  const api = ['buf.yaml', 'proto', 'dist/library', '.ci/api/baseline', '.ci/api/release'];
+  for (const path of ['package.json', 'CHANGELOG.md', 'docs/reference', ...api])
     cpSync(join(ROOT, path), join(copy, path), { recursive: true });
-  symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
+  for (const path of ['node_modules', 'dist/protocols'])
+    symlinkSync(join(ROOT, path), join(copy, path));
   return copy;
 }
 
-function edit(copy: string, path: string, before: string, after: string): void {
+function edit(copy: string, path: string, before: string | RegExp, after: string): void {
   const text = readFileSync(join(copy, path), 'utf8');
-  expect(text).toContain(before);
+  expect(text).toMatch(before);
   writeFileSync(join(copy, path), text.replace(before, after));
 }
 
-test('a renumbered field fails, also after an update, unless that allows breaking changes', () => {
+/** Adds a list item under `heading` in the changelog's section `section`. */
+function addStep(copy: string, step: string, section = 'Unreleased', heading = 'Upgrade steps') {
+  const changelog = readFileSync(join(copy, 'CHANGELOG.md'), 'utf8');
+  const text = changelog.includes(`## ${section}\n\n### ${heading}\n`) ? `### ${heading}\n` : '';
+  const title = text === '' ? `## ${section}\n` : `## ${section}\n\n${text}`;
+  const added = `## ${section}\n\n### ${heading}\n\n- ${step}\n`;
+  edit(copy, 'CHANGELOG.md', title, added);
+}
+
+const REPORT = '.ci/api/baseline/rollcall.api.md';
+const CLI_PAGE = 'docs/reference/cli.md';
+
+test.each([
+  [
+    'a renumbered field',
+    ERRORS_PROTO,
+    LAST_FIELD,
+    'string reason = 99;',
+    '`reason` of `ErrorDetail`',
+  ],
+  ['a removed method', REPORT, ' dropSuspects(', ' forgetSuspects(', '`Admin.dropSuspects`'],
+  [
+    'a new required argument',
+    REPORT,
+    'election(path: string',
+    '$&, name: string',
+    '`Client.election`',
+  ],
+  [
+    'a new required option',
+    REPORT,
+    /interface SemaphoreOptions.*/,
+    '$& readonly a: 1;',
+    '`SemaphoreOptions`',
+  ],
+  ['a changed result', REPORT, /(setVoters\(.*)<string>/, '$1<void>', '`Admin.setVoters`'],
+  ['a renamed command', CLI_PAGE, '## rollcall undrain', '## rollcall lift', '`rollcall undrain`'],
+  [
+    'a renamed option',
+    CLI_PAGE,
+    '| `--keep-old-data',
+    '| `--keep',
+    '`rollcall backup restore --keep-old-data`',
+  ],
+  [
+    'a renamed metric',
+    'docs/reference/metrics.md',
+    '| `rollcall_raft_term`',
+    '| `rollcall_term`',
+    '`rollcall_raft_term`',
+  ],
+])('%s passes only with its upgrade step', async (_, path, before, after, name) => {
   const copy = copyCheckout();
-  edit(copy, ERRORS_PROTO, LAST_FIELD, 'string reason = 99;');
-  expect(updateImage(copy)).toMatch(/field "7" with name "reason"/);
-  expect(checkProtobufCompatibility(copy)).toMatch(/field "7" with name "reason"/);
-  expect(updateImage(copy, { allowBreaking: true })).toBeUndefined();
-  expect(checkProtobufCompatibility(copy)).toBeUndefined();
+  edit(copy, path, before, after);
+  addStep(copy, `${name} has changed.`, '0.1.0');
+  addStep(copy, 'Replace `rollcall` and `Other`.');
+  expect(await checkRelease(copy)).toContain(name.split(' of ')[0]);
+  addStep(copy, `${name} has changed.`);
+  expect(await checkRelease(copy)).toBeUndefined();
 });
 
-test('an added field passes, and may not be renumbered once it is in the image', () => {
+test('a removed REST route fails', async () => {
+  const copy = copyCheckout();
+  edit(
+    copy,
+    '.ci/api/release/facts.tsv',
+    'GET /services/{service}/explain',
+    'GET /services/{service}/why',
+  );
+  expect(await checkRelease(copy)).toContain('GET /services/{service}/why: no longer a REST route');
+});
+
+test('additions pass, and may not change once they are released', async () => {
   const copy = copyCheckout();
   edit(copy, ERRORS_PROTO, LAST_FIELD, `${LAST_FIELD} string added = 98;`);
-  expect([lintProtobuf(copy), checkProtobufCompatibility(copy)]).toEqual([undefined, undefined]);
-  expect(updateImage(copy)).toBeUndefined();
+  edit(copy, REPORT, 'election(path: string', 'added(): void; $& | URL, name?: string');
+  edit(copy, REPORT, /interface SemaphoreOptions.*/, '$& readonly a?: 1;');
+  expect([lintProtobuf(copy), await checkRelease(copy)]).toEqual([undefined, undefined]);
+  expect(await recordRelease(copy)).toBeUndefined();
   edit(copy, ERRORS_PROTO, 'added = 98', 'added = 99');
-  expect(checkProtobufCompatibility(copy)).toMatch(/field "98" with name "added"/);
+  edit(copy, REPORT, ' | URL, name', ', name');
+  expect(await checkRelease(copy)).toMatch(/Client.election: .*URL.*field "98" with name "added"/s);
 });
 
 test('an enum with a meaningful zero fails the linter', () => {
