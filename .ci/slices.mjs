@@ -118,6 +118,7 @@ export const SLICES = {
     ],
   },
   'compat/site': {},
+  'compat/upgrade': { debian: ['curl'] },
   'compat/xds': { debian: ['golang-go', ...JAVA] },
   'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
   'robustness/coherence': {},

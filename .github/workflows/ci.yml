@@ -25,6 +25,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The upgrade tests build the latest release from the history.
+          fetch-depth: 0
       - run: .ci/run
   platform:
     strategy:
