@@ -44,7 +44,8 @@ function restoreGlobalTarget() {
 }
 
 try {
-  if (!isProductionInstall) await setUp();
+  // `npx rollcall` in a checkout links it on each run, and must not build under running members.
+  if (!isProductionInstall && command !== 'exec') await setUp();
   restoreGlobalTarget();
 } catch (error) {
   process.stderr.write(`prepare: ${error.message}\n`);

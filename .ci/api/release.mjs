@@ -58,7 +58,10 @@ function isNamed(name, step) {
 
 async function listFacts(root) {
   const types = [...readReports(join(root, BASELINE_DIR))].flatMap(([file, report]) =>
-    listTypeFacts(report).map(([name, detail]) => [name, `${detail} in ${file.split('.')[0]}`]),
+    [...listTypeFacts(report)].map(([name, detail]) => [
+      name,
+      `${detail} in ${file.split('.')[0]}`,
+    ]),
   );
   const facts = [
     ...types,

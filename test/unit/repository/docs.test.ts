@@ -39,7 +39,7 @@ test('the index of DECISIONS.md lists every decision, in order', () => {
 
 test('every .mjs file that a package.json script runs exists', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
-  const files = Object.values(scripts).flatMap((line) => line.match(/\S+\.mjs/g) ?? []);
+  const files = Object.values(scripts).flatMap((line) => line.match(/[\w./-]+\.mjs/g) ?? []);
   const missing = files.filter((file) => !existsSync(new URL(`../../../${file}`, import.meta.url)));
   expect(missing).toEqual([]);
 });
@@ -66,4 +66,13 @@ test('the guides of a preview feature say so, and those of a stable one do not',
     for (const [, guide] of feature!.matchAll(/\]\(\.\.\/(.*?)\)/g))
       expect(read(`docs/${guide}`).includes('Status: [preview]'), guide).toBe(status === 'Preview');
   }
+});
+
+test('package.json denies the install script of every dependency that has one', () => {
+  const { packages } = JSON.parse(read('package-lock.json'));
+  const names = Object.keys(packages)
+    .filter((path) => packages[path].hasInstallScript && path !== '')
+    .map((path) => path.split('node_modules/').at(-1)!);
+  const { allowScripts } = JSON.parse(read('package.json'));
+  expect(names.filter((name) => allowScripts[name] !== false)).toEqual([]);
 });

@@ -6,9 +6,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { beforeAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { lintProtobuf } from '../../../../.ci/api/protobuf.mjs';
-import { checkRelease, recordRelease } from '../../../../.ci/api/release.mjs';
 import { checkReports, updateReports } from '../../../../.ci/api/sdk-reports.mjs';
 import { installTools } from '../../../../.ci/api/tools.mjs';
 
@@ -19,7 +18,9 @@ const LAST_FIELD = 'string reason = 7;';
 const MAIN_ENTRY = 'dist/library/client/index.d.ts';
 const IDS_EXPORT = "export { ids } from './recipes/id-generator.js';";
 
-beforeAll(installTools, TIMEOUT_MS);
+installTools();
+// The module loads one of the tools.
+const { checkRelease, recordRelease } = await import('../../../../.ci/api/release.mjs');
 
 /** Copies the inputs of the checks, and returns the root of the copy. */
 function copyCheckout(): string {

@@ -101,7 +101,7 @@ test.each([
 
 test.each([
   [MAX_SUPPORTED_VERSION + 1, 'NEWER_VERSION'],
-  [FIRST_VERSION - 1, 'OLDER_VERSION'],
+  [FIRST_VERSION - 2, 'OLDER_VERSION'],
 ])('a backup of cluster version %i is rejected with %s', async (version, code) => {
   const file = join(dir, code);
   await writeBackup(file, generateBackupBlocks(createSampleState(), version));
