@@ -7,11 +7,10 @@
 
 import { servicePath } from '../common/codec/instance.js';
 import type { MembersResponse } from '../common/gen/index.js';
-import { EndSignal } from '../common/lib/async/async-context.js';
 import type { Random, Time } from '../common/lib/environment.js';
 import type { ServiceReport } from '../common/model/call-stats.js';
 import { check, checkInteger } from '../common/model/check-options.js';
-import { invalidArgument, RollcallError } from '../common/model/errors.js';
+import { invalidArgument } from '../common/model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../common/model/limits.js';
 import { ROOT, validatePath } from '../common/model/path.js';
 import { LOCAL_REGION } from '../common/model/regions.js';
@@ -25,17 +24,24 @@ import type {
   PruneResumedOptions,
   SnapshotCheck,
 } from './api/internal.js';
+import { ClientSession, waitUntilOpen } from './client-session.js';
 import { BlockingQueries } from './core/blocking-queries.js';
 import type { ChannelFactory } from './core/channel.js';
 import { runCloseHooks } from './core/close-hooks.js';
 import { Connection } from './core/connection.js';
-import { type DeadlineOptions, onAbort, withDeadline } from './core/deadline.js';
+import { onAbort } from './core/deadline.js';
 import type { Endpoints } from './core/endpoints.js';
 import type { Entropy } from './core/entropy.js';
-import { abortedError, clientClosedError, waitTimeoutError } from './core/errors.js';
+import {
+  abortedError,
+  clientClosedError,
+  sessionRequiredError,
+  waitTimeoutError,
+} from './core/errors.js';
 import { createWarningEmitter } from './core/log.js';
+import { LostSessions } from './core/lost-sessions.js';
 import { MemberConnections } from './core/member-connections.js';
-import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
+import { TreeCalls } from './core/node-operations.js';
 import { planProbe } from './core/requests.js';
 import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
 import type { UnaryResult } from './core/unary-calls.js';
@@ -57,10 +63,12 @@ import { SEMAPHORE_LIMIT_MAX } from './limits.js';
 import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
 import { createElection } from './recipes/election.js';
+import { Holders } from './recipes/holders.js';
 import { createLock, createSemaphore } from './recipes/lock.js';
 import { type RecipeDeps, SharedSession } from './recipes/shared-session.js';
 import type { ClusterAddresses } from './registration/address/address-detector.js';
 import type { HostNetwork } from './registration/address/host-network.js';
+import { SHUTDOWN_TIMEOUT_MS_DEFAULT } from './registration/limits.js';
 import { Registrations } from './registration/registration-manager.js';
 import type * as api from './types.js';
 
@@ -112,6 +120,9 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   readonly #recipeDeps: RecipeDeps;
   readonly #diskCache: DiskCache | undefined;
   readonly #sessions = new Set<Connection>();
+  /** The sessions that have been the shared one of the recipes. */
+  readonly #recipeSessions = new WeakSet<Connection>();
+  readonly #lostSessions: LostSessions;
   readonly #unconfirmedSessions = new UnconfirmedSessions();
   readonly #discoveries: OpenViewTracker;
   /**
@@ -126,9 +137,13 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     waitTimeoutError(subject, this.#context.clientState.disconnectError.value, cause);
   readonly #onAbort = (): void => void this.close();
   readonly #removeAbortListener: (() => void) | undefined;
-  /** Aborted when the client closes. */
+  /** Aborted when the client begins to close. */
   readonly #closeController = new AbortController();
   #closePromise: Promise<void> | undefined;
+  #deregistered: Promise<void> | undefined;
+  #unsubscribeFromSignals: (() => void) | undefined;
+  /** True if the close has released a lock that the application may still be using. */
+  #hasReleasedHandles = false;
 
   constructor(deps: ClientDeps, config: ClientConfig) {
     const depsAndConfig = { ...deps, ...config };
@@ -139,7 +154,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     super(connection, depsAndConfig);
     this.#context = { ...depsAndConfig, clientState, connect, connection };
     this.#discoveries = new OpenViewTracker(createWarningEmitter(config.log));
-    const { time, entropy } = deps;
+    const { time } = deps;
+    this.#lostSessions = new LostSessions(connect);
     this.#callStats = new CallStatsReporter({
       time,
       sendReport: (report) => connection.sendCallReport(report),
@@ -155,14 +171,19 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       fetchCluster: (options) => this.#fetchClusterAddresses(options),
       closeSignal: this.#closeController.signal,
       checkOpen: (signal) => this.#checkOpen(signal),
-      close: () => this.close(),
+      close: () => this.#startClose(true),
     });
-    const session = new SharedSession(() => this.session());
+    const holders = new Holders(time);
+    const session = new SharedSession({
+      time,
+      open: () => this.#openRecipeSession(),
+      onClosed: () => holders.onIdle(),
+    });
     const { log, timeoutMs, label } = config;
     const watch: RecipeDeps['watch'] = (path, signal) =>
       this.#watch(path, { scope: 'children', signal, retryIfDenied: true });
     const recipeOptions = { log, timeoutMs, label, createTimeoutError: this.#createTimeoutError };
-    this.#recipeDeps = { tree: this, watch, session, time, entropy, ...recipeOptions };
+    this.#recipeDeps = { tree: this, watch, session, time, holders, ...recipeOptions };
     this.#diskCache = createDiskCache(config.cacheDir, {
       time,
       log,
@@ -188,12 +209,13 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   }
 
   close(): Promise<void> {
-    this.#closePromise ??= this.#close();
-    return this.#closePromise;
+    const closed = this.#startClose(false);
+    // The close waits for the function that has called it.
+    return (this.#recipeDeps.holders.isInsideFunction && this.#deregistered) || closed;
   }
 
   detach(): Promise<void> {
-    this.#closePromise ??= this.#registrations.detach().then(() => this.#close());
+    this.#closePromise ??= this.#registrations.detach().then(() => this.#close(false));
     return this.#closePromise;
   }
 
@@ -215,17 +237,46 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     data: api.Bytes = '',
     options: api.CreateOptions = {},
   ): Promise<api.CreateResult> {
-    if (options?.kind === 'ephemeral') {
-      throw new RollcallError(
-        'NO_SESSION',
-        'ephemeral nodes require a session; create them through session()',
-      );
-    }
+    if (options?.kind === 'ephemeral') throw sessionRequiredError();
     return super.create(path, data, options);
   }
 
   async session(options: api.SessionOptions = {}): Promise<api.Session> {
     checkOptions('session', options);
+    const connection = await this.#openSession(options);
+    const onEnd = (): void => {
+      this.#sessions.delete(connection);
+      this.#lostSessions.add(connection);
+    };
+    return new ClientSession(connection, this.#context, { onEnd });
+  }
+
+  async #openRecipeSession(): Promise<api.Session> {
+    if (this.#closePromise === undefined)
+      this.#unsubscribeFromSignals ??= this.#subscribeToSignals();
+    const connection = await this.#openSession({});
+    this.#recipeSessions.add(connection);
+    return new ClientSession(connection, this.#context, {
+      onEnd: () => void this.#sessions.delete(connection),
+      onClose: () => this.#lostSessions.add(connection),
+    });
+  }
+
+  /** Closes the client on a signal while it has locks, after the process's servers have drained. */
+  #subscribeToSignals(): (() => void) | undefined {
+    const isIdle = (): boolean => !this.#recipeDeps.session.isInUse;
+    return this.#context.onShutdownSignal?.({
+      shutDown: async () => undefined,
+      releaseResources: async () => {
+        if (!isIdle() && !this.#registrations.shutdowns.handlesSignals)
+          await this.#startClose(true);
+      },
+      isIdle,
+      mustExit: () => this.#hasReleasedHandles,
+    });
+  }
+
+  async #openSession(options: api.SessionOptions): Promise<Connection> {
     this.#checkOpen(options.signal);
     const { timeoutMs = SESSION_TIMEOUT_MS_DEFAULT, graceMs = 0, signal } = options;
     checkInteger('timeoutMs', timeoutMs);
@@ -234,16 +285,15 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       this.#unconfirmedSessions.takeConfig(timeoutMs, graceMs),
     );
     this.#sessions.add(connection);
-    const untrackSession = (): void => void this.#sessions.delete(connection);
     try {
       const { time, timeoutMs } = this.#context;
       await waitUntilOpen(connection, { time, timeoutMs, signal });
     } catch (error) {
-      untrackSession();
+      this.#sessions.delete(connection);
       this.#unconfirmedSessions.remember(connection.sessionManager);
       throw error;
     }
-    return new ClientSession(connection, this.#context, untrackSession);
+    return connection;
   }
 
   lock(path: string): api.Lock {
@@ -464,16 +514,57 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   #checkOpen(signal: AbortSignal | undefined): void {
     checkSignal(signal);
     if (signal?.aborted === true) throw abortedError(signal);
-    if (this.#closePromise !== undefined) throw clientClosedError();
+    if (this.#closePromise !== undefined || this.#closeController.signal.aborted)
+      throw clientClosedError();
   }
 
-  async #close(): Promise<void> {
+  #startClose(isProcessSignal: boolean): Promise<void> {
+    // An abort listener may close the client again before the promise is stored.
+    if (this.#closeController.signal.aborted)
+      return Promise.resolve().then(() => this.#closePromise);
+    this.#closePromise ??= this.#close(isProcessSignal);
+    return this.#closePromise;
+  }
+
+  /** Stops the code that runs under locks, and keeps the locks of a function that does not stop. */
+  async #stopHolders(isProcessSignal: boolean): Promise<void> {
+    const timeoutMs =
+      this.#context.shutdownTimeoutMs ??
+      this.#registrations.shutdowns.longestTimeoutMs ??
+      SHUTDOWN_TIMEOUT_MS_DEFAULT;
+    const result = await this.#recipeDeps.holders.stop(timeoutMs, isProcessSignal);
+    this.#hasReleasedHandles = result.hasUnreleasedHandles && !result.hasRunningFunctions;
+    if (!result.hasRunningFunctions) return;
+    const text = 'a function has not returned after its signal aborted; its lock is left to expire';
+    this.#context.log.warn({ timeoutMs }, text);
+    for (const connection of this.#sessions)
+      connection.isDetached = this.#recipeSessions.has(connection);
+  }
+
+  async #close(isProcessSignal: boolean): Promise<void> {
+    const { holders } = this.#recipeDeps;
     this.#removeAbortListener?.();
     this.#closeController.abort();
+    const holdersStopped = this.#stopHolders(isProcessSignal);
+    try {
+      // A function may need the client's views and calls to finish its work.
+      if (holders.hasFunctions) {
+        this.#deregistered = this.#registrations.onClientClose();
+        await Promise.all([this.#deregistered, holdersStopped]);
+      }
+      await this.#closeResources(holdersStopped);
+    } finally {
+      this.#unsubscribeFromSignals?.();
+      holders.markClosed();
+    }
+  }
+
+  async #closeResources(holdersStopped: Promise<void>): Promise<void> {
     await Promise.all([...this.#discoveries].map((discovery) => discovery.close()));
     const diskCacheClosed = this.#diskCache?.close();
     await this.#registrations.onClientClose();
-    await Promise.all([...this.#sessions].map((session) => session.close()));
+    await holdersStopped;
+    await Promise.all([...this.#sessions, this.#lostSessions].map((session) => session.close()));
     await this.#registrations.close();
     await diskCacheClosed;
     this.#callStats.close();
@@ -502,88 +593,3 @@ const STATUS_TIMEOUT_MS = 1_000;
  * peers.
  */
 const MEMBERS_TIMEOUT_MS = 2_000;
-
-/**
- * The public `Session` object. It offers the node operations, creates ephemeral nodes by default,
- * and has a signal that aborts when the session is lost or closed.
- */
-export class ClientSession extends TreeCalls implements api.Session {
-  readonly #connection: Connection;
-  readonly #endSignal = new EndSignal();
-  readonly #listener: Disposable;
-  readonly #onEnd: () => void;
-
-  constructor(connection: Connection, config: TreeCallsOptions, onEnd: () => void) {
-    super(connection, config);
-    this.#connection = connection;
-    this.#onEnd = onEnd;
-    this.#listener = connection.sessionManager.state.listen(() => this.#checkEnded());
-    this.#checkEnded();
-  }
-
-  get id(): number {
-    return this.#connection.sessionManager.id ?? 0;
-  }
-
-  get timeoutMs(): number {
-    return this.#connection.sessionManager.timeoutMs;
-  }
-
-  get state(): api.SessionState {
-    this.#connection.hasEnded();
-    return this.#connection.sessionManager.state.value;
-  }
-
-  get signal(): AbortSignal {
-    return this.#endSignal.signal;
-  }
-
-  states(options: { readonly signal?: AbortSignal | undefined } = {}) {
-    checkOptions('states', options);
-    return this.#connection.sessionManager.state.iterate(options.signal);
-  }
-
-  override create(
-    path: string,
-    data: api.Bytes = '',
-    options: api.CreateOptions = {},
-  ): Promise<api.CreateResult> {
-    return super.create(path, data, { kind: 'ephemeral', ...options });
-  }
-
-  async close(): Promise<void> {
-    await this.#connection.close();
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
-  #checkEnded(): void {
-    if (this.state !== 'LOST' && this.state !== 'CLOSED') return;
-    this.#listener?.[Symbol.dispose]();
-    const reason =
-      this.#connection.endError ?? new RollcallError('CLOSED', 'the session was closed');
-    this.#endSignal.end(reason);
-    this.#onEnd();
-  }
-}
-
-/**
- * Waits until the session is open. On failure or timeout, closes the connection and throws the
- * cause.
- */
-async function waitUntilOpen(
-  connection: Connection,
-  { time, timeoutMs, signal }: DeadlineOptions & { readonly timeoutMs: number },
-): Promise<void> {
-  const isSettled = (state: api.SessionState): boolean => state !== 'SUSPENDED';
-  const state = await withDeadline({ time, timeoutMs, signal }, (limit) =>
-    connection.sessionManager.state.waitFor(isSettled, limit),
-  );
-  if (state === 'CONNECTED') return;
-  if (state === 'CLOSED') throw clientClosedError();
-  await connection.close();
-  if (signal?.aborted === true) throw abortedError(signal);
-  throw connection.getFailureCause(`timed out after ${timeoutMs} ms while opening the session`);
-}

@@ -274,6 +274,7 @@ export type {
   NodeVersion,
   Replacement,
   RevisionNumber,
+  SessionTransaction,
   SetResult,
   Transaction,
   TransactionResult,

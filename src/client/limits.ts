@@ -3,10 +3,20 @@
 /** Assumed bound on the relative rate error of two monotonic clocks. */
 export const CLOCK_RATE_ERROR = 0.05;
 /**
- * Maximum number of concurrent holders of a semaphore. Each waiter reads the queue of all holders,
- * which can take a few hundred kilobytes.
+ * Maximum number of concurrent holders of a semaphore. Each client that has waiters watches that
+ * many nodes.
  */
 export const SEMAPHORE_LIMIT_MAX = 1_000;
+/**
+ * How long the session of a client's locks stays open without any, so that a loop of acquisitions
+ * does not pay two more writes for each. It delays the exit of an idle process by as much.
+ */
+export const SESSION_LINGER_MS = 100;
+/**
+ * How long a process that stops on a signal waits for the application to release the locks that it
+ * has acquired by hand. It is short, because a leader may rely on the close and never resign.
+ */
+export const RELEASE_WAIT_MS_MAX = 2_000;
 /**
  * Delay before reporting call statistics when calls to the new version of a traffic split fail. It
  * is shorter than usual, so that a bad rollout can be rolled back within seconds.

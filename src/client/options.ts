@@ -18,7 +18,10 @@ import type { BackoffOptions, ClientLogger, ClientOptions, TlsOptions } from './
 
 /** Validated client configuration with all defaults applied. See `ClientOptions` for the fields. */
 export interface ClientConfig
-  extends Pick<ClientOptions, 'token' | 'insecure' | 'signal' | 'sessionStore'> {
+  extends Pick<
+    ClientOptions,
+    'token' | 'insecure' | 'signal' | 'sessionStore' | 'shutdownTimeoutMs'
+  > {
   readonly timeoutMs: number;
   readonly learnMembers: boolean;
   readonly failFast: boolean;
@@ -46,7 +49,9 @@ export function resolveClientConfig(options: ClientOptions): ClientConfig {
   const { timeoutMs = TIMEOUT_MS_DEFAULT, learnMembers = true, failFast = false } = options;
   const { label = defaultLabel(), namespace = process.env.ROLLCALL_NAMESPACE ?? '' } = options;
   const { root, locality, backoff = {}, tls, token, insecure, cacheDir, logger, signal } = options;
+  const { shutdownTimeoutMs } = options;
   checkDurationMs('timeoutMs', timeoutMs);
+  if (shutdownTimeoutMs !== undefined) checkDurationMs('shutdownTimeoutMs', shutdownTimeoutMs);
   check('learnMembers', typeof learnMembers === 'boolean', 'true or false');
   check('failFast', typeof failFast === 'boolean', 'true or false');
   checkLabel(label);
@@ -69,6 +74,7 @@ export function resolveClientConfig(options: ClientOptions): ClientConfig {
   check('cacheDir', cacheDir === undefined || isNonEmptyString(cacheDir), 'a directory path');
   return {
     timeoutMs,
+    shutdownTimeoutMs,
     learnMembers,
     failFast,
     label,

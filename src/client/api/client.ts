@@ -18,7 +18,19 @@ import type {
 import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
 import type { ClientDescription, ClientState, SessionState } from './state-descriptions.js';
 import type { Traffic, TrafficOptions } from './traffic.js';
-import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
+import type {
+  AuditInfo,
+  Bytes,
+  CallOptions,
+  CreateOptions,
+  CreateResult,
+  DeleteResult,
+  MemberCallOptions,
+  SessionTransaction,
+  TransactionResult,
+  TransactOptions,
+  Tree,
+} from './tree.js';
 import type { Value, ValueOptions } from './value.js';
 
 export type { MemberStatusView, MemberSummary } from '../../common/rpc/response-views.js';
@@ -27,6 +39,11 @@ export type { MemberStatusView, MemberSummary } from '../../common/rpc/response-
 export interface ClientOptions {
   /** Default timeout in milliseconds for calls that do not set their own. Default: 5000. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * How long closing the client waits for the functions that run under its locks, in milliseconds.
+   * Default: the longest `shutdownTimeoutMs` that was passed to `register`, else 7000.
+   */
+  readonly shutdownTimeoutMs?: number | undefined;
   /**
    * If true, the client discovers the other members from the cluster, so one endpoint is enough.
    * Default: true.
@@ -163,7 +180,12 @@ export interface Client extends Tree, AsyncDisposable {
   states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<ClientState>;
   /** Resolves once the client is connected to a member. */
   ready(options?: CallOptions): Promise<Client>;
-  /** Closes the client: deregisters its instances, closes its sessions and ends all iterators. */
+  /**
+   * Closes the client: deregisters its instances, closes its sessions and ends all iterators. It
+   * first aborts the signals of the functions that run under its locks, and waits for them for up to
+   * `shutdownTimeoutMs`. If one is still running then, its lock is left to expire. A call from inside
+   * such a function resolves once the instances are deregistered, and the rest follows its return.
+   */
   close(): Promise<void>;
 
   /** Opens a new session, which can own ephemeral nodes. */
@@ -258,6 +280,19 @@ export interface Session extends Tree, AsyncDisposable {
   readonly signal: AbortSignal;
   /** Yields the current session state, followed by every change. */
   states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<SessionState>;
-  /** Ends the session and deletes its ephemeral nodes. */
+  /** Like `Tree.create`, but the default kind is `ephemeral`, also for a node that `put` creates. */
+  create(path: string, data?: Bytes | null, options?: CreateOptions): Promise<CreateResult>;
+  /**
+   * Like `Tree.transact`. The transaction's `create` makes a persistent node by default, unlike that
+   * of the session. Use its `createEphemeral` for a node that ends with the session.
+   */
+  transact(
+    build: (t: SessionTransaction) => void,
+    options?: TransactOptions,
+  ): Promise<TransactionResult>;
+  /**
+   * Ends the session and deletes its ephemeral nodes. The client does this for a LOST session by
+   * itself, as soon as it reaches the cluster again.
+   */
   close(): Promise<void>;
 }

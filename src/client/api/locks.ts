@@ -9,8 +9,8 @@ import type { Bytes, CallOptions } from './tree.js';
 export interface LockOptions {
   /**
    * How long to wait, in milliseconds. By default the call waits until `signal` aborts, even
-   * through lost connections and revoked permissions. With 0, it fails with TIMEOUT if the lock is
-   * already held; that check may take up to the client's timeout.
+   * through lost sessions, deleted nodes and revoked permissions. With 0, it fails with TIMEOUT if
+   * the lock is already held; that check may take up to the client's timeout.
    */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -19,10 +19,10 @@ export interface LockOptions {
 /** An acquired lock. Disposing it releases the lock. */
 export interface HeldLock extends AsyncDisposable {
   /**
-   * Aborts when the lock is no longer held: its session is LOST, its node was deleted, or it was
-   * released (reason CLOSED). The abort happens before another client can acquire the lock, unless
-   * the node or session was removed externally or this process was suspended. In those cases only
-   * the fencing token protects the resource.
+   * Aborts when the holder must stop: its session is LOST, its node was deleted, or the lock was
+   * released or the client is closing (reason CLOSED). The abort happens before another client can
+   * acquire the lock, unless the node or session was removed externally or this process was
+   * suspended. In those cases only the fencing token protects the resource.
    */
   readonly signal: AbortSignal;
   /**
@@ -61,7 +61,10 @@ export interface Lock {
    * the queue.
    */
   acquire(options?: LockOptions): Promise<HeldLock>;
-  /** Acquires the lock, runs `fn`, and releases the lock afterwards, even if `fn` throws. */
+  /**
+   * Acquires the lock, runs `fn`, and releases the lock afterwards, even if `fn` throws. Closing the
+   * client aborts the signal passed to `fn`, and waits for `fn` before it releases the lock.
+   */
   run<T>(
     fn: (held: Omit<HeldLock, 'release' | typeof Symbol.asyncDispose>) => Promise<T>,
     options?: LockOptions,

@@ -77,7 +77,8 @@ export interface Listing {
 /** Options for `Tree.create`. */
 export interface CreateOptions extends CallOptions {
   /**
-   * Kind of node. Default: `persistent`. Use `ephemeral` for a node that is owned by the session.
+   * Kind of node. An `ephemeral` node is owned by the session. Default: `ephemeral` in
+   * `Session.create`; `persistent` in `Client.create` and in every transaction.
    */
   readonly kind?: NodeKind | undefined;
   /**
@@ -182,6 +183,7 @@ export interface NodeCounters {
 export interface Transaction {
   /** Adds a guard. The transaction fails unless the node at `path` meets the conditions. */
   check(path: string, conditions: GuardConditions): this;
+  /** Creates a node, which is persistent by default, even in the transaction of a session. */
   create(
     path: string,
     data?: Bytes | null,
@@ -194,6 +196,16 @@ export interface Transaction {
    * copied from another cluster.
    */
   advanceCounters(path: string, numbers: NodeCounters): this;
+}
+
+/** Builder for a transaction of a session. */
+export interface SessionTransaction extends Transaction {
+  /** Creates a node that is deleted when the session ends. */
+  createEphemeral(
+    path: string,
+    data?: Bytes | null,
+    options?: Pick<CreateOptions, 'sequential' | 'acl'>,
+  ): this;
 }
 
 /** Result of one operation in a transaction. */

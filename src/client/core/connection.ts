@@ -108,8 +108,10 @@ export class Connection {
     this.#time = time;
     this.seen = clientState.cluster;
     this.sessionManager = new SessionManager(session, label, entropy);
-    this.#keepAlive = createKeepAlive(time);
-    if (!session.isLazy) logSessionStateChanges(this.sessionManager, log);
+    // Nobody waits for the close of a lost session, so it does not keep the process alive.
+    const isCleanup = session.lost !== undefined;
+    this.#keepAlive = isCleanup ? () => undefined : createKeepAlive(time);
+    if (!session.isLazy && !isCleanup) logSessionStateChanges(this.sessionManager, log);
     this.#lastUsedAtMs = time.nowMs();
     const onChanged = this.#scheduleFlush;
     this.#timer = new DeadlineTimer(time, (wasPaused, lateMs) => this.#onTimer(wasPaused, lateMs));
@@ -377,6 +379,8 @@ export class Connection {
     // A client with one endpoint learns the cluster epoch only from its first response.
     if (sessionManager.dropStoredIfForeign(this.seen.clusterEpoch)) return this.#restart(0);
     if (sessionManager.dropReusedIfWritten(response.lastSeq)) return this.#restart(0);
+    if (sessionManager.config.lost !== undefined && this.#outbox.isEmpty)
+      this.#outbox.resumeAfter(response.lastSeq);
     if (sessionManager.config.isResumable === true) {
       if (sessionManager.id === undefined) this.#outbox.resumeAfter(response.lastSeq);
       // Another process has written in the session, so this one's numbers are no longer valid.
@@ -467,7 +471,8 @@ export class Connection {
     this.#outbox.giveUpAll((outcome) => withOutcome(error, outcome));
     this.watches.rejectUnestablished(error);
     const { config, id, mayHaveExpired } = this.sessionManager;
-    if (!config.isLazy && (id === undefined || mayHaveExpired.value)) this.#loseSession(error);
+    const isOverdue = mayHaveExpired.value || config.lost !== undefined;
+    if (!config.isLazy && (id === undefined || isOverdue)) this.#loseSession(error);
   }
 
   /**

@@ -75,6 +75,11 @@ export function sessionEndedError(cause: string): RollcallError {
   return new RollcallError('SESSION_EXPIRED', `the session has ended: ${cause}`);
 }
 
+export function sessionRequiredError(): RollcallError {
+  const text = 'ephemeral nodes require a session; create them through session()';
+  return new RollcallError('NO_SESSION', text);
+}
+
 export function epochChangedError(): RollcallError {
   const text =
     'the cluster was replaced or restored; the request was meant for the previous cluster epoch';

@@ -15,6 +15,7 @@ import { toPlainMessage } from '../../common/rpc/protobuf-schema.js';
 import type * as api from '../types.js';
 import type { Connection } from './connection.js';
 import { createSharedDeadline } from './deadline.js';
+import { sessionRequiredError } from './errors.js';
 import type { OperationPlan } from './operation.js';
 import { NO_ROOT, type PathPrefix } from './path-prefix.js';
 import {
@@ -181,12 +182,15 @@ export class TreeCalls implements api.Tree {
   }
 
   transact(
-    build: (t: api.Transaction) => void,
+    build: (t: api.SessionTransaction) => void,
     options: api.TransactOptions = {},
   ): Promise<api.TransactionResult> {
     const buildPlan = (): OperationPlan<api.TransactionResult> => {
       checkFunction('build', build);
-      const builder = new TransactionBuilder(this.#root);
+      const builder = new TransactionBuilder(
+        this.#root,
+        !this.#connection.sessionManager.config.isLazy,
+      );
       checkNotAsync(build(builder));
       return builder.toPlan(options);
     };
@@ -387,13 +391,15 @@ function parseGetAclResponse(response: OperationResponse): api.AclResult {
 }
 
 /** Collects the guards and operations of one transaction and parses its results. */
-export class TransactionBuilder implements api.Transaction {
+export class TransactionBuilder implements api.SessionTransaction {
   readonly #root: PathPrefix;
+  readonly #hasSession: boolean;
   readonly #guards: Outgoing<wire.Guard>[] = [];
   readonly #operations: Outgoing<wire.Operation>[] = [];
   #bytes = 0;
 
-  constructor(root = NO_ROOT) {
+  constructor(root = NO_ROOT, hasSession = false) {
+    this.#hasSession = hasSession;
     this.#root = root;
   }
 
@@ -409,6 +415,11 @@ export class TransactionBuilder implements api.Transaction {
   create(path: string, data: api.Bytes | null = '', options: NodeOptions = {}): this {
     const create = createMessage(this.#root.toFullPath(path), data, options);
     return this.#add({ create }, estimateBytes(create));
+  }
+
+  createEphemeral(path: string, data: api.Bytes | null = '', options: NodeOptions = {}): this {
+    if (!this.#hasSession) throw sessionRequiredError();
+    return this.create(path, data, { ...options, kind: 'ephemeral' });
   }
 
   set(path: string, data: api.Bytes | null, { version }: VersionCondition = {}): this {

@@ -243,6 +243,13 @@ export interface SessionConfig {
   readonly isResumable?: boolean | undefined;
   /** The session of an earlier process, which is resumed if it still exists. */
   readonly stored?: StoredSession | undefined;
+  /** A session that the client has given up. The connection attaches to it only to close it. */
+  readonly lost?: LostSession | undefined;
+}
+
+interface LostSession {
+  readonly id: number;
+  readonly secret: Buffer;
 }
 
 /**
@@ -282,6 +289,8 @@ export class SessionManager {
   /** The stored session, until it is opened or dropped. */
   #stored: StoredSession | undefined;
   id: number | undefined;
+  /** The session, if it has expired only by the client's clock. */
+  #lost: LostSession | undefined;
   #tracker: SessionStateTracker | undefined;
   #attachState: 'detached' | 'greeting' | 'attached' = 'detached';
   /** Request ID of the pending open or attach handshake. */
@@ -302,7 +311,8 @@ export class SessionManager {
     this.#stored = config.stored;
     this.#secret = config.stored
       ? Buffer.from(config.stored.secret, 'hex')
-      : config.previousAttempt?.secret;
+      : (config.lost ?? config.previousAttempt)?.secret;
+    this.id = config.lost?.id;
     this.#unansweredHandshakes = config.previousAttempt?.unansweredHandshakes ?? 0;
   }
 
@@ -458,8 +468,16 @@ export class SessionManager {
     const previousState = this.#tracker?.state;
     if (this.#tracker === undefined || previousState === 'LOST') return false;
     const currentState = this.#tracker.tick(nowMs);
-    if (currentState !== 'LOST') this.#publishState(this.#tracker, nowMs);
+    if (currentState === 'LOST') this.#lost = { id: this.id!, secret: this.#secret! };
+    else this.#publishState(this.#tracker, nowMs);
     return currentState === 'LOST';
+  }
+
+  /** Returns the session if the client has given it up, although the cluster may still have it. */
+  takeLost(): LostSession | undefined {
+    const lost = this.#lost;
+    this.#lost = undefined;
+    return lost;
   }
 
   get touchDueMs(): number {

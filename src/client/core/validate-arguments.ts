@@ -182,6 +182,7 @@ const BALANCING_OPTIONS: OptionSchemaFor<api.BalancingOptions> = {
 const OPTIONS_BY_CALL = {
   connect: {
     timeoutMs: true,
+    shutdownTimeoutMs: true,
     learnMembers: true,
     failFast: true,
     label: true,

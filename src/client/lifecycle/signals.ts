@@ -20,6 +20,13 @@ export interface SignalSubscriber {
    * down, unless the application has its own handler for the signal.
    */
   releaseResources(): Promise<void>;
+  /**
+   * Returns true while there is nothing to shut down, so that a signal has its default effect. A
+   * component that is often idle stays subscribed, because removing a listener may drop a signal.
+   */
+  isIdle?(): boolean;
+  /** Returns true if the process must not keep running after `releaseResources`. */
+  mustExit?(): boolean;
 }
 
 /** The signals that request a shutdown: supervisors send SIGTERM; terminals and PM2 send SIGINT. */
@@ -82,7 +89,7 @@ class SignalDispatcher {
   }
 
   get #isNeeded(): boolean {
-    return this.#subscribers.size > 0 || this.#activeShutdowns > 0;
+    return this.#activeShutdowns > 0 || [...this.#subscribers].some((it) => !it.isIdle?.());
   }
 
   /**
@@ -95,7 +102,8 @@ class SignalDispatcher {
   }
 
   #removeListenerIfUnused(): void {
-    if (!this.#isNeeded && !this.#hasSharedSignal) process.off(this.#signal, this.#onSignal);
+    if (this.#subscribers.size === 0 && this.#activeShutdowns === 0 && !this.#hasSharedSignal)
+      process.off(this.#signal, this.#onSignal);
   }
 
   /**
@@ -134,6 +142,7 @@ class SignalDispatcher {
     this.#activeShutdowns--;
     this.#removeListenerIfUnused();
     if (!isFromOs || !isOnlyHandler) return;
+    if (subscribers.some((subscriber) => subscriber.mustExit?.())) this.#terminate();
     // The IPC channel would keep a cluster worker alive until PM2 kills it, after 1.6 s.
     if (!this.#isNeeded) process.channel?.unref?.();
     setTimeout(() => this.#terminate(), LINGER_MS_MAX).unref();

@@ -5,14 +5,14 @@ import { sleep } from '../../common/lib/time/timeout.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
 import { createSharedDeadline } from '../core/deadline.js';
-import { abortedError } from '../core/errors.js';
+import { abortedError, clientClosedError } from '../core/errors.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { createAbortableIterator, ObservableValue } from '../core/observable.js';
 import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
-import { type AcquiredLock, acquire, type WaitOptions } from './lock.js';
+import { type AcquiredLock, acquire, type WaitOptions } from './acquire.js';
 import type { RecipeDeps } from './shared-session.js';
-import { isQueueNode, listQueueNodes } from './wait-queue.js';
+import { formatPrefix, isQueueNode, scanQueue } from './wait-queue.js';
 
 /**
  * Delay before campaigning again after losing leadership. It prevents a tight loop if another
@@ -22,7 +22,7 @@ const RECAMPAIGN_DELAY_MS = 200;
 
 export function createElection(deps: RecipeDeps, path: string): api.Election {
   const authErrors = new AuthErrorTracker(deps.log, { path });
-  const waitOptions = { path, kind: 'candidate', authErrors };
+  const waitOptions = { path, prefix: formatPrefix('candidate'), limit: 1, authErrors };
   return {
     path,
     get error() {
@@ -30,7 +30,8 @@ export function createElection(deps: RecipeDeps, path: string): api.Election {
     },
     async campaign(value, options = {}) {
       checkOptions('campaign', options);
-      return toLeadership(await acquire(deps, { ...waitOptions, data: value }, options));
+      const heldLock = await acquire(deps, { ...waitOptions, data: value }, options);
+      return toLeadership(heldLock.handOver());
     },
     run: (fn, options = {}) => runElected({ deps, waitOptions }, fn, options),
     leader: (options = {}) => readLeader(deps, path, options),
@@ -52,16 +53,22 @@ async function runElected<T>(
   checkOptions('election.run', options);
   checkFunction('fn', fn);
   const { value = deps.label, signal } = options;
-  for (;;) {
-    const candidate = { ...waitOptions, data: value, retryIfDenied: true };
-    const leadership = toLeadership(await acquire(deps, candidate, { signal }));
-    const [outcome] = await Promise.allSettled([runAsLeader(leadership, fn, signal)]);
+  for (let isRejoining = false; ; isRejoining = true) {
+    const candidate = { ...waitOptions, data: value, retryIfDenied: true, isRejoining };
+    const heldLock = await acquire(deps, candidate, { signal });
+    const leadership = toLeadership(heldLock);
+    const [outcome] = await Promise.allSettled([
+      deps.holders.run(heldLock.queueNode, () => runAsLeader(leadership, fn, signal)),
+    ]);
+    const wasLost = leadership.signal.aborted;
+    await heldLock.releaseQuietly();
+    if (deps.holders.stopSignal.aborted) {
+      await deps.holders.waitUntilClosed();
+      if (wasLost) throw clientClosedError();
+    }
     // Return the callback's result only if leadership was not lost. Otherwise another leader may
     // have taken over, and the work may not be valid.
-    if (!leadership.signal.aborted) {
-      await leadership.resign().catch((error) => {
-        deps.log.warn({ error }, 'the cluster did not confirm resigning from leadership');
-      });
+    if (!wasLost) {
       if (outcome.status === 'rejected') throw outcome.reason;
       return outcome.value;
     }
@@ -84,13 +91,13 @@ async function runAsLeader<T>(
 }
 
 function toLeadership(heldLock: AcquiredLock): api.Leadership {
-  const { signal, createRevision, session, path } = heldLock.queueNode;
+  const { signal, createRevision } = heldLock.queueNode;
   return {
     signal,
     fencingToken: createRevision,
     async set(value, options) {
       signal.throwIfAborted();
-      await session.set(path, value, options);
+      await heldLock.queueNode.set(value, options);
     },
     resign: () => heldLock.release(),
     [Symbol.asyncDispose]: () => heldLock.release(),
@@ -109,11 +116,16 @@ async function readLeader(
   checkOptions('leader', options);
   const { timeoutMs = deps.timeoutMs } = options;
   const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => deps.time.nowMs());
-  const nextCallOptions = (): api.CallOptions => ({ ...options, timeoutMs: nextTimeoutMs() });
+  const getCallOptions = (): api.CallOptions => ({ ...options, timeoutMs: nextTimeoutMs() });
   for (;;) {
-    const [firstNode] = await listQueueNodes(deps.tree, path, nextCallOptions());
+    let firstNode: TreeNode | undefined;
+    for await (const { node } of scanQueue(deps.tree, path, {
+      getCallOptions,
+      canSkip: () => true,
+    }))
+      if (firstNode === undefined || compareNodesByCreation(node, firstNode) < 0) firstNode = node;
     if (firstNode === undefined) return undefined;
-    const node = await deps.tree.get(firstNode.path, nextCallOptions());
+    const node = await deps.tree.get(firstNode.path, getCallOptions());
     if (node?.stat.createRevision === firstNode.stat.createRevision) return toLeader(node);
   }
 }
@@ -155,7 +167,7 @@ async function* readLeaders(
     onEvent: (event) => {
       if (!applyEvent(queue, event)) return;
       authErrors.clear();
-      queueHead.set([...queue.values()].sort(compareNodesByCreation)[0]);
+      queueHead.set(queue.values().next().value);
     },
     onDenied: (error) => void authErrors.recordIfAuthError(error),
     onEnd: (error) => {
@@ -174,15 +186,16 @@ async function* readLeaders(
 }
 
 /**
- * Applies a watch event to the queue, and returns false if the event carries no node data.
- * Unchanged nodes keep their object identity. Data is compared too, because a node from another
- * cluster could have the same revision numbers.
+ * Applies a watch event to the queue, which is in creation order, and returns false if the event
+ * carries no node data. Unchanged nodes keep their object identity. Data is compared too, because a
+ * node from another cluster could have the same revision numbers.
  */
 function applyEvent(queue: Map<string, TreeNode>, event: api.WatchEvent): boolean {
   if (event.type === 'snapshot') {
     const previousQueue = new Map(queue);
     queue.clear();
-    for (const node of event.nodes) upsertNode(queue, previousQueue.get(node.path), node);
+    for (const node of event.nodes.toSorted(compareNodesByCreation))
+      upsertNode(queue, previousQueue.get(node.path), node);
   } else if (event.type === 'change') {
     for (const { type, path, node } of event.changes) {
       if (type === 'deleted') queue.delete(path);

@@ -3,57 +3,85 @@
  * dependencies of those recipes.
  */
 
-import type { Time } from '../../common/lib/environment.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
-import type { Entropy } from '../core/entropy.js';
 import type { TreeWatch } from '../core/watch.js';
+import { SESSION_LINGER_MS } from '../limits.js';
 import type { ClientLogger, Session, Tree } from '../types.js';
+import type { Holders } from './holders.js';
 
 interface SessionRef {
   readonly opening: Promise<Session>;
   users: number;
+  cancelClose?: Cancel;
+}
+
+export interface SharedSessionDeps {
+  readonly time: Time;
+  /** Opens a session that has no disconnect grace period and is closed with the client. */
+  readonly open: () => Promise<Session>;
+  /** Called when a session was closed for lack of users. */
+  readonly onClosed?: () => void;
 }
 
 /**
- * The session shared by all locks and elections of a client. It is opened for the first user and
- * closed after the last. One session is enough because each lock has its own node; separate
- * sessions would cost a connection and two more writes per lock. Invariant: a session that has
- * ended gets no new users.
+ * The session shared by all locks, elections and groups of a client. It is opened for the first user
+ * and closed shortly after the last. One session is enough because each lock has its own node;
+ * separate sessions would cost a connection and two more writes per lock.
+ *
+ * Invariants: a session that has ended gets no new users. Even a lost session is closed only after
+ * its last user, whose function may still be running.
  */
 export class SharedSession {
-  readonly #open: () => Promise<Session>;
+  readonly #deps: SharedSessionDeps;
   #current: SessionRef | undefined;
+  /** The users of the current session and of lost ones. */
+  #userCount = 0;
 
-  /**
-   * `open` must open a session that has no disconnect grace period and is closed with the client.
-   */
-  constructor(open: () => Promise<Session>) {
-    this.#open = open;
+  constructor(deps: SharedSessionDeps) {
+    this.#deps = deps;
+  }
+
+  get isInUse(): boolean {
+    return this.#userCount > 0;
   }
 
   /**
    * Acquires a reference to the session. The caller must call the returned function exactly once to
    * release it.
    */
-  async acquire(): Promise<{ readonly session: Session; readonly release: () => Promise<void> }> {
+  async acquire(): Promise<{ readonly session: Session; readonly release: () => void }> {
     this.#current ??= this.#start();
     const sessionRef = this.#current;
+    sessionRef.cancelClose?.();
     sessionRef.users++;
-    const session = await sessionRef.opening;
-    if (session.signal.aborted) throw session.signal.reason;
-    const release = async (): Promise<void> => {
-      sessionRef.users--;
-      if (sessionRef.users > 0) return;
-      this.#clearIfCurrent(sessionRef);
-      await session.close();
+    this.#userCount++;
+    let session: Session | undefined;
+    const release = (): void => {
+      this.#userCount--;
+      if (--sessionRef.users > 0) return;
+      sessionRef.cancelClose = this.#deps.time.after(SESSION_LINGER_MS, () => {
+        this.#clearIfCurrent(sessionRef);
+        void session?.close();
+        this.#deps.onClosed?.();
+      });
     };
-    return { session, release };
+    try {
+      session = await sessionRef.opening;
+      session.signal.throwIfAborted();
+      return { session, release };
+    } catch (error) {
+      release();
+      throw error;
+    }
   }
 
   #start(): SessionRef {
-    const sessionRef = { opening: this.#open(), users: 0 };
+    const sessionRef = { opening: this.#deps.open(), users: 0 };
     const clear = (): void => this.#clearIfCurrent(sessionRef);
-    sessionRef.opening.then(({ signal }) => signal.addEventListener('abort', clear), clear);
+    const onOpened = ({ signal }: Session): void =>
+      signal.aborted ? clear() : signal.addEventListener('abort', clear);
+    sessionRef.opening.then(onOpened, clear);
     return sessionRef;
   }
 
@@ -73,7 +101,7 @@ export interface RecipeDeps {
   /** The session shared by all of the client's locks and elections. */
   readonly session: SharedSession;
   readonly time: Time;
-  readonly entropy: Entropy;
+  readonly holders: Holders;
   readonly log: ClientLogger;
   /** Timeout for single requests to the cluster. It does not limit waiting for other holders. */
   readonly timeoutMs: number;

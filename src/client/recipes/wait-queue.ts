@@ -3,20 +3,18 @@
  * rather than by name so that programs without the SDK can join it. New nodes join only at the
  * back, so a paginated listing finds all of a node's predecessors even if its pages are read at
  * different revisions.
+ *
+ * The SDK's own nodes are *numbered*: their name is a fixed prefix and the sequence suffix. Within
+ * one prefix, name order is creation order, so a range of the queue can be read without the rest.
  */
 
 import { ignoreErrorCodes } from '../../common/model/errors.js';
 import type { Cause } from '../../common/model/event.js';
-import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
-import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
+import { PAGE_NODES_MAX, REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import type { TreeNode } from '../../common/model/node.js';
+import { lastPathSegment } from '../../common/model/path.js';
+import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
-
-export interface WaitQueue {
-  /** The queue's nodes in creation order. The first one holds the lock. */
-  readonly nodes: readonly TreeNode[];
-  /** The listing reflects all changes up to this revision. */
-  readonly revision: api.RevisionNumber;
-}
 
 /**
  * Identifies a node as observed at `revision`. `createRevision` distinguishes it from a later node
@@ -28,36 +26,57 @@ export interface ObservedNode {
   readonly revision: api.RevisionNumber;
 }
 
-/** A waiter's predecessors in the queue, as observed at `revision`. */
-export interface Predecessors extends WaitQueue {
-  /**
-   * Maximum number of concurrent holders. A waiter acquires once it has fewer predecessors than
-   * this.
-   */
-  readonly maxHolders: number;
-}
-
-interface Deletion {
+export interface Deletion {
   /** Why the node was deleted, or undefined if the deletion was not observed directly. */
   readonly cause: Cause | undefined;
+  /**
+   * True if a holder released the node, which it marks by clearing the data in the same revision.
+   * The next waiter then needs no read to learn what else has happened to the queue.
+   */
+  readonly isRelease: boolean;
 }
 
 export interface DeletionListener {
-  /**
-   * Called when the node is deleted. `cause` is undefined if the deletion was not observed
-   * directly.
-   */
-  onDeleted(cause: Cause | undefined): void;
+  /** Called when a member has accepted the watch. */
+  onLive?(): void;
+  onDeleted(deletion: Deletion): void;
   /** Called if the watch ends first, with the error if it failed or undefined if it was closed. */
   onEnd(error: Error | undefined): void;
 }
 
 /**
- * Returns call options with the maximum timeout, for lock operations that must not be abandoned
- * with an unknown outcome. The call ends early only if its session ends or `signal` aborts.
+ * Call options for lock operations that must not be abandoned with an unknown outcome. The call
+ * ends early only if its session ends.
  */
-export function withMaxTimeout(signal?: AbortSignal): api.CallOptions {
-  return { timeoutMs: REQUEST_TIMEOUT_MS_MAX, signal };
+export const MAX_TIMEOUT = { timeoutMs: REQUEST_TIMEOUT_MS_MAX } as const;
+
+const SUFFIX_DIGITS = 10;
+const NUMBERED_NAME = /^(.+-seq-)(\d{10})$/;
+/** The first page of a scan is small, because the scan may skip most of the queue. */
+const FIRST_PAGE_NODES = 8;
+
+/** Returns the name prefix of the numbered nodes of one kind, such as `lock`. */
+export function formatPrefix(kind: string): string {
+  return `${kind}-seq-`;
+}
+
+export function formatName(prefix: string, sequence: number): string {
+  return prefix + String(sequence).padStart(SUFFIX_DIGITS, '0');
+}
+
+/** Returns a cursor that sorts after all numbered names with this prefix. */
+export function formatEndCursor(prefix: string): string {
+  return `${prefix}:`;
+}
+
+/** Returns the sequence number of a numbered node with this prefix, otherwise undefined. */
+export function parseSequence(path: string, prefix: string): number | undefined {
+  const [, nodePrefix, digits] = NUMBERED_NAME.exec(lastPathSegment(path)) ?? [];
+  return nodePrefix === prefix ? Number(digits) : undefined;
+}
+
+export function isQueueNode({ stat }: TreeNode): boolean {
+  return stat.kind === 'ephemeral';
 }
 
 /** Lists all children of a path, following pagination. */
@@ -65,7 +84,7 @@ export async function listAllChildren(
   tree: api.Tree,
   path: string,
   options: api.ListOptions,
-): Promise<WaitQueue> {
+): Promise<Pick<api.Listing, 'nodes' | 'revision'>> {
   const firstPage = await tree.list(path, options);
   const nodes = [...firstPage.nodes];
   for (let { next: after } = firstPage; after !== undefined; ) {
@@ -76,27 +95,33 @@ export async function listAllChildren(
   return { nodes, revision: firstPage.revision };
 }
 
-export async function readQueue(
-  tree: api.Tree,
-  path: string,
-  options: api.CallOptions,
-): Promise<WaitQueue> {
-  const { nodes, revision } = await listAllChildren(tree, path, options);
-  return { nodes: nodes.filter(isQueueNode).sort(compareNodesByCreation), revision };
+export interface ScanOptions {
+  readonly getCallOptions: () => api.CallOptions;
+  /** Returns true if only the first of the numbered nodes with this prefix is needed. */
+  readonly canSkip?: (prefix: string) => boolean;
 }
 
-/** Returns the nodes in the queue at `path`. The result is empty if the path does not exist. */
-export async function listQueueNodes(
+/** Yields the nodes of a queue in name order, and nothing if the path does not exist. */
+export async function* scanQueue(
   tree: api.Tree,
   path: string,
-  options: api.CallOptions,
-): Promise<readonly TreeNode[]> {
-  const queue = await readQueue(tree, path, options).catch(ignoreErrorCodes('NO_NODE'));
-  return queue?.nodes ?? [];
-}
-
-export function isQueueNode({ stat }: TreeNode): boolean {
-  return stat.kind === 'ephemeral';
+  { getCallOptions, canSkip }: ScanOptions,
+): AsyncGenerator<{ readonly node: TreeNode; readonly revision: api.RevisionNumber }> {
+  let limit = FIRST_PAGE_NODES;
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page: api.Listing | undefined = await tree
+      .list(path, { ...getCallOptions(), after, limit })
+      .catch(ignoreErrorCodes('NO_NODE'));
+    if (page === undefined) return;
+    for (const node of page.nodes.filter(isQueueNode)) yield { node, revision: page.revision };
+    const prefix = NUMBERED_NAME.exec(page.next ?? '')?.[1];
+    if (prefix !== undefined && isQueueNode(page.nodes.at(-1)!) && canSkip?.(prefix) === true) {
+      after = formatEndCursor(prefix);
+    } else {
+      after = page.next;
+      limit = Math.min(limit * 4, PAGE_NODES_MAX);
+    }
+  }
 }
 
 /**
@@ -108,67 +133,36 @@ export function onceDeleted(
   node: ObservedNode,
   listener: DeletionListener,
 ): Disposable {
-  const watch = tree.watch(node.path, { from: node.revision });
-  return watchUntilDeletion(watch, (event) => findNodeDeletion(event, node), listener);
-}
-
-/**
- * Waits for a free semaphore slot: calls `onDeleted` as soon as fewer than `maxHolders` of the
- * waiter's predecessors (`nodes`) remain, or `onEnd` if the watch ends first. It watches the whole
- * queue at `path`, because any predecessor may leave first.
- */
-export function onceSlotFree(
-  tree: api.Tree,
-  path: string,
-  { nodes, revision, maxHolders }: Predecessors,
-  listener: DeletionListener,
-): Disposable {
-  const remainingPaths = new Set(nodes.map((node) => node.path));
-  const findDeletion = (event: api.WatchEvent): Deletion | undefined => {
-    if (event.type === 'change')
-      for (const change of event.changes)
-        if (change.type === 'deleted') remainingPaths.delete(change.path);
-    // A snapshot means that events were missed, so make the caller list the queue again.
-    return event.type === 'snapshot' || remainingPaths.size < maxHolders
-      ? { cause: undefined }
-      : undefined;
-  };
-  return watchUntilDeletion(
-    tree.watch(path, { scope: 'children', from: revision }),
-    findDeletion,
-    listener,
-  );
-}
-
-function watchUntilDeletion(
-  watch: api.Watch,
-  findDeletion: (event: api.WatchEvent) => Deletion | undefined,
-  listener: DeletionListener,
-): Disposable {
+  const watch = tree.watch(node.path, { from: node.revision }) as TreeWatch;
   let isDone = false;
-  const finish = (notify: () => void): void => {
+  const finish = (notify?: () => void): void => {
     if (isDone) return;
     isDone = true;
     void watch.close();
-    notify();
+    notify?.();
   };
-  watch.subscribe(
-    (event) => {
-      const deletion = findDeletion(event);
-      if (deletion !== undefined) finish(() => listener.onDeleted(deletion.cause));
+  watch.deliverTo({
+    onEvent: (event) => {
+      if (event.type === 'live') listener.onLive?.();
+      const deletion = findDeletion(event, node);
+      if (deletion !== undefined) finish(() => listener.onDeleted(deletion));
     },
-    (error) => finish(() => listener.onEnd(error)),
-  );
-  return { [Symbol.dispose]: () => finish(() => undefined) };
+    onEnd: (error) => finish(() => listener.onEnd(error)),
+  });
+  return { [Symbol.dispose]: () => finish() };
 }
 
-function findNodeDeletion(
+function findDeletion(
   event: api.WatchEvent,
-  { path, createRevision }: ObservedNode,
+  { createRevision }: ObservedNode,
 ): Deletion | undefined {
-  if (event.type === 'change')
-    return event.changes.find((change) => change.type === 'deleted' && change.path === path);
-  if (event.type !== 'snapshot') return undefined;
-  const stillExists = event.nodes.some(({ stat }) => stat.createRevision === createRevision);
-  return stillExists ? undefined : { cause: undefined };
+  if (event.type === 'snapshot') {
+    const stillExists = event.nodes.some(({ stat }) => stat.createRevision === createRevision);
+    return stillExists ? undefined : { cause: undefined, isRelease: false };
+  }
+  if (event.type !== 'change') return undefined;
+  const index = event.changes.findIndex(({ type }) => type === 'deleted');
+  if (index < 0) return undefined;
+  const { cause, node } = event.changes[index]!;
+  return { cause, isRelease: index > 0 && node.data.length === 0 };
 }

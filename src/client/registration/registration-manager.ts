@@ -76,6 +76,10 @@ export class Registrations {
     return this.#pool.connections;
   }
 
+  get shutdowns(): Pick<ShutdownManager, 'handlesSignals' | 'longestTimeoutMs'> {
+    return this.#shutdowns;
+  }
+
   async register(
     service: string,
     targetArgument: api.RegistrationTarget,

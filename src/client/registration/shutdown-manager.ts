@@ -45,6 +45,8 @@ export class ShutdownManager {
   readonly #registrations: ReadonlySet<ServiceRegistration>;
   readonly #signalBindings = new Set<Binding>();
   #unsubscribe: (() => void) | undefined;
+  /** The longest `shutdownTimeoutMs` that any registration has set. */
+  longestTimeoutMs: number | undefined;
 
   constructor(deps: ShutdownManagerDeps, registrations: ReadonlySet<ServiceRegistration>) {
     this.#deps = deps;
@@ -69,6 +71,8 @@ export class ShutdownManager {
       monitor,
     };
     this.#bindings.set(registration, binding);
+    if (timeoutMs !== undefined)
+      this.longestTimeoutMs = Math.max(this.longestTimeoutMs ?? 0, timeoutMs);
     const shutdown = getServerShutdown(binding);
     if (shutdown !== undefined) join(binding, shutdown);
     if (signals === false || isStatic === true) return;
@@ -87,6 +91,11 @@ export class ShutdownManager {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
   };
+
+  /** True if a registration is left that a signal shuts down. */
+  get handlesSignals(): boolean {
+    return this.#signalBindings.size > 0;
+  }
 
   isShutdownRequested(registration: ServiceRegistration): boolean {
     return this.#bindings.get(registration)!.done !== undefined;

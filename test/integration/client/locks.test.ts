@@ -3,9 +3,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { systemEntropy } from '../../../src/client/core/entropy.js';
 import type { Client, HeldLock, Session } from '../../../src/client/index.js';
-import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
+import { getLocalQueue } from '../../../src/client/recipes/local-queue.js';
+import { createLock } from '../../../src/client/recipes/lock.js';
 import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/common/model/errors.js';
 import { errorWith } from '../../support/assertions/errors.js';
@@ -217,7 +217,7 @@ describe('a lock waiter', () => {
     await expect.poll(() => clientB.describe().sessions).toEqual([]);
   });
 
-  test('a lock waiter is rejected with NO_NODE when another client deletes its node', async () => {
+  test('a lock waiter rejoins the queue when another client deletes its node', async () => {
     const [clientA, clientB] = [createClient(), createClient()];
     const path = newLockPath();
     const held = await clientA.lock(path).acquire();
@@ -227,8 +227,9 @@ describe('a lock waiter', () => {
     const { nodes } = await clientA.list(path);
     const newest = [...nodes].sort((a, b) => b.stat.createRevision - a.stat.createRevision)[0]!;
     await clientA.delete(newest.path);
-    await expect(pendingAcquire).rejects.toMatchObject({ code: 'NO_NODE' });
+    await waitForWaiterCount(clientA, path, 2);
     await held.release();
+    expect((await pendingAcquire).fencingToken).toBeGreaterThan(newest.stat.createRevision);
   });
 
   test('a lock waiter whose session is lost rejoins at the end of the queue', async () => {
@@ -378,14 +379,15 @@ describe('a lock holder', () => {
         throw new RollcallError('RESULT_DROPPED', 'injected error', { outcome: 'unknown' });
       },
       list: session.list.bind(session),
-      delete: session.delete.bind(session),
+      transact: session.transact.bind(session),
+      id: session.id,
       signal: session.signal,
     } as unknown as Session;
-    const joining = joinQueue(
+    const joining = getLocalQueue(
       lossySession,
-      { path, kind: 'lock', data: '' },
-      { entropy: systemEntropy, time: systemTime },
-    );
+      { path, prefix: 'lock-seq-', limit: 1 },
+      systemTime,
+    ).join('');
     await expect(joining).rejects.toMatchObject({ code: 'RESULT_DROPPED' });
     expect((await clientA.get(path))!.stat).toMatchObject({ childCount: 0, createCount: 1 });
   });

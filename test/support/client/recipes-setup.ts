@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { systemEntropy } from '../../../src/client/core/entropy.js';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Client, SessionOptions } from '../../../src/client/index.js';
+import { Holders } from '../../../src/client/recipes/holders.js';
 import { type RecipeDeps, SharedSession } from '../../../src/client/recipes/shared-session.js';
 import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { RollcallError } from '../../../src/common/model/errors.js';
@@ -24,10 +24,13 @@ const noopLogger = {
 
 /** Builds the recipe dependencies as the client does, but with a short session timeout. */
 export function createRecipeDeps(client: Client, options: SessionOptions = {}): RecipeDeps {
-  const session = new SharedSession(() =>
-    client.session({ timeoutMs: SHORT_SESSION_TIMEOUT_MS, ...options }),
-  );
-  const environment = { time: systemTime, entropy: systemEntropy };
+  const session = new SharedSession({
+    time: systemTime,
+    open: () => client.session({ timeoutMs: SHORT_SESSION_TIMEOUT_MS, ...options }),
+    onClosed: () => holders.onIdle(),
+  });
+  const holders = new Holders(systemTime);
+  const environment = { time: systemTime, holders };
   const createTimeoutError = (message: string) => new RollcallError('TIMEOUT', message);
   const watch: RecipeDeps['watch'] = (path, signal) =>
     client.watch(path, { scope: 'children', signal }) as TreeWatch;

@@ -1,6 +1,6 @@
 /** Tests sessions and watches on a client connection while members fail and recover. */
 import { describe, expect, test } from 'vitest';
-import { ClientSession } from '../../../src/client/client.js';
+import { ClientSession } from '../../../src/client/client-session.js';
 import { NO_ROOT } from '../../../src/client/core/path-prefix.js';
 import {
   A,
@@ -337,7 +337,7 @@ test('a session reads as LOST right after a long process stall, before its expir
   const session = new ClientSession(
     connection,
     { root: NO_ROOT, time, timeoutMs: 5_000 },
-    () => undefined,
+    { onEnd: () => undefined },
   );
   await time.advance(100);
   expect(session.state).toBe('CONNECTED');

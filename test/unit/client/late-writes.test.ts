@@ -1,8 +1,7 @@
 /** Tests what the SDK sends after a write has failed for its caller (guarantee C8). */
 import { expect, test } from 'vitest';
-import { systemEntropy } from '../../../src/client/core/entropy.js';
-import type { Session } from '../../../src/client/index.js';
-import { joinQueue } from '../../../src/client/recipes/lock.js';
+import type { CreateResult, Session } from '../../../src/client/index.js';
+import { QueueNode } from '../../../src/client/recipes/queue-node.js';
 import { RollcallError } from '../../../src/common/model/errors.js';
 import { captureError, setUp } from '../../support/client/connection-setup.js';
 import { TestTime } from '../../support/client/test-time.js';
@@ -38,13 +37,11 @@ test('the release of a lock is repeated until the cluster responds', async () =>
   const session = {
     state: 'CONNECTED',
     signal: new AbortController().signal,
-    create: async () => ({ path: '/l/1', stat: {} }),
-    watch: () => ({ subscribe: () => {}, close: () => {} }),
-    delete: async (path: string) =>
-      failures.length > 0 ? Promise.reject(failures.pop()) : deleted.push(path),
+    watch: () => ({ deliverTo: () => {}, close: () => {} }),
+    transact: async () =>
+      failures.length > 0 ? Promise.reject(failures.pop()) : deleted.push('/l/1'),
   } as unknown as Session;
-  const options = { path: '/l', kind: 'lock', data: '' };
-  const node = await joinQueue(session, options, { time, entropy: systemEntropy });
+  const node = new QueueNode(session, { path: '/l/1', stat: {} } as CreateResult, { time });
   await Promise.all([node.leave(), time.advance(1_000)]);
   expect(deleted).toEqual(['/l/1']);
 });

@@ -1,0 +1,275 @@
+/**
+ * Acquires a lock, permit or leadership: joins the wait queue, and rejoins it whenever the place in
+ * it is lost. The participants of a group join in the same way, and do not wait for a turn.
+ */
+
+import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { onAbort, withDeadline } from '../core/deadline.js';
+import { abortedError, clientClosedError } from '../core/errors.js';
+import type { AuthErrorTracker } from '../core/log.js';
+import { validateTimeout } from '../core/validate-arguments.js';
+import type { Bytes, LockOptions } from '../types.js';
+import { checkSameLimit, type QueueConfig } from './blockers.js';
+import { alreadyHeldError, getLocalQueue } from './local-queue.js';
+import { isTransient, type QueueNode, RETRY_DELAY_MS } from './queue-node.js';
+import type { RecipeDeps } from './shared-session.js';
+import { MAX_TIMEOUT, scanQueue } from './wait-queue.js';
+
+/** Delay before rejoining the queue after an error that an operator must resolve. */
+const REJECTED_REJOIN_DELAY_MS = 2_000;
+
+export interface WaitOptions extends QueueConfig {
+  readonly data: Bytes;
+  /** Authentication error state, shared by all waiters on this lock. */
+  readonly authErrors: AuthErrorTracker;
+  /** If true, a release clears the node's data (see `Deletion`), so nothing may depend on it. */
+  readonly marksRelease?: boolean;
+  /** If true, permission errors are retried even on the first attempt to join the queue. */
+  readonly retryIfDenied?: boolean;
+  /** True if the caller was in the queue before. */
+  readonly isRejoining?: boolean;
+}
+
+interface WaitContext {
+  readonly deps: RecipeDeps;
+  readonly waitOptions: WaitOptions;
+  /** True for a try-lock, which fails instead of waiting. */
+  readonly isTryLock: boolean;
+  readonly deadline: AbortSignal;
+  /** The most recent error that forced the waiter to rejoin the queue. */
+  lastError?: unknown;
+  /**
+   * True once the waiter has joined and watched the queue, which proves that its arguments and
+   * permissions were valid.
+   */
+  hasJoinedQueue: boolean;
+}
+
+/**
+ * Acquires a lock or permit. A cancelled caller is rejected immediately, and cleanup continues in
+ * the background.
+ */
+export async function acquire(
+  deps: RecipeDeps,
+  waitOptions: WaitOptions,
+  { timeoutMs, signal }: LockOptions,
+): Promise<AcquiredLock> {
+  const validationError = timeoutMs === undefined ? undefined : validateTimeout(timeoutMs);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  const isTryLock = timeoutMs === 0;
+  const { time, holders } = deps;
+  const closeSignal = holders.stopSignal;
+  const waitMs = isTryLock ? deps.timeoutMs : timeoutMs;
+  try {
+    return await withDeadline({ time, timeoutMs: waitMs, signal, closeSignal }, (deadline) => {
+      const hasJoinedQueue = waitOptions.isRejoining === true;
+      const waitContext: WaitContext = { deps, waitOptions, isTryLock, deadline, hasJoinedQueue };
+      const createError = (): RollcallError => {
+        if (signal?.aborted === true) return abortedError(signal);
+        if (closeSignal.aborted) return clientClosedError();
+        const text = `timed out waiting to acquire ${waitOptions.path}`;
+        return deps.createTimeoutError(text, waitContext.lastError);
+      };
+      return raceWithDeadline(deadline, () => acquireWithRetries(waitContext), createError);
+    });
+  } catch (error) {
+    if (closeSignal.aborted && isRollcallError(error, 'CLOSED')) await holders.waitUntilClosed();
+    throw error;
+  }
+}
+
+/**
+ * Runs the acquisition and rejects as soon as `deadline` aborts. A lock that is acquired after that
+ * is released.
+ */
+function raceWithDeadline(
+  deadline: AbortSignal,
+  start: () => Promise<AcquiredLock>,
+  createDeadlineError: () => RollcallError,
+): Promise<AcquiredLock> {
+  if (deadline.aborted) return Promise.reject(createDeadlineError());
+  return new Promise((resolve, reject) => {
+    const removeAbortListener = onAbort(deadline, () => reject(createDeadlineError()));
+    start().then((acquiredLock) => {
+      removeAbortListener();
+      // The caller was already rejected by the same deadline, so the lock must be released here.
+      if (deadline.aborted) void acquiredLock.releaseQuietly();
+      else resolve(acquiredLock);
+    }, reject);
+  });
+}
+
+async function acquireWithRetries(waitContext: WaitContext): Promise<AcquiredLock> {
+  const { deps, isTryLock, deadline } = waitContext;
+  if (isTryLock) await checkFree(waitContext);
+  for (;;) {
+    try {
+      return await joinAndWait(waitContext);
+    } catch (error) {
+      const delayMs = isTryLock || deadline.aborted ? undefined : planRejoin(waitContext, error);
+      if (delayMs === undefined) throw error;
+      waitContext.lastError = error;
+      await sleep(deps.time, delayMs, deadline);
+      if (deadline.aborted) throw error;
+    }
+  }
+}
+
+/**
+ * Reports the error and returns the delay before the next attempt, or undefined if the error is the
+ * caller's. A waiter that has been in the queue rejoins after every error that can pass.
+ */
+function planRejoin(
+  { deps, waitOptions, hasJoinedQueue }: WaitContext,
+  error: unknown,
+): number | undefined {
+  if (!isRollcallError(error) || error.code === 'CLOSED' || error.code === 'INVALID_ARGUMENT')
+    return undefined;
+  const { path, authErrors, retryIfDenied = false } = waitOptions;
+  if ((hasJoinedQueue || retryIfDenied) && authErrors.recordIfAuthError(error))
+    return REJECTED_REJOIN_DELAY_MS;
+  const isPlaceLost = isTransient(error) || error.code === 'NO_NODE';
+  if (!isPlaceLost && !hasJoinedQueue) return undefined;
+  deps.log.warn({ path, error }, 'lost the place in the queue; rejoining at the back');
+  return isPlaceLost ? RETRY_DELAY_MS : REJECTED_REJOIN_DELAY_MS;
+}
+
+/** Fails a try-lock early, so that the waiters are not disturbed by a node that leaves again. */
+async function checkFree({ deps, waitOptions, deadline }: WaitContext): Promise<void> {
+  const { path, limit } = waitOptions;
+  const getCallOptions = () => ({ ...MAX_TIMEOUT, signal: deadline });
+  let count = 0;
+  for await (const { node } of scanQueue(deps.tree, path, { getCallOptions })) {
+    checkSameLimit(waitOptions, node);
+    if (++count === limit) throw alreadyHeldError(path);
+  }
+}
+
+async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {
+  const { deps, waitOptions, isTryLock, deadline } = waitContext;
+  const { session, release } = await deps.session.acquire();
+  let queueNode: QueueNode | undefined;
+  const onLive = (): void => {
+    waitContext.hasJoinedQueue = true;
+    waitOptions.authErrors.clear();
+  };
+  try {
+    deadline.throwIfAborted();
+    const queue = getLocalQueue(session, waitOptions, deps.time);
+    const node = await queue.join(waitOptions.data);
+    queueNode = node;
+    deadline.throwIfAborted();
+    if (waitOptions.limit !== Number.POSITIVE_INFINITY) {
+      const listener = node.listen({ onLive, onDeleted: ignore, onEnd: ignore });
+      const removeAbortListener = onAbort(deadline, () => node.abort(deadline.reason));
+      await queue.waitForTurn(node, { isTryLock, onBlocked: onLive }).finally(removeAbortListener);
+      listener[Symbol.dispose]();
+    }
+    // Reading the state checks the clock. After a process pause, events may be processed before the
+    // timer that detects session expiry.
+    if (session.state !== 'CONNECTED' || node.signal.aborted)
+      throw new RollcallError('TIMEOUT', 'the session is not connected');
+    onLive();
+    return new AcquiredLock(deps, node, release, waitOptions.marksRelease === true);
+  } catch (error) {
+    const reason = queueNode?.signal.aborted === true ? queueNode.signal.reason : error;
+    void cleanUpAttempt(deps, queueNode, release);
+    throw reason;
+  }
+}
+
+function ignore(): void {}
+
+async function cleanUpAttempt(
+  { log }: RecipeDeps,
+  queueNode: QueueNode | undefined,
+  releaseSession: () => void,
+) {
+  await queueNode?.leave().catch((error) => {
+    const text = 'failed to delete a queue node; it blocks other waiters until its session ends';
+    log.warn({ path: queueNode.path, error }, text);
+  });
+  releaseSession();
+}
+
+/**
+ * An acquired lock or permit. Its signal aborts before its node is deleted, so no other client is
+ * granted the lock while this one still considers it held. The exceptions are a process pause and a
+ * forced deletion of the node, which fencing tokens protect against.
+ */
+export class AcquiredLock {
+  readonly queueNode: QueueNode;
+  readonly #deps: RecipeDeps;
+  readonly #releaseSession: () => void;
+  readonly #marksRelease: boolean;
+  #removeHandle: (() => void) | undefined;
+  #released: Promise<void> | undefined;
+
+  /** `releaseSession` is called once, when the node has been released. */
+  constructor(
+    deps: RecipeDeps,
+    queueNode: QueueNode,
+    releaseSession: () => void,
+    marksRelease: boolean,
+  ) {
+    this.#deps = deps;
+    this.queueNode = queueNode;
+    this.#releaseSession = releaseSession;
+    this.#marksRelease = marksRelease;
+  }
+
+  /** Leaves the release to the application, which need not release a lock that it has lost. */
+  handOver(): this {
+    const { holders } = this.#deps;
+    const { signal } = this.queueNode;
+    const onLost = (): void => {
+      if (!holders.stopSignal.aborted) this.release().catch(ignore);
+    };
+    this.#removeHandle = holders.addHandle(this.queueNode);
+    if (signal.aborted) onLost();
+    else onAbort(signal, onLost);
+    return this;
+  }
+
+  /**
+   * Releases the lock. Rejects with TIMEOUT after the client's timeout, in which case the release
+   * continues in the background.
+   */
+  release(): Promise<void> {
+    this.#removeHandle?.();
+    // The abort listeners may call this method again, so they run once the promise is stored.
+    this.#released ??= Promise.resolve().then(() => this.#waitUntilLeft());
+    void this.#leave().catch(ignore);
+    return this.#released;
+  }
+
+  /** Like `release`, but logs a failure instead of rejecting. */
+  async releaseQuietly(): Promise<void> {
+    await this.release().catch((error) => {
+      this.#deps.log.warn(
+        { path: this.queueNode.path, error },
+        'the cluster did not confirm the lock release',
+      );
+    });
+  }
+
+  #leave(): Promise<void> {
+    return this.queueNode.leave({ isRelease: this.#marksRelease });
+  }
+
+  async #waitUntilLeft(): Promise<void> {
+    const { time, timeoutMs } = this.#deps;
+    const left = this.#leave().finally(this.#releaseSession);
+    const isConfirmed = await withTimeout(
+      time,
+      timeoutMs,
+      left.then(() => true),
+    );
+    if (isConfirmed) return;
+    const text =
+      `the cluster did not confirm the deletion of ${this.queueNode.path} within ${timeoutMs} ms; ` +
+      'it will be deleted when its session ends, at the latest';
+    throw new RollcallError('TIMEOUT', text, { outcome: 'unknown' });
+  }
+}

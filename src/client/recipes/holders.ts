@@ -1,0 +1,127 @@
+/**
+ * Tracks the application code that runs under a client's locks, so that closing the client never
+ * passes a lock on while that code still runs. The client calls `stop` before it closes its
+ * sessions, and `markClosed` afterwards.
+ */
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Time } from '../../common/lib/environment.js';
+import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
+import { clientClosedError } from '../core/errors.js';
+import { ObservableValue } from '../core/observable.js';
+import { RELEASE_WAIT_MS_MAX } from '../limits.js';
+
+/** A lock, permit, leadership or key that is held. */
+export interface Holder {
+  /** Aborts the signal that the application has received, and releases nothing. */
+  abort(reason: Error): void;
+}
+
+export interface StopResult {
+  /** True if a function is still running, so that its lock must not be released. */
+  readonly hasRunningFunctions: boolean;
+  /** True if the application was asked to release a lock, and has not done so. */
+  readonly hasUnreleasedHandles: boolean;
+}
+
+export class Holders {
+  readonly #time: Time;
+  readonly #functions = new Set<Holder>();
+  /** The locks that the application releases itself. */
+  readonly #handles = new Set<Holder>();
+  readonly #count = new ObservableValue(0);
+  readonly #isClosed = new ObservableValue(false);
+  readonly #stopController = new AbortController();
+  /** The functions from which the running code was called, outermost first. */
+  readonly #callers = new AsyncLocalStorage<readonly Holder[]>();
+
+  constructor(time: Time) {
+    this.#time = time;
+  }
+
+  /** Aborts when the client begins to close. Nothing may be acquired after that. */
+  get stopSignal(): AbortSignal {
+    return this.#stopController.signal;
+  }
+
+  get hasFunctions(): boolean {
+    return this.#functions.size > 0;
+  }
+
+  /** True if the running code was called from a function that holds a lock. */
+  get isInsideFunction(): boolean {
+    return this.#getCallers().length > 0;
+  }
+
+  /** Runs a function under a lock. Throws CLOSED instead if the client has begun to close. */
+  async run<T>(holder: Holder, fn: () => T | Promise<T>): Promise<T> {
+    this.stopSignal.throwIfAborted();
+    const remove = this.#add(this.#functions, holder);
+    try {
+      return await this.#callers.run([...this.#getCallers(), holder], fn);
+    } finally {
+      remove();
+    }
+  }
+
+  /** Records a lock that the application releases itself. Returns a function to call then. */
+  addHandle(holder: Holder): () => void {
+    return this.#add(this.#handles, holder);
+  }
+
+  /** Stops tracking async contexts until the next `run`, because that slows down all promises. */
+  onIdle(): void {
+    if (!this.hasFunctions) this.#callers.disable();
+  }
+
+  /**
+   * Aborts the signals of all functions, and waits for them to return. After a process signal, it
+   * does the same for handles, because the application has not chosen the moment.
+   */
+  async stop(timeoutMs: number, isProcessSignal: boolean): Promise<StopResult> {
+    const reason = clientClosedError();
+    this.#stopController.abort(reason);
+    const handles = isProcessSignal ? this.#handles : new Set<Holder>();
+    for (const holder of [...this.#functions, ...handles]) holder.abort(reason);
+    await Promise.all([
+      this.#waitUntilEmpty(this.#functions, timeoutMs),
+      this.#waitUntilEmpty(handles, Math.min(timeoutMs, RELEASE_WAIT_MS_MAX)),
+    ]);
+    return { hasRunningFunctions: this.hasFunctions, hasUnreleasedHandles: handles.size > 0 };
+  }
+
+  markClosed(): void {
+    this.#isClosed.close(true);
+    this.onIdle();
+  }
+
+  /**
+   * Resolves when a call that was ended by the close may settle. Its caller may exit the process,
+   * so that is after the close, unless the close is waiting for this caller. The timer keeps a
+   * caller that retries in a loop from blocking the event loop.
+   */
+  async waitUntilClosed(): Promise<void> {
+    if (!this.isInsideFunction) await this.#isClosed.waitFor((isClosed) => isClosed);
+    await sleep(this.#time, 0);
+  }
+
+  #getCallers(): readonly Holder[] {
+    return this.#callers.getStore()?.filter((holder) => this.#functions.has(holder)) ?? [];
+  }
+
+  #add(holders: Set<Holder>, holder: Holder): () => void {
+    const updateCount = (): void => this.#count.set(this.#functions.size + this.#handles.size);
+    holders.add(holder);
+    updateCount();
+    return () => {
+      holders.delete(holder);
+      updateCount();
+    };
+  }
+
+  async #waitUntilEmpty(holders: ReadonlySet<Holder>, timeoutMs: number): Promise<void> {
+    if (holders.size === 0) return;
+    const emptied = this.#count.waitFor(() => holders.size === 0);
+    await withTimeout(this.#time, timeoutMs, emptied);
+  }
+}

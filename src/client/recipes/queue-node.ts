@@ -1,0 +1,188 @@
+/**
+ * A client's own node in a wait queue. Its creation and deletion are never abandoned halfway: the
+ * session applies each exactly once, or ends and deletes the node, so a cancelled caller leaves
+ * nothing behind.
+ *
+ * Invariants: `signal` aborts before this client deletes the node. Every write to the node is
+ * guarded by its creation revision, because a queue that is deleted and created again reuses names.
+ */
+
+import { EndSignal } from '../../common/lib/async/async-context.js';
+import type { Time } from '../../common/lib/environment.js';
+import { sleep } from '../../common/lib/time/timeout.js';
+import {
+  ignoreErrorCodes,
+  isRetryable,
+  isRollcallError,
+  RollcallError,
+} from '../../common/model/errors.js';
+import type { Cause } from '../../common/model/event.js';
+import { parentPath, ROOT } from '../../common/model/path.js';
+import { clientClosedError, sessionEndedError } from '../core/errors.js';
+import type { Bytes, CallOptions, CreateResult, Session, Transaction } from '../types.js';
+import { type DeletionListener, MAX_TIMEOUT, onceDeleted } from './wait-queue.js';
+
+/** Delay before repeating a write that has failed with a transient error. */
+export const RETRY_DELAY_MS = 200;
+
+const SESSION_END_CAUSES: readonly Cause[] = ['close', 'expiry', 'grace', 'revoke', 'denied'];
+
+export class QueueNode {
+  readonly path: string;
+  readonly createRevision: number;
+  readonly session: Session;
+  /** True until the deletion is observed or the watch fails. */
+  isWatched = true;
+  readonly #endSignal = new EndSignal();
+  readonly #listeners = new Set<DeletionListener>();
+  readonly #time: Time;
+  readonly #onLeft: (() => void) | undefined;
+  #leavePromise: Promise<void> | undefined;
+
+  /** `onLeft` is called when `leave` has settled. */
+  constructor(
+    session: Session,
+    { path, stat: { createRevision }, revision }: CreateResult,
+    { time, onLeft }: { readonly time: Time; readonly onLeft?: () => void },
+  ) {
+    this.#time = time;
+    this.#onLeft = onLeft;
+    this.path = path;
+    this.createRevision = createRevision;
+    this.session = session;
+    const notify = (call: (listener: DeletionListener) => void): void => {
+      for (const listener of [...this.#listeners]) call(listener);
+    };
+    onceDeleted(
+      session,
+      { path, createRevision, revision },
+      {
+        onLive: () => notify((listener) => listener.onLive?.()),
+        onDeleted: (deletion) => {
+          this.isWatched = false;
+          if (!this.signal.aborted) this.abort(nodeDeletedError(path, deletion.cause));
+          notify((listener) => listener.onDeleted(deletion));
+        },
+        onEnd: (error) => {
+          this.isWatched = false;
+          this.abort(error ?? clientClosedError());
+          notify((listener) => listener.onEnd(error));
+        },
+      },
+    );
+  }
+
+  /** Aborts, with the reason, when the node is deleted, may have been deleted, or is given up. */
+  get signal(): AbortSignal {
+    return this.#endSignal.signal;
+  }
+
+  /** Aborts `signal`, but keeps the node until `leave` is called. */
+  abort(reason: Error): void {
+    this.#endSignal.end(reason);
+  }
+
+  /** Shares the node's watch with a listener, for as long as `isWatched` is true. */
+  listen(listener: DeletionListener): Disposable {
+    this.#listeners.add(listener);
+    return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
+  }
+
+  /** Replaces the node's data. Fails with NO_NODE if the node was deleted. */
+  async set(data: Bytes, options?: CallOptions): Promise<void> {
+    const { path, createRevision } = this;
+    await this.session
+      .transact((t) => t.check(path, { createRevision }).set(path, data), options)
+      .catch((error) => {
+        throw isRollcallError(error, 'GUARD_FAILED') ? nodeDeletedError(path) : error;
+      });
+  }
+
+  /**
+   * Leaves the queue. Resolves once the node is deleted or is certain to be deleted with its
+   * session. Only a holder may pass `isRelease` (see `Deletion`).
+   */
+  leave({ isRelease = false } = {}): Promise<void> {
+    const { session } = this;
+    // Store the promise before notifying listeners, which may call this method again. The delete
+    // itself runs afterwards.
+    this.#leavePromise ??= Promise.resolve()
+      .then(() => retryCleanup(session, this.#time, () => removeNode(session, this, isRelease)))
+      .finally(this.#onLeft);
+    if (!this.signal.aborted) this.abort(clientClosedError());
+    return this.#leavePromise;
+  }
+}
+
+export function nodeDeletedError(path: string, cause?: Cause): RollcallError {
+  if (cause !== undefined && SESSION_END_CAUSES.includes(cause)) return sessionEndedError(cause);
+  return new RollcallError('NO_NODE', `${path} was deleted by another client`);
+}
+
+/** Returns true if a retry may succeed, in a new session if necessary. */
+export function isTransient(error: unknown): boolean {
+  if (!isRollcallError(error)) return false;
+  return error.code === 'SESSION_EXPIRED' || isRetryable(error.code);
+}
+
+/**
+ * Repeats the removal of a node until the cluster responds or the session ends. A failed call is
+ * not resent, and other locks may keep the session alive.
+ */
+export async function retryCleanup(
+  session: Session,
+  time: Time,
+  cleanUp: () => Promise<void>,
+): Promise<void> {
+  while (!session.signal.aborted) {
+    try {
+      return await cleanUp();
+    } catch (error) {
+      const isInterrupted =
+        session.state !== 'CONNECTED' || isRollcallError(error, 'UNAUTHENTICATED');
+      if (!isInterrupted && !isTransient(error)) throw error;
+      await sleep(time, RETRY_DELAY_MS, session.signal);
+    }
+  }
+}
+
+const ignoreIfGone = ignoreErrorCodes(
+  'GUARD_FAILED',
+  'NO_NODE',
+  'SESSION_EXPIRED',
+  'MOVED',
+  'CLOSED',
+);
+
+/**
+ * Deletes a node of the session. It is not an error if the node is already gone or its session has
+ * ended, which deletes it too.
+ */
+export async function removeNode(
+  session: Session,
+  { path, createRevision }: Pick<QueueNode, 'path' | 'createRevision'>,
+  isRelease = false,
+): Promise<void> {
+  const build = (t: Transaction): void => {
+    t.check(path, { createRevision });
+    if (isRelease) t.set(path, '');
+    t.delete(path);
+  };
+  await session
+    .transact(build, MAX_TIMEOUT)
+    .catch((error) => {
+      // The guard needs permission to read. A client without it must not block the queue either.
+      if (!isRollcallError(error, 'DENIED')) throw error;
+      return session.delete(path, MAX_TIMEOUT);
+    })
+    .catch(ignoreIfGone);
+}
+
+/** Creates a path and its missing parents as containers, which are removed once they are empty. */
+export async function createContainers(session: Session, path: string): Promise<void> {
+  const parent = parentPath(path);
+  if (parent !== undefined && parent !== ROOT) await createContainers(session, parent);
+  const options = { ...MAX_TIMEOUT, kind: 'container' } as const;
+  // The parent may have been removed again, which the caller's next create finds out.
+  await session.create(path, '', options).catch(ignoreErrorCodes('NODE_EXISTS', 'NO_PARENT'));
+}

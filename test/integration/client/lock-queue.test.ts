@@ -1,0 +1,183 @@
+/** Tests what a waiter costs, and that it finds its turn in every kind of queue. */
+import { once } from 'node:events';
+import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { createSeededRandom } from '../../../src/testing/cluster.js';
+import { connect } from '../../support/client/connect.js';
+import { listWaiters, waitForWaiterCount } from '../../support/client/recipes-setup.js';
+import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { until } from '../../support/fault-injection/drill.js';
+
+let cluster: TestCluster;
+let admin: Client;
+let pathCount = 0;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  admin = cluster.connect();
+});
+afterAll(() => cluster.close());
+
+const newPath = (): string => `/queue-${pathCount++}`;
+
+function createClient(endpoint = cluster.endpoints[0]!): Client {
+  const client = connect(endpoint, { learnMembers: false });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function startCountingProxy() {
+  const counter = { bytes: 0, address: '' };
+  const server = createServer({ noDelay: true }, (socket) => {
+    const port = Number(cluster.endpoints[0]!.split(':')[1]);
+    const member = connectTcp({ host: '127.0.0.1', port, noDelay: true });
+    socket.pipe(member).pipe(socket);
+    for (const end of [socket, member]) {
+      end.on('data', (chunk) => (counter.bytes += chunk.length));
+      end.on('error', () => undefined);
+    }
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  counter.address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return counter;
+}
+
+type Run = (client: Client, path: string, fn: () => Promise<unknown>) => Promise<unknown>;
+const RECIPES: Record<string, Run> = {
+  lock: (client, path, fn) => client.lock(path).run(fn),
+  semaphore: (client, path, fn) => client.semaphore(path, { limit: 3 }).run(fn),
+  election: (client, path, fn) => client.election(path).run(fn),
+};
+
+test.each([
+  ['lock', 3, 200],
+  ['semaphore', 3, 200],
+  ['election', 3, 200],
+  ['lock', 50, 50],
+])(
+  'the traffic of a waiter of a %s does not grow with the queue, with %i clients and %i waiters',
+  async (recipe, clientCount, count) => {
+    const proxy = await startCountingProxy();
+    const clients = Array.from({ length: clientCount }, () => createClient(proxy.address));
+    await Promise.all(clients.map((client) => client.ready()));
+    const measure = async (waiters: number): Promise<number> => {
+      const path = newPath();
+      await admin.create(path);
+      const before = proxy.bytes;
+      const allJoined = waitForWaiterCount(admin, path, waiters);
+      const run = (i: number) => RECIPES[recipe]!(clients[i % clientCount]!, path, () => allJoined);
+      await Promise.all(Array.from({ length: waiters }, (_, i) => run(i)));
+      return (proxy.bytes - before) / waiters;
+    };
+    const shortQueueBytes = await measure(count / 10);
+    expect(await measure(count)).toBeLessThan(1.6 * shortQueueBytes);
+  },
+);
+
+/** A place in the queue: the SDK's, or a node of a program with other names, as in release 0.1.0. */
+interface Contender {
+  isGranted: boolean | undefined;
+  leave(): Promise<unknown>;
+}
+
+test.each([
+  [1, 0],
+  [2, 0],
+  [5, 0],
+  [1, 9_999_999_980],
+  [3, 9_999_999_980],
+])(
+  'with limit %i and numbers from %i, exactly the first contenders hold, however they join and leave',
+  async (limit, createCount) => {
+    const random = createSeededRandom(inject('seed') + limit);
+    const path = newPath();
+    const clients = [createClient(), createClient(), createClient()];
+    await using session = await admin.session();
+    await admin.transact((t) => t.create(path).advanceCounters(path, { createCount }));
+    const queue: Contender[] = [];
+    const joinWithSdk = (): Contender => {
+      const client = clients[random.below(clients.length)]!;
+      const controller = new AbortController();
+      const recipe = limit === 1 ? client.lock(path) : client.semaphore(path, { limit });
+      const held = recipe.acquire(controller).catch(() => undefined);
+      const leave = async () =>
+        contender.isGranted ? (await held)!.release() : controller.abort();
+      const contender = { isGranted: false, leave };
+      void held.then((lock) => (contender.isGranted = lock !== undefined));
+      return contender;
+    };
+    const joinByHand = async (): Promise<Contender> => {
+      const name = `${limit === 1 ? 'lock' : `permit-of-${limit}`}-0a1b2c3d-`;
+      const prefix = random.below(2) === 0 ? name : 'zookeeper-';
+      const node = await session.create(`${path}/${prefix}`, '', { sequential: true });
+      return { isGranted: undefined, leave: () => session.delete(node.path) };
+    };
+    let persistentCount = 0;
+    for (let step = 0; step < 100; step++) {
+      const dice = random.below(20);
+      if (dice < (step < 50 ? 13 : 6) || queue.length === 0)
+        queue.push(random.below(8) === 0 ? await joinByHand() : joinWithSdk());
+      else if (dice === 19) await admin.create(`${path}/nested-${persistentCount++}`);
+      else {
+        const bound = random.below(2) === 0 ? Math.min(limit, queue.length) : queue.length;
+        await queue.splice(random.below(bound), 1)[0]!.leave();
+      }
+      const childCount = queue.length + persistentCount;
+      while ((await admin.get(path))!.stat.childCount !== childCount) await sleep(1);
+      while (queue.slice(0, limit).some(({ isGranted }) => isGranted === false)) await sleep(1);
+      expect(queue.slice(limit).filter(({ isGranted }) => isGranted)).toEqual([]);
+    }
+  },
+);
+
+test('no standby leads when an operator deletes the election, and all of them rejoin', async () => {
+  const path = newPath();
+  const clients = [createClient(), createClient()];
+  const tokens: number[] = [];
+  const lead = ({ signal, fencingToken }: { signal: AbortSignal; fencingToken: number }) => {
+    tokens.push(fencingToken);
+    return once(signal, 'abort');
+  };
+  const runs = [0, 1, 1, 0].map((i) => clients[i]!.election(path).run(lead));
+  const codes = Promise.all(runs.map((run) => run.catch(({ code }) => code)));
+  await waitForWaiterCount(admin, path, 4);
+  await until(() => tokens.length === 1, 'a leader');
+  const { revision } = await admin.delete(path, { recursive: true });
+  await waitForWaiterCount(admin, path, 4);
+  await until(() => tokens.length === 2, 'the next leader');
+  expect(tokens[1]).toBeGreaterThan(revision);
+  await Promise.all(clients.map((client) => client.close()));
+  expect(await codes).toEqual(['CLOSED', 'CLOSED', 'CLOSED', 'CLOSED']);
+});
+
+test('a late release does not delete the node of another client that has the same name', async () => {
+  const path = newPath();
+  let next: Awaited<ReturnType<ReturnType<Client['lock']>['acquire']>> | undefined;
+  await createClient()
+    .lock(path)
+    .run(async () => {
+      await admin.delete(path, { recursive: true });
+      next = await createClient().lock(path).acquire();
+    });
+  expect(await listWaiters(admin, path)).toHaveLength(1);
+  expect(next!.signal.aborted).toBe(false);
+});
+
+test('the leader of a long queue is the oldest node, whatever its name', async () => {
+  const path = newPath();
+  const client = createClient();
+  await using session = await admin.session();
+  await session.create(`${path}/zookeeper`, 'oldest', { parents: true });
+  for (let i = 0; i < 30; i++)
+    client
+      .election(path)
+      .campaign(`${i}`)
+      .catch(() => undefined);
+  await waitForWaiterCount(admin, path, 31);
+  expect(String((await admin.election(path).leader())!.value)).toBe('oldest');
+  await session.close();
+  expect(String((await admin.election(path).leader())!.value)).toBe('0');
+});
