@@ -44,7 +44,7 @@ function restoreGlobalTarget() {
 }
 
 try {
-  // `npx rollcall` in a checkout links it on each run, and must not build under running members.
+  // `npx --no rollcall` in a checkout links it on each run, and must not build under running members.
   if (!isProductionInstall && command !== 'exec') await setUp();
   restoreGlobalTarget();
 } catch (error) {
