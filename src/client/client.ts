@@ -63,6 +63,7 @@ import { SEMAPHORE_LIMIT_MAX } from './limits.js';
 import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
 import { createElection } from './recipes/election.js';
+import { WatchedGroup } from './recipes/group.js';
 import { Holders } from './recipes/holders.js';
 import { createLock, createSemaphore } from './recipes/lock.js';
 import { type RecipeDeps, SharedSession } from './recipes/shared-session.js';
@@ -180,8 +181,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       onClosed: () => holders.onIdle(),
     });
     const { log, timeoutMs, label } = config;
-    const watch: RecipeDeps['watch'] = (path, signal) =>
-      this.#watch(path, { scope: 'children', signal, retryIfDenied: true });
+    const watch: RecipeDeps['watch'] = (path, signal, scope = 'children') =>
+      this.#watch(path, { scope, signal, root: config.root, retryIfDenied: true });
     const recipeOptions = { log, timeoutMs, label, createTimeoutError: this.#createTimeoutError };
     this.#recipeDeps = { tree: this, watch, session, time, holders, ...recipeOptions };
     this.#diskCache = createDiskCache(config.cacheDir, {
@@ -217,6 +218,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   detach(): Promise<void> {
     this.#closePromise ??= this.#registrations.detach().then(() => this.#close(false));
     return this.#closePromise;
+  }
+
+  stopWaitingForFunctions(): void {
+    this.#recipeDeps.holders.stopWaiting();
   }
 
   announceHost(options: AnnounceHostOptions): Promise<void> {
@@ -313,6 +318,11 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   election(path: string): api.Election {
     checkRecipePath(path);
     return createElection(this.#recipeDeps, path);
+  }
+
+  group(path: string): api.Group {
+    checkRecipePath(path);
+    return new WatchedGroup(this.#recipeDeps, path);
   }
 
   services(options: api.CallOptions = {}): Promise<readonly api.ServiceSummary[]> {
@@ -576,14 +586,14 @@ export class RollcallClient extends TreeCalls implements InternalClient {
 }
 
 /**
- * Validates the path of a lock, semaphore or election. Waiters are created as its children, so it
- * cannot be the root.
+ * Validates the path of a lock, semaphore, election or group. Waiters are created as its children,
+ * so it cannot be the root.
  */
 function checkRecipePath(path: string): void {
   const pathError = typeof path === 'string' ? validatePath(path) : 'path must be a string';
   const validationError = path === ROOT ? 'it must not be the root node' : pathError;
   if (validationError !== undefined)
-    throw invalidArgument(`invalid lock, semaphore or election path: ${validationError}`);
+    throw invalidArgument(`invalid lock, semaphore, election or group path: ${validationError}`);
 }
 
 /** Per-member timeout for the Status RPC, which the member serves from local state. */

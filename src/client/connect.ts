@@ -56,12 +56,13 @@ export function connect(
 /**
  * Like `connect`, with a return type that includes the agent's methods.
  * `isDelegated` means that the token is another program's, which must not gain this host's roles.
+ * `wrapChannels` lets a test cluster inject faults.
  * @internal
  */
 export function connectInternal(
   endpoints?: string | readonly string[],
   options: ClientOptions = {},
-  { isDelegated = false } = {},
+  { isDelegated = false, wrapChannels = (open: ChannelFactory) => open } = {},
 ): InternalClient {
   const config = resolveClientConfig(options);
   const { tls = findTls(), log, insecure } = config;
@@ -74,7 +75,7 @@ export function connectInternal(
     endpoints: new Endpoints(parsedEndpoints, random, config.backoff, (discoveredEndpoint) =>
       token.canSendTo(discoveredEndpoint),
     ),
-    open: createChannelFactory({ ...config, tls, isDelegated }, token),
+    open: wrapChannels(createChannelFactory({ ...config, tls, isDelegated }, token)),
     isSafeForTokens: (endpoint: string) => token.isSafe(endpoint),
     time: systemTime,
     random,

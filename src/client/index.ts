@@ -221,6 +221,15 @@ export type {
   SubscribersOptions,
 } from './api/diagnosis.js';
 export type {
+  Group,
+  GroupKey,
+  JoinOptions,
+  KeyOwner,
+  OwnedKey,
+  Participant,
+  Participation,
+} from './api/groups.js';
+export type {
   Election,
   ElectionRunOptions,
   HeldLock,

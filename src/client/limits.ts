@@ -8,6 +8,13 @@ export const CLOCK_RATE_ERROR = 0.05;
  */
 export const SEMAPHORE_LIMIT_MAX = 1_000;
 /**
+ * Maximum number of keys that one participant shares. Each participant computes their assignment
+ * after every change of an owner, which takes a few milliseconds at this size.
+ */
+export const GROUP_KEYS_MAX = 10_000;
+/** Keys that one transaction claims or releases. With the longest paths, it still fits a request. */
+export const KEYS_PER_WRITE_MAX = 150;
+/**
  * How long the session of a client's locks stays open without any, so that a loop of acquisitions
  * does not pay two more writes for each. It delays the exit of an idle process by as much.
  */

@@ -9,6 +9,7 @@ export type * from './api/balancing.js';
 export type * from './api/catalog.js';
 export type * from './api/client.js';
 export type * from './api/diagnosis.js';
+export type * from './api/groups.js';
 export type * from './api/locks.js';
 export type * from './api/state-descriptions.js';
 export type * from './api/traffic.js';

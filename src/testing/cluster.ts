@@ -1,18 +1,21 @@
 /**
  * In-process Rollcall cluster for application tests. It runs real members, each with a real gRPC
- * server, on in-memory disks. It supports fault injection (pause, kill, partition) and leaves
+ * server, on in-memory disks. It injects faults into members and clients, and leaves
  * nothing behind when closed.
  */
-import { connect } from '../client/connect.js';
+import type { InternalClient } from '../client/api/internal.js';
+import { connectInternal } from '../client/connect.js';
 import type { Client, ClientOptions } from '../client/types.js';
 import type { Random } from '../common/lib/environment.js';
-import { realTimers } from '../common/lib/time/system-clock.js';
+import { realTimers, systemTime } from '../common/lib/time/system-clock.js';
+import { withTimeout } from '../common/lib/time/timeout.js';
 import { validateOptionNames } from '../common/model/check-options.js';
 import { initialEpoch } from '../common/model/cluster-epoch.js';
 import { RollcallError } from '../common/model/errors.js';
 import { generateMemberId } from '../server/storage/member-identity.js';
 import { createCryptoRandom } from '../server/storage/open-storage.js';
 import { computeClusterId } from '../server/transport/bootstrap.js';
+import { ClientLink } from './client-link.js';
 import { FakeProcess } from './fake-process.js';
 import { type ClusterPlan, MemoryMember, TEST_TUNING } from './memory-member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from './memory-network.js';
@@ -30,6 +33,11 @@ export interface TestClusterOptions {
   readonly zookeeper?: boolean | undefined;
   /** If true, each member also serves xDS. Defaults to false. */
   readonly xds?: boolean | undefined;
+  /**
+   * If true, access rules are enforced as in production, so each client needs a `token`: one from
+   * `createToken`, or `adminToken`. Defaults to false.
+   */
+  readonly enforceTokens?: boolean | undefined;
 }
 
 /**
@@ -66,6 +74,10 @@ export interface TestCluster extends AsyncDisposable {
   readonly zookeeper: string;
   /** The name, addresses and current state of each member. */
   readonly members: readonly TestMember[];
+  /** A token that may do everything, or an empty string if the `enforceTokens` option is off. */
+  readonly adminToken: string;
+  /** Creates a token like `rollcall access token create --service SERVICE`. */
+  createToken(service: string): Promise<string>;
   /** Creates a client of this cluster. It is closed automatically with the cluster. */
   connect(options?: ClientOptions): Client;
   /**
@@ -92,7 +104,18 @@ export interface TestCluster extends AsyncDisposable {
   partition(groupA: readonly string[], groupB: readonly string[]): void;
   /** Partitions one member from all the others. */
   isolate(name: string): void;
-  /** Undoes every `partition` and `isolate`. */
+  /**
+   * Partitions a client of `connect` from all members. Its connections stay open but carry nothing,
+   * so its sessions expire after their timeout.
+   */
+  isolateClient(client: Client): void;
+  /**
+   * Crashes a client of `connect`, like SIGKILL: its connections close, and it releases nothing. Its
+   * instances end after their grace period, and its locks after 10 s. The client is then closed
+   * locally, so that the signals of its functions abort.
+   */
+  crashClient(client: Client): Promise<void>;
+  /** Undoes every `partition`, `isolate` and `isolateClient`. */
   heal(): void;
   /**
    * Closes the cluster's clients, then stops its members. Rejects with INTERNAL if a member had
@@ -102,6 +125,10 @@ export interface TestCluster extends AsyncDisposable {
 }
 
 const LEADER_WITHIN_MS = 10_000;
+/** How long closing waits for functions under locks. It is well below the timeout of a test hook. */
+const FUNCTION_WAIT_MS = 1_000;
+/** How long a change of access rules waits for a member that may be paused or partitioned. */
+const APPLY_WAIT_MS = 500;
 const POLL_MS = 2;
 const MEMBERS_MAX = 5;
 const DEFAULT_SEED = 1;
@@ -125,6 +152,7 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
     seed: true,
     zookeeper: true,
     xds: true,
+    enforceTokens: true,
   });
   const { members = 3, seed = DEFAULT_SEED, zookeeper = false, xds = false } = options;
   if (![1, 3, 5].includes(members)) throw invalid(`members must be 1, 3 or 5, not ${members}`);
@@ -146,6 +174,7 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   const cluster = new MemoryCluster(createdMembers, { network: plan.network, networkScheduler });
   try {
     await cluster.start();
+    if (options.enforceTokens === true) await cluster.enforceTokens();
     return cluster;
   } catch (error) {
     await cluster.close();
@@ -180,7 +209,9 @@ class MemoryCluster implements TestCluster {
   readonly #members: readonly MemoryMember[];
   readonly #network: MemoryNetwork;
   readonly #networkScheduler: FakeProcess;
-  readonly #clients = new Set<Client>();
+  readonly #clients = new Map<InternalClient, ClientLink>();
+  #tokenCount = 0;
+  adminToken = '';
   #closed: Promise<void> | undefined;
 
   constructor(
@@ -217,9 +248,59 @@ class MemoryCluster implements TestCluster {
 
   connect(options: ClientOptions = {}): Client {
     this.#checkOpen();
-    const client = connect(this.endpoints, { tls: false, ...options });
-    this.#clients.add(client);
+    const link = new ClientLink();
+    const client = connectInternal(
+      this.endpoints,
+      { tls: false, ...options },
+      { wrapChannels: (open) => link.wrap(open) },
+    );
+    this.#clients.set(client, link);
     return client;
+  }
+
+  async enforceTokens(): Promise<void> {
+    this.adminToken = await this.#asAdmin((access) =>
+      access.createToken('admin', { roles: ['admin'] }),
+    );
+    await this.#asAdmin((access) => access.setMode('enforce'));
+  }
+
+  createToken(service: string): Promise<string> {
+    const name = `test-${++this.#tokenCount}`;
+    return this.#asAdmin((access) => access.createToken(name, { service }));
+  }
+
+  /** Runs a change of the access rules, and waits until every running member has applied it. */
+  async #asAdmin<T>(change: (access: Client['admin']['access']) => Promise<T>): Promise<T> {
+    this.#checkOpen();
+    const token = this.adminToken || undefined;
+    await using client = connectInternal(this.endpoints, { tls: false, token });
+    const result = await change(client.admin.access);
+    const getRevisions = () =>
+      this.#members.flatMap(({ member }) => member?.core.tree.revision ?? []);
+    const revision = Math.max(...getRevisions());
+    const deadlineMs = realTimers.now() + APPLY_WAIT_MS;
+    await this.#waitUntil(
+      () => Math.min(...getRevisions()) >= revision || realTimers.now() > deadlineMs,
+    );
+    return result;
+  }
+
+  isolateClient(client: Client): void {
+    this.#findLink(client).partition();
+  }
+
+  async crashClient(client: Client): Promise<void> {
+    this.#findLink(client).cut();
+    (client as InternalClient).stopWaitingForFunctions();
+    await (client as InternalClient).detach();
+  }
+
+  #findLink(client: Client): ClientLink {
+    this.#checkOpen();
+    const link = this.#clients.get(client as InternalClient);
+    if (link === undefined) throw invalid('unknown client: create it with cluster.connect()');
+    return link;
   }
 
   async leader(): Promise<string> {
@@ -279,6 +360,7 @@ class MemoryCluster implements TestCluster {
   }
 
   #healAll(): void {
+    for (const link of this.#clients.values()) link.heal();
     for (const member of this.#members) {
       for (const otherMember of this.#members)
         if (otherMember !== member) this.#network.heal(member.id, otherMember.id);
@@ -287,7 +369,11 @@ class MemoryCluster implements TestCluster {
 
   async #close(): Promise<void> {
     await this.#restoreQuorum();
-    await Promise.all([...this.#clients].map((client) => client.close()));
+    const clients = [...this.#clients.keys()];
+    const clientsClosed = Promise.all(clients.map((client) => client.close()));
+    await withTimeout(systemTime, FUNCTION_WAIT_MS, clientsClosed);
+    for (const client of clients) client.stopWaitingForFunctions();
+    await clientsClosed;
     await Promise.all(this.#members.map((member) => member.close()));
     this.#networkScheduler.kill();
     const failedMember = this.#members.find(({ failure }) => failure !== undefined);

@@ -1,153 +1,108 @@
 /**
- * Demo of shard migration. Three servers own the shards of a table. While a client writes, every
- * shard moves to another server, and each former owner then attempts a delayed write. Fails if a
- * row is lost or a delayed write is accepted.
+ * Demo of shard ownership. Three servers share the shards of a table. While a caller writes, a
+ * deploy replaces every server, and each former owner then attempts a delayed write. Fails if a row
+ * is lost or a delayed write is accepted.
  */
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startTestCluster } from 'rollcall/testing';
-import { ShardMap } from './map.mjs';
-import { listShards, parseRules } from './rules.mjs';
+import { findShard, listShards, parseRules } from './rules.mjs';
 
 /** A generous timeout, because the cluster and all clients share this machine. */
 const CLIENT_OPTIONS = { timeoutMs: 30_000 };
-const SERVERS = ['db-a', 'db-b', 'db-c'];
+const GROUP = '/groups/orders/servers';
 /**
  * Customer 4711 has a dedicated shard, orders from 2026 onward have one shard per year, and all
- * other keys are hashed to slots.
+ * other rows are hashed to slots.
  */
-const RULES = {
+const RULES = parseRules({
   pins: { 4711: 'vip' },
   ranges: [
     ['2026', 'orders-2026'],
     ['2027', 'orders-2027'],
   ],
-  slots: 4,
-};
-const KEYS = ['4711', '2026-11-30', '2027-03-01', ...Array.from({ length: 40 }, (_, i) => `1${i}`)];
+  slots: 6,
+});
+const SHARDS = listShards(RULES);
+const IDS = ['4711', '2026-11-30', '2027-03-01', ...Array.from({ length: 40 }, (_, i) => `1${i}`)];
 
-const print = (text) => process.stdout.write(`${text}\n`);
 function check(passed, description) {
-  print(`${passed ? 'ok' : 'FAILED'}: ${description}`);
+  process.stdout.write(`${passed ? 'ok' : 'FAILED'}: ${description}\n`);
   if (!passed) process.exitCode = 1;
 }
 
-/**
- * The storage that holds the rows. Only the storage can reject a former owner's delayed write, by
- * checking its fencing token.
- */
+/** The storage that holds the rows. Only it can reject a former owner's delayed write. */
 class Store {
   #highestTokens = new Map();
   rows = new Map();
 
-  write({ shard, token }, key, row) {
-    if (token < (this.#highestTokens.get(shard) ?? 0))
-      throw new Error(`${shard} has a newer owner`);
+  write(shard, token, id, row) {
+    if (token < (this.#highestTokens.get(shard) ?? 0)) return false;
     this.#highestTokens.set(shard, token);
-    this.rows.set(key, row);
-  }
-}
-
-class Server {
-  #store;
-  /** The fencing token for each shard that this server owns. */
-  tokens = new Map();
-
-  constructor(id, { map, store }) {
-    this.#store = store;
-    map.serve(id, {
-      take: async (shard, token) => void this.tokens.set(shard, token),
-      leave: async (shard) => void this.tokens.delete(shard),
-    });
-  }
-
-  write(shard, key, row) {
-    const token = this.tokens.get(shard);
-    if (token === undefined)
-      throw new Error(`this server does not own ${shard}: check the shard map again`);
-    this.#store.write({ shard, token }, key, row);
-  }
-
-  /** Reads a row from a shard that this server owns or replicates. */
-  read(key) {
-    return this.#store.rows.get(key);
-  }
-}
-
-/**
- * Writes as a client would. A server rejects a write to a shard that has moved, so the client
- * retries until its shard map has caught up.
- */
-async function write({ map, servers }, key, row) {
-  for (;;) {
-    const shard = map.shardOf(key);
-    const ownership = map.ownerOf(shard);
-    try {
-      if (ownership !== undefined) return servers.get(ownership.owner).write(shard, key, row);
-    } catch {}
-    await sleep(1);
+    this.rows.set(id, row);
+    return true;
   }
 }
 
 const cluster = await startTestCluster({ members: 1 });
-const openShardMap = () => new ShardMap(cluster.connect(CLIENT_OPTIONS), 'rows');
 const store = new Store();
-const map = openShardMap();
-const shards = listShards(parseRules(RULES));
-const createPlacement = (rotation) => (shard) => {
-  const serverAt = (step) => SERVERS[(shards.indexOf(shard) + rotation + step) % SERVERS.length];
-  return { owner: serverAt(0), replicas: [serverAt(1)] };
-};
-await map.create(RULES, createPlacement(0));
-const servers = new Map(SERVERS.map((id) => [id, new Server(id, { map: openShardMap(), store })]));
-const deployment = { map, servers };
-for (const key of KEYS) await write(deployment, key, 0);
-check(
-  map.shardOf(4711) === 'vip',
-  `${KEYS.length} keys are in ${shards.length} shards on ${SERVERS.length} servers`,
-);
+/** Stands for the network: the running servers by name. */
+const servers = new Map();
 
-const ownerOf = (shard) => servers.get(createPlacement(0)(shard).owner);
-const formerOwners = shards.map((shard) => ({ shard, token: ownerOf(shard).tokens.get(shard) }));
-const lastWritten = new Map();
-let longestMs = 0;
-/** Returns whether the client's shard map shows a new owner for every shard. */
-const haveAllShardsMoved = () =>
-  formerOwners.every(({ shard, token }) => map.ownerOf(shard).token > token);
-const moves = shards.map((shard) => map.move(shard, createPlacement(1)(shard)));
-for (let sequence = 1; sequence < 1000 || !haveAllShardsMoved(); sequence++) {
-  const key = KEYS[sequence % KEYS.length];
-  const writeStartMs = performance.now();
-  await write(deployment, key, sequence);
-  longestMs = Math.max(longestMs, performance.now() - writeStartMs);
-  lastWritten.set(key, sequence);
-  if (sequence % 50 === 0) await sleep(1);
+async function startServer(name) {
+  const client = cluster.connect(CLIENT_OPTIONS);
+  const tokens = new Map();
+  servers.set(name, {
+    write: (shard, id, row) => tokens.has(shard) && store.write(shard, tokens.get(shard), id, row),
+    stop: () => client.close(),
+  });
+  const me = await client.group(GROUP).join({ value: name });
+  void me.share(SHARDS, async ({ key, signal, fencingToken }) => {
+    tokens.set(key, fencingToken);
+    await once(signal, 'abort');
+    tokens.delete(key);
+  });
 }
-await Promise.all(moves);
-const lostRowCount = KEYS.filter((key) => store.rows.get(key) !== lastWritten.get(key)).length;
-check(
-  lostRowCount === 0,
-  `every shard moved while ${lastWritten.size} keys were written: ${lostRowCount} rows lost`,
-);
-print(`the longest write waited ${longestMs.toFixed(0)} ms for a move`);
 
-const isReadableOnReplica = (key) => {
-  const shard = map.shardOf(key);
-  const [replica] = map.replicasOf(shard);
-  const isOwner = replica === map.ownerOf(shard).owner;
-  return !isOwner && servers.get(replica).read(key) === lastWritten.get(key);
-};
-check(KEYS.every(isReadableOnReplica), 'replicas serve reads for all keys');
+const group = await cluster.connect(CLIENT_OPTIONS).group(GROUP).ready();
 
-const acceptedLateWrites = formerOwners.filter((ownership) => {
-  try {
-    store.write(ownership, 'late', 0);
-    return true;
-  } catch {
-    return false;
+/** Writes as a caller would. A server rejects a shard that has moved, so the caller retries. */
+async function write(id, row) {
+  const shard = findShard(RULES, id);
+  while (!servers.get(group.ownerOf(shard)?.participant.value)?.write(shard, id, row))
+    await sleep(1);
+}
+
+for (const name of ['a1', 'b1', 'c1']) await startServer(name);
+for (const id of IDS) await write(id, 0);
+const formerOwners = SHARDS.map((shard) => ({ shard, ...group.ownerOf(shard) }));
+
+async function deploy() {
+  for (const name of ['a', 'b', 'c']) {
+    await startServer(`${name}2`);
+    await servers.get(`${name}1`).stop();
   }
+}
+
+let isDeployed = false;
+let row = 0;
+void deploy().then(() => {
+  isDeployed = true;
 });
+// The last round begins after the deploy, so that every shard is written by its final owner.
+for (let isLastRound = false; !isLastRound; await sleep(1)) {
+  isLastRound = isDeployed;
+  row++;
+  for (const id of IDS) await write(id, row);
+}
+const lostCount = IDS.filter((id) => store.rows.get(id) !== row).length;
 check(
-  acceptedLateWrites.length === 0,
-  `late writes from ${formerOwners.length} former owners: ${acceptedLateWrites.length} accepted`,
+  lostCount === 0,
+  `${SHARDS.length} shards moved during ${row} rounds: ${lostCount} rows lost`,
 );
+
+const accepted = formerOwners.filter(({ shard, fencingToken = 0 }) =>
+  store.write(shard, fencingToken, 'late', 0),
+);
+check(accepted.length === 0, `${formerOwners.length} late writes: ${accepted.length} accepted`);
 await cluster.close();

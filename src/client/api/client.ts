@@ -15,6 +15,7 @@ import type {
   ServiceSummary,
   WatchInstancesOptions,
 } from './catalog.js';
+import type { Group } from './groups.js';
 import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
 import type { ClientDescription, ClientState, SessionState } from './state-descriptions.js';
 import type { Traffic, TrafficOptions } from './traffic.js';
@@ -196,6 +197,8 @@ export interface Client extends Tree, AsyncDisposable {
   semaphore(path: string, options: SemaphoreOptions): Semaphore;
   /** Returns the leader election at `path`, without joining it. */
   election(path: string): Election;
+  /** Opens a continuously updated view of the group at `path`, without joining it. */
+  group(path: string): Group;
 
   /** Lists all services with their instance counts and health. */
   services(options?: CallOptions): Promise<readonly ServiceSummary[]>;

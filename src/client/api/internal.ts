@@ -54,6 +54,8 @@ export interface InternalClient extends Client {
    * Like `close`, but leaves the instances registered until their sessions expire or are resumed.
    */
   detach(): Promise<void>;
+  /** Makes a running or later close go on without the functions that run under locks. */
+  stopWaitingForFunctions(): void;
   /**
    * Deregisters the instances of the resumed session that `register` has not adopted. It opens the
    * session if necessary, which then stays open until the client closes. Needs a `sessionStore`.

@@ -332,6 +332,8 @@ const OPTIONS_BY_CALL = {
   campaign: { timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.LockOptions>,
   'election.run': { value: true, signal: true } satisfies OptionSchemaFor<api.ElectionRunOptions>,
   observe: SIGNAL_OPTIONS,
+  join: { value: true, timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.JoinOptions>,
+  share: SIGNAL_OPTIONS,
   leader: CALL_OPTIONS,
   lock: { timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.LockOptions>,
   ids: { bits: true } satisfies OptionSchemaFor<api.IdsOptions>,

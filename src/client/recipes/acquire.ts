@@ -160,6 +160,7 @@ async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {
     const node = await queue.join(waitOptions.data);
     queueNode = node;
     deadline.throwIfAborted();
+    // A group has no limit, so its participants do not wait.
     if (waitOptions.limit !== Number.POSITIVE_INFINITY) {
       const listener = node.listen({ onLive, onDeleted: ignore, onEnd: ignore });
       const removeAbortListener = onAbort(deadline, () => node.abort(deadline.reason));

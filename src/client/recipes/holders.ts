@@ -50,7 +50,7 @@ export class Holders {
 
   /** True if the running code was called from a function that holds a lock. */
   get isInsideFunction(): boolean {
-    return this.#getCallers().length > 0;
+    return this.getCallers().length > 0;
   }
 
   /** Runs a function under a lock. Throws CLOSED instead if the client has begun to close. */
@@ -58,7 +58,7 @@ export class Holders {
     this.stopSignal.throwIfAborted();
     const remove = this.#add(this.#functions, holder);
     try {
-      return await this.#callers.run([...this.#getCallers(), holder], fn);
+      return await this.#callers.run([...this.getCallers(), holder], fn);
     } finally {
       remove();
     }
@@ -90,6 +90,11 @@ export class Holders {
     return { hasRunningFunctions: this.hasFunctions, hasUnreleasedHandles: handles.size > 0 };
   }
 
+  /** Makes the deadline of `stop` pass now. */
+  stopWaiting(): void {
+    this.#count.close(-1);
+  }
+
   markClosed(): void {
     this.#isClosed.close(true);
     this.onIdle();
@@ -105,7 +110,8 @@ export class Holders {
     await sleep(this.#time, 0);
   }
 
-  #getCallers(): readonly Holder[] {
+  /** Returns the running functions from which the current code was called. */
+  getCallers(): readonly Holder[] {
     return this.#callers.getStore()?.filter((holder) => this.#functions.has(holder)) ?? [];
   }
 

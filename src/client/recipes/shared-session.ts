@@ -7,7 +7,7 @@ import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { TreeWatch } from '../core/watch.js';
 import { SESSION_LINGER_MS } from '../limits.js';
-import type { ClientLogger, Session, Tree } from '../types.js';
+import type { ClientLogger, Session, Tree, WatchScopeName } from '../types.js';
 import type { Holders } from './holders.js';
 
 interface SessionRef {
@@ -90,14 +90,15 @@ export class SharedSession {
   }
 }
 
-/** The dependencies that locks, semaphores and elections get from their client. */
+/** The dependencies that locks, semaphores, elections and groups get from their client. */
 export interface RecipeDeps {
   /** Node operations for reads and watches that need no session. */
   readonly tree: Tree;
   /**
-   * Watches the children of a path. On a permission error, the watch reports it and keeps retrying.
+   * Watches a path, by default with its children. On a permission error, the watch reports it and
+   * keeps retrying.
    */
-  readonly watch: (path: string, signal: AbortSignal) => TreeWatch;
+  readonly watch: (path: string, signal: AbortSignal, scope?: WatchScopeName) => TreeWatch;
   /** The session shared by all of the client's locks and elections. */
   readonly session: SharedSession;
   readonly time: Time;

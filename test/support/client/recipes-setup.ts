@@ -32,8 +32,8 @@ export function createRecipeDeps(client: Client, options: SessionOptions = {}): 
   const holders = new Holders(systemTime);
   const environment = { time: systemTime, holders };
   const createTimeoutError = (message: string) => new RollcallError('TIMEOUT', message);
-  const watch: RecipeDeps['watch'] = (path, signal) =>
-    client.watch(path, { scope: 'children', signal }) as TreeWatch;
+  const watch: RecipeDeps['watch'] = (path, signal, scope = 'children') =>
+    client.watch(path, { scope, signal }) as TreeWatch;
   return {
     tree: client,
     watch,
