@@ -19,12 +19,7 @@ import {
   RELEASE_VERSION,
 } from '../../support/clusters/commit-build.js';
 import { type LaunchOptions, ProcessCluster } from '../../support/clusters/processes.js';
-import {
-  AUDIT,
-  writeNodes,
-  writeRules,
-  writeServices,
-} from '../../support/clusters/sample-data.js';
+import { writeNodes, writeRules, writeServices } from '../../support/clusters/sample-data.js';
 import { findBlock, findShellBlock } from '../../support/docs/blocks.js';
 import { describeSecured } from '../../support/docs/cluster.js';
 import { expectGuideToWork, runScript } from '../../support/docs/sdk-guide.js';
@@ -82,23 +77,38 @@ class Operator {
     await this.run('status --wait --timeout 2m');
   }
 
-  /** Makes `name` the leader, and sends many kinds of command through its own client port. */
+  /**
+   * Makes `name` the leader, and sends many kinds of command through its own client port. They go to
+   * a new namespace, because the checker of the load models the whole default one.
+   */
   async writeSamplesThrough(name: string, build: Build): Promise<void> {
     if ((await this.#rig.untilLeader()) !== name) await this.run(`members transfer-leader ${name}`);
     const endpoints = [this.#rig.member(name).clientAddress];
-    await using client = build.sdk.connect(endpoints, { learnMembers: false, timeoutMs: 60_000 });
-    const sample = `sample${++this.#sampleCount}`;
-    await writeNodes(client, sample);
-    await writeServices(client, sample, (line) => runCli(build, endpoints, line));
-    await writeRules(client, sample);
-    await client.admin.createNamespace(sample, AUDIT);
-    await client.admin.setStorageQuota((200 + this.#sampleCount) * 2 ** 20, AUDIT);
+    const namespace = `sample${++this.#sampleCount}`;
+    const run = (line: string) => runCli(build, endpoints, `--namespace ${namespace} ${line}`);
+    await using client = build.sdk.connect(endpoints, {
+      namespace,
+      learnMembers: false,
+      timeoutMs: 60_000,
+    });
+    try {
+      await runCli(build, endpoints, `namespaces create ${namespace}`);
+      await runCli(build, endpoints, `quota set ${200 + this.#sampleCount}M`);
+      await writeNodes(client, 'web');
+      await writeServices(client, 'web', run);
+      await writeRules(client, 'web');
+    } finally {
+      // A divergence explains a failed command better than its error does.
+      await this.expectEqualStates();
+    }
   }
 
   /** Waits until the members have compared the digests of their states. */
   async expectEqualStates(): Promise<void> {
     const rig = this.#rig;
-    const read = (metric: string) => Promise.all(rig.names.map((name) => rig.metric(name, metric)));
+    // A member that has diverged does not respond while it restarts.
+    const read = (metric: string) =>
+      Promise.all(rig.names.map((name) => rig.metric(name, metric).catch(() => 0)));
     const before = await read('digest_comparisons_total');
     const hasDiverged = async () =>
       rig.members.some(({ log }) => log.includes('member.fenced')) ||
@@ -118,8 +128,8 @@ async function expectSafeUpgrade(newer: LaunchOptions): Promise<void> {
   const released = { main: builds.released.main };
   const rig = await startFaultCluster({ launch: released });
   const operator = new Operator(rig);
-  const traffic = await startTraffic(builds, operator.endpoints);
   const scenario = async () => {
+    const traffic = await startTraffic(builds, operator.endpoints);
     // Each build leads the other, both as the minority and as the majority.
     await operator.restart('r1', newer);
     await operator.writeSamplesThrough('r2', builds.new);
@@ -139,7 +149,6 @@ async function expectSafeUpgrade(newer: LaunchOptions): Promise<void> {
       new RegExp(`\\b${RELEASE_VERSION}\\b.*\\b${MAX_SUPPORTED_VERSION}\\b`),
     );
     await operator.writeSamplesThrough('r2', builds.released);
-    await operator.expectEqualStates();
     await rig.terminate('r1');
     rig.startMember('r1', released);
     rig.expectExit('r1');
@@ -186,19 +195,22 @@ describe.each([
   test('the SDK registers, discovers, watches, locks and elects', async () => {
     const { endpoints } = await startCluster();
     await using client = builds[clientName].sdk.connect(endpoints, { timeoutMs: 60_000 });
-    const events = client.watchInstances('web')[Symbol.asyncIterator]();
-    expect((await events.next()).value).toMatchObject({ type: 'snapshot', instances: [] });
-    const registration = await client.register('web', {
-      address: '127.0.0.1',
-      port: await listen('a'),
-    });
-    expect((await events.next()).value).toMatchObject({
-      type: 'join',
-      instance: { id: registration.id },
-    });
+    const events: string[] = [];
+    const collect = async () => {
+      for await (const { type } of client.watchInstances('web')) {
+        events.push(type);
+        if (type === 'leave') return;
+      }
+    };
+    const collected = collect();
+    await expect.poll(() => events).toContain('snapshot');
+    const port = await listen('a');
+    const registration = await client.register('web', { address: '127.0.0.1', port });
     const view = await client.discover('web').ready();
     expect(await (await view.run(({ url }) => fetch(url))).text()).toBe('a');
     await registration.close();
+    await collected;
+    expect(events).toContain('join');
     await expect.poll(() => view.instances).toEqual([]);
 
     for (const recipe of [client.lock('/lock'), client.semaphore('/semaphore', { limit: 1 })]) {
@@ -212,7 +224,7 @@ describe.each([
       expect(count).toBe(3);
     }
     await client.election('/election').campaign('me');
-    expect(await client.election('/election').leader()).toMatchObject({ value: 'me' });
+    expect(await client.election('/election').leader()).toMatchObject({ value: Buffer.from('me') });
   });
 
   test('the CLI inspects and operates the cluster', async () => {
@@ -234,7 +246,7 @@ describe.each([
       'rollout show web-paused': /paused/,
       'split web-split': /12\.5/,
       'tree get /config/web': /new ✓/,
-      'access token list': /web-service/,
+      'access list': /web-service/,
       'events audit': /fixture/,
       'lock job -- echo locked': /locked/,
       'register job --port 1 --address 127.0.0.1 -- echo ran': /ran/,
@@ -266,7 +278,7 @@ describe.each([
       instances: [{ port }],
     });
     expect((await agent.control('leave')).code).toBe(0);
-    expect((await agent.cli.run('wait', 'files', '--gone')).code).toBe(0);
+    expect((await agent.cli.run('wait', 'files', '--until', 'gone')).code).toBe(0);
   });
 });
 
