@@ -5,6 +5,7 @@
 
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 import { toPlainMessage } from '../../common/rpc/protobuf-schema.js';
+import { CallLimiter } from '../core/call-limiter.js';
 import { epochChangedError } from '../core/errors.js';
 import {
   type ObservedRevision,
@@ -15,7 +16,14 @@ import { UnaryCalls, type UnaryOptions, type UnaryResult } from '../core/unary-c
 import type { AuditInfo, CallOptions, MemberCallOptions } from '../types.js';
 import { type AuditFields, auditInfo } from './audit-actor.js';
 
+/**
+ * Each attempt has a short timeout, to detect a hung member. If a thousand large reads waited at the
+ * member, they would all time out and be sent again, and so many cancellations end the connection.
+ */
+const CONCURRENT_READS_MAX = 32;
+
 export class AdminRpc extends UnaryCalls {
+  readonly #limiter = new CallLimiter(CONCURRENT_READS_MAX);
   readonly #clusterState: ObservedRevision;
 
   constructor(options: UnaryOptions) {
@@ -49,7 +57,11 @@ export class AdminRpc extends UnaryCalls {
     options: MemberCallOptions & { readonly memberMsMax?: number },
   ): Promise<Response> {
     const { memberMsMax, ...callOptions } = options;
-    const kind = { kind: 'read', ...(memberMsMax && { memberMsMax }) } as const;
+    const kind = {
+      kind: 'read',
+      limiter: this.#limiter,
+      ...(memberMsMax && { memberMsMax }),
+    } as const;
     return this.#trackRevision(this.send({ method, request, ...kind }, callOptions));
   }
 

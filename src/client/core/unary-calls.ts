@@ -11,6 +11,7 @@ import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 import { services } from '../../common/rpc/service-definitions.js';
 import type { MemberCallOptions } from '../types.js';
+import type { CallLimiter } from './call-limiter.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { onAbort, withDeadline } from './deadline.js';
 import { abortedError, clientClosedError, unreachableError, withOutcome } from './errors.js';
@@ -35,6 +36,8 @@ export interface UnaryCall<Request, Response> {
   readonly kind: 'read' | 'repeatable' | 'once';
   /** Per-member timeout. A member that takes longer is considered hung. */
   readonly memberMsMax?: number;
+  /** Delays the call while too many others run, unless it is addressed to a specific member. */
+  readonly limiter?: CallLimiter;
 }
 
 export interface UnaryResult<Response> {
@@ -87,7 +90,7 @@ export class UnaryCalls {
       });
       try {
         return endpoint === undefined
-          ? await retryingCall.sendToAnyMember()
+          ? await retryingCall.sendWhenAdmitted()
           : await retryingCall.sendToEndpoint(endpoint);
       } catch (error) {
         throw signal?.aborted === true
@@ -180,7 +183,17 @@ class RetryingUnaryCall<Request, Response> {
       : error;
   }
 
-  async sendToAnyMember(): Promise<UnaryResult<Response>> {
+  async sendWhenAdmitted(): Promise<UnaryResult<Response>> {
+    const { limiter } = this.#call;
+    if (limiter === undefined) return this.#sendToAnyMember();
+    if (!(await limiter.acquire(this.#deadline.limit))) {
+      const text = `request timed out after ${this.#deadline.timeoutMs} ms behind this client's other calls: make fewer at once`;
+      throw new RollcallError('TIMEOUT', text);
+    }
+    return this.#sendToAnyMember().finally(() => limiter.release());
+  }
+
+  async #sendToAnyMember(): Promise<UnaryResult<Response>> {
     const { clientState, random, time } = this.#options;
     // A call that cannot be retried would wait at a hung member until its deadline.
     if (this.#call.kind === 'once') await this.#waitForPing();

@@ -3,6 +3,7 @@
  * failure reports.
  */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { AdminRpc } from '../../../src/client/admin/admin-rpc.js';
 import type { UnaryCallOptions } from '../../../src/client/core/channel.js';
 import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary-calls.js';
 import { RollcallError } from '../../../src/common/model/errors.js';
@@ -46,7 +47,8 @@ async function setUpCalls() {
   };
   const getRequestCounts = () =>
     [A, B].map((memberEndpoint) => cluster.member(memberEndpoint).unaryCalls.length);
-  return { cluster, linksTime, startCall, callAndSettle, setHandler, getRequestCounts };
+  const adminRpc = new AdminRpc({ ...deps, timeoutMs: 60_000, failFast: true });
+  return { cluster, linksTime, adminRpc, startCall, callAndSettle, setHandler, getRequestCounts };
 }
 
 function failWith(
@@ -67,6 +69,44 @@ test('a repeatable write succeeds when every member takes longer than one attemp
   };
   for (const endpoint of [A, B]) setHandler(endpoint, respondSlowly);
   expect(await callAndSettle('repeatable')).toMatchObject({ response: { revision: 7 } });
+});
+
+describe('1,000 admin reads at once, at a member that needs 10 ms for each', () => {
+  async function startReads(options = {}) {
+    const { adminRpc, setHandler, getRequestCounts } = await setUpCalls();
+    let busyUntilMs = 0;
+    const respondInTurn = async (_: unknown, { timeoutMs }: UnaryCallOptions) => {
+      busyUntilMs = Math.max(busyUntilMs, virtualTime.nowMs()) + 10;
+      const waitMs = busyUntilMs - virtualTime.nowMs();
+      await new Promise<void>((resolve) => virtualTime.after(Math.min(timeoutMs, waitMs), resolve));
+      if (timeoutMs < waitMs) throw new RollcallError('TIMEOUT', 'timed out');
+      return METHOD.responseDeserialize(Buffer.alloc(0));
+    };
+    for (const endpoint of [A, B]) setHandler(endpoint, respondInTurn);
+    const read = () => adminRpc.read(METHOD, {}, options);
+    const codes = await advanceUntilSettled(
+      Promise.all(
+        Array.from({ length: 1_000 }, () =>
+          read().then(
+            () => 'OK',
+            ({ code }) => code,
+          ),
+        ),
+      ),
+    );
+    return { codes: new Set(codes), read, getRequestCounts };
+  }
+
+  test('all succeed, and none is sent twice', async () => {
+    const { codes, getRequestCounts } = await startReads();
+    expect([codes, getRequestCounts()]).toEqual([new Set(['OK']), [1_000, 0]]);
+  });
+
+  test('those that wait past their deadline time out, and later reads succeed', async () => {
+    const { codes, read } = await startReads({ timeoutMs: 1_000 });
+    expect(codes).toEqual(new Set(['OK', 'TIMEOUT']));
+    await expect(advanceUntilSettled(read())).resolves.toMatchObject({ revision: 0 });
+  });
 });
 
 describe('a unary read', () => {
