@@ -9,10 +9,12 @@ import { connect } from '../../support/client/connect.js';
 import { ProcessCluster, type TestMember } from '../../support/clusters/processes.js';
 import { recordMeasurement } from '../../support/fault-injection/drill.js';
 import {
+  CALL_TIMEOUT_MS,
   createMixData,
   generateMixes,
   MIX_SIZE,
   type Mix,
+  REST_OPERATIONS,
   SDK_OPERATIONS,
   ZOOKEEPER_OPERATIONS,
 } from '../../support/load/random-mix.js';
@@ -20,8 +22,7 @@ import { RawClient } from '../../support/zookeeper/raw-client.js';
 
 const seed = inject('seed');
 const MEMORY_MIB = 512;
-const CALL_TIMEOUT_MS = 120_000;
-const TEST_OPTIONS = { timeout: 900_000 };
+const TEST_OPTIONS = { timeout: 1_800_000 };
 
 async function startCluster() {
   // A member derives its budgets from this limit, which V8 also chooses in a container of 512 MiB.
@@ -61,8 +62,8 @@ async function runMixes(
   const readPeak = () => Math.max(...cluster.members.map(readPeakMib));
   for (const mix of generateMixes(names, createSeededRandom(seed))) {
     const failures = await Promise.race([run(mix), exit]);
-    expect(readPeak(), mix.main.join(', ')).toBeLessThan(MEMORY_MIB);
-    expect.soft(failures, mix.main.join(', ')).toEqual([]);
+    expect(readPeak(), mix.name).toBeLessThan(MEMORY_MIB);
+    expect.soft(failures, mix.name).toEqual([]);
   }
   for (const member of cluster.members)
     await expect.poll(() => readClientKib(member), { timeout: 30_000 }).toBeLessThan(256);
@@ -112,3 +113,28 @@ test(`members serve random mixes of ZooKeeper requests (seed ${seed})`, TEST_OPT
   });
   recordMeasurement('peak MiB with mixes of ZooKeeper requests', peakMib);
 });
+
+test(
+  `members serve or reject random mixes of REST requests (seed ${seed})`,
+  TEST_OPTIONS,
+  async () => {
+    const { cluster } = await startCluster();
+    const base = `http://${cluster.member('r1').httpAddress}/api/v1`;
+    const peakMib = await runMixes(cluster, Object.keys(REST_OPERATIONS), async ({ calls }) => {
+      const failures = new Set<string>();
+      let successCount = 0;
+      // Each request has its own connection, so a busy member sheds some, with a retryable error or
+      // by closing the connection.
+      const call = async (name: string, n: number) => {
+        const [path, init] = REST_OPERATIONS[name]!(n);
+        const response = await fetch(base + path, init);
+        const text = await response.text();
+        if (response.ok) successCount++;
+        else if (!text.includes('"retryable":true')) failures.add(`${name}: ${text}`);
+      };
+      await Promise.allSettled(calls.map(call));
+      return successCount > 0 ? [...failures] : ['no request succeeded'];
+    });
+    recordMeasurement('peak MiB with mixes of REST requests', peakMib);
+  },
+);

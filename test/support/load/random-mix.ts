@@ -1,15 +1,15 @@
-/** Every read, write and recipe of the SDK and of ZooKeeper's protocol, and random mixes of them. */
-import { type Client, ids } from '../../../src/client/index.js';
+/** The reads, writes and recipes of the SDK, ZooKeeper's protocol and REST, and random mixes of them. */
+import { type CallOptions, type Client, ids } from '../../../src/client/index.js';
 import type { Random } from '../../../src/common/lib/environment.js';
 import type { ZkRequest } from '../zookeeper/requests.js';
 
 export const MIX_SIZE = 1_000;
+export const CALL_TIMEOUT_MS = 120_000;
 const WIDE_COUNT = 1_000;
 const LARGE = 'x'.repeat(400_000);
 const MEDIUM = 'x'.repeat(20_000);
-/** The number of operations that make up most of one mix. */
-const MAIN_OPERATIONS = 3;
-const MINOR_SHARE_PERCENT = 10;
+const MINOR_SHARE_PERCENT_MAX = 10;
+const EVEN_MIXES = 2;
 
 const times = <T>(count: number, make: (i: number) => T) =>
   Array.from({ length: count }, (_, i) => make(i));
@@ -34,8 +34,11 @@ async function readFirst(items: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of items) return;
 }
 
-async function readyAndClose(it: { ready(): Promise<unknown>; close(): Promise<void> }) {
-  await it.ready().finally(() => it.close());
+async function readyAndClose(it: {
+  ready(options: CallOptions): Promise<unknown>;
+  close(): Promise<void>;
+}) {
+  await it.ready({ timeoutMs: CALL_TIMEOUT_MS }).finally(() => it.close());
 }
 
 /** `n` differs for every call of a run. */
@@ -102,30 +105,36 @@ export const ZOOKEEPER_OPERATIONS: Readonly<Record<string, ZkRequest>> = {
   multi: { op: 'multi', parts: [setData('/small', 'x'), setData('/heavy/2', MEDIUM)] },
 };
 
+/** Each returns a path below /api/v1. `n` makes the lists differ, so that they share no response. */
+export const REST_OPERATIONS: Readonly<Record<string, (n: number) => [string, RequestInit?]>> = {
+  get: () => ['/nodes/large'],
+  list: (n) => [`/nodes/wide?list=true&after=a${n}`],
+  'list with data': (n) => [`/nodes/heavy?list=true&withData=true&limit=${20 + (n % 980)}`],
+  history: () => ['/nodes/heavy/0?history=true'],
+  services: () => ['/services'],
+  instances: () => ['/services/web'],
+  hosts: () => ['/hosts'],
+  sessions: () => ['/sessions'],
+  put: (n) => ['/nodes/heavy/1', { method: 'PUT', body: MEDIUM + n }],
+};
+
 export interface Mix {
-  /** The operations that make up most of the calls. */
-  readonly main: readonly string[];
+  readonly name: string;
   readonly calls: readonly string[];
 }
 
 /**
- * Deals the operations out to mixes, so that each dominates one. Uniform mixes would hide an
- * operation whose cost is counted too low behind the backpressure that the others cause. Half of the
- * mixes send their main operations in runs.
+ * Returns one mix that each operation dominates, and a few even ones, in random order. Even mixes
+ * alone would be too light, because most operations are cheap.
  */
 export function generateMixes(names: readonly string[], random: Random): Mix[] {
-  const remaining = [...names];
-  const pick = (from: readonly string[]) => from[random.below(from.length)]!;
-  const take = () => remaining.splice(random.below(remaining.length), 1)[0]!;
-  const mixes: Mix[] = [];
-  while (remaining.length > 0) {
-    const main = times(Math.min(MAIN_OPERATIONS, remaining.length), take);
-    const isInRuns = random.below(2) === 0;
-    const calls = times(MIX_SIZE, (i) => {
-      if (random.below(100) < MINOR_SHARE_PERCENT) return pick(names);
-      return isInRuns ? main[Math.floor((i * main.length) / MIX_SIZE)]! : pick(main);
-    });
-    mixes.push({ main, calls });
-  }
-  return mixes;
+  const pick = () => names[random.below(names.length)]!;
+  const dominated = names.map((name) => {
+    const minorPercent = 1 + random.below(MINOR_SHARE_PERCENT_MAX);
+    const calls = times(MIX_SIZE, () => (random.below(100) < minorPercent ? pick() : name));
+    return { name: `mostly ${name}`, calls };
+  });
+  const even = times(EVEN_MIXES, () => ({ name: 'even', calls: times(MIX_SIZE, pick) }));
+  const mixes = [...dominated, ...even];
+  return times(mixes.length, () => mixes.splice(random.below(mixes.length), 1)[0]!);
 }

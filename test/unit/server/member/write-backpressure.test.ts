@@ -1,10 +1,12 @@
 /** Tests that a write does not make a member build more responses than its client consumes. */
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { ClientMemory } from '../../../../src/common/admission/client-memory.js';
 import { NO_SESSION } from '../../../../src/common/model/id-types.js';
 import { estimateResponseBytes } from '../../../../src/server/member/clients/response-size.js';
 import type { Delivery } from '../../../../src/server/member/member-api.js';
 import type { Query } from '../../../../src/server/member/read-query-types.js';
+import { collectGarbage } from '../../../support/runner/garbage-collection.js';
 import { create, register, set } from '../../../support/state/driver.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 
@@ -163,6 +165,22 @@ test('a waiting request to close the session is applied when its client disconne
   expect(cluster.core.tree.sessionCount).toBe(0);
   expect(memory.used).toBe(0);
 });
+
+test.each([true, false])(
+  'a member retains no response that it has sent (ordered connection: %s)',
+  async (ordered) => {
+    const { cluster } = createCluster();
+    const client = cluster.connect({ ordered });
+    times(10, () => client.sendQuery(LIST, { linearizable: true }));
+    const responses = readAll(cluster, client, 10).map((response) => new WeakRef(response));
+    client.deliveries.length = 0;
+    // A WeakRef keeps its target until the current task ends.
+    await setImmediate();
+    collectGarbage();
+    expect(responses.map((response) => response.deref()?.type)).toEqual(times(10, () => undefined));
+    expect(client.attachment).toMatchObject({ isClosed: false });
+  },
+);
 
 test.each<Query>([
   ...Object.values(LARGE_READS).filter(({ type }) => type !== 'names'),
