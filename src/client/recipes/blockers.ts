@@ -81,7 +81,12 @@ export class Blockers implements Disposable {
       await this.#survey(waiter, sequence);
     else if (sequence > this.#to) await this.#extendTo(sequence);
     while (this.#missing > 0 && this.#from > this.#floor) {
-      const { nodes, from } = await this.#findNearest(this.#floor, this.#from, this.#missing);
+      const { nodes, from } = await this.#findNearest(
+        this.#floor,
+        this.#from,
+        this.#missing,
+        Number.POSITIVE_INFINITY,
+      );
       this.#from = from;
       for (const node of nodes) this.#addNumbered(node);
     }
@@ -149,11 +154,12 @@ export class Blockers implements Disposable {
 
   /** Moves on to a later waiter, and replaces the furthest blockers with those in between. */
   async #extendTo(sequence: number): Promise<void> {
-    const { nodes, from } = await this.#findNearest(this.#to, sequence, this.#config.limit);
+    const { limit } = this.#config;
+    const { nodes, from } = await this.#findNearest(this.#to, sequence, limit, limit);
     if (from > this.#to) this.#from = from;
     this.#to = sequence;
     for (const node of nodes) this.#addNumbered(node);
-    const surplus = Math.max(0, this.#numbered.size - this.#config.limit);
+    const surplus = Math.max(0, this.#numbered.size - limit);
     for (const furthest of [...this.#numbered.keys()].sort((a, b) => a - b).slice(0, surplus)) {
       this.#numbered.get(furthest)![Symbol.dispose]();
       this.#numbered.delete(furthest);
@@ -163,13 +169,13 @@ export class Blockers implements Disposable {
 
   /**
    * Returns the last `count` live nodes with numbers from `floor` to below `to`, and the number down
-   * to which it has searched. A list reads only forwards, so this is an exponential search: it tries
-   * the whole range, then assumes that there are no gaps, and then adapts its step.
+   * to which it has searched. A list reads only forwards, so this is an exponential search.
+   * If the whole range has too many nodes, it assumes that there are no gaps.
    */
-  async #findNearest(floor: number, to: number, count: number) {
+  async #findNearest(floor: number, to: number, count: number, firstStep: number) {
     const nodes: ObservedNode[] = [];
     let from = to;
-    for (let step = to - floor; nodes.length < count && from > floor; ) {
+    for (let step = firstStep; nodes.length < count && from > floor; ) {
       const missing = count - nodes.length;
       const width = Math.min(step, from - floor);
       const found = await this.#readRange(from - width, from, missing + 1);

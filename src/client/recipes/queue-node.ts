@@ -20,7 +20,7 @@ import type { Cause } from '../../common/model/event.js';
 import { parentPath, ROOT } from '../../common/model/path.js';
 import { clientClosedError, sessionEndedError } from '../core/errors.js';
 import type { Bytes, CallOptions, CreateResult, Session, Transaction } from '../types.js';
-import { type DeletionListener, MAX_TIMEOUT, onceDeleted } from './wait-queue.js';
+import { type Deletion, type DeletionListener, MAX_TIMEOUT, onceDeleted } from './wait-queue.js';
 
 /** Delay before repeating a write that has failed with a transient error. */
 export const RETRY_DELAY_MS = 200;
@@ -31,10 +31,11 @@ export class QueueNode {
   readonly path: string;
   readonly createRevision: number;
   readonly session: Session;
-  /** True until the deletion is observed or the watch fails. */
+  /** True until the node is released, its deletion is observed or the watch fails. */
   isWatched = true;
   readonly #endSignal = new EndSignal();
   readonly #listeners = new Set<DeletionListener>();
+  readonly #watch: Disposable;
   readonly #time: Time;
   readonly #onLeft: (() => void) | undefined;
   #leavePromise: Promise<void> | undefined;
@@ -50,23 +51,22 @@ export class QueueNode {
     this.path = path;
     this.createRevision = createRevision;
     this.session = session;
-    const notify = (call: (listener: DeletionListener) => void): void => {
-      for (const listener of [...this.#listeners]) call(listener);
-    };
-    onceDeleted(
+    this.#watch = onceDeleted(
       session,
       { path, createRevision, revision },
       {
-        onLive: () => notify((listener) => listener.onLive?.()),
+        onLive: () => {
+          for (const listener of this.#listeners) listener.onLive?.();
+        },
         onDeleted: (deletion) => {
           this.isWatched = false;
+          this.#notifyDeleted(deletion);
           if (!this.signal.aborted) this.abort(nodeDeletedError(path, deletion.cause));
-          notify((listener) => listener.onDeleted(deletion));
         },
         onEnd: (error) => {
           this.isWatched = false;
+          for (const listener of [...this.#listeners]) listener.onEnd(error);
           this.abort(error ?? clientClosedError());
-          notify((listener) => listener.onEnd(error));
         },
       },
     );
@@ -100,7 +100,11 @@ export class QueueNode {
 
   /**
    * Leaves the queue. Resolves once the node is deleted or is certain to be deleted with its
-   * session. Only a holder may pass `isRelease` (see `Deletion`).
+   * session.
+   *
+   * Only a holder may pass `isRelease` (see `Deletion`). This client's next waiter then starts before
+   * the deletion is committed, so that many handovers share a commit. That is safe because its own
+   * node blocks every other client.
    */
   leave({ isRelease = false } = {}): Promise<void> {
     const { session } = this;
@@ -110,7 +114,22 @@ export class QueueNode {
       .then(() => retryCleanup(session, this.#time, () => removeNode(session, this, isRelease)))
       .finally(this.#onLeft);
     if (!this.signal.aborted) this.abort(clientClosedError());
+    // Without the deferral, a long chain of handovers would keep heartbeats from being sent.
+    if (isRelease && this.#stopWatch())
+      this.#time.defer(() => this.#notifyDeleted({ cause: 'client', isRelease }));
     return this.#leavePromise;
+  }
+
+  /** Returns false if the watch had ended before. */
+  #stopWatch(): boolean {
+    if (!this.isWatched) return false;
+    this.isWatched = false;
+    this.#watch[Symbol.dispose]();
+    return true;
+  }
+
+  #notifyDeleted(deletion: Deletion): void {
+    for (const listener of [...this.#listeners]) listener.onDeleted(deletion);
   }
 }
 

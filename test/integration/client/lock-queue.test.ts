@@ -166,6 +166,46 @@ test('a late release does not delete the node of another client that has the sam
   expect(next!.signal.aborted).toBe(false);
 });
 
+test('the next waiter of the same client starts before the release is committed, and no other does', async () => {
+  const path = newPath();
+  const [client, other] = [cluster.connect(), createClient()];
+  onTestFinished(() => cluster.heal());
+  const first = await client.lock(path).acquire();
+  const grants: string[] = [];
+  const join = async (name: string, by: Client, count: number) => {
+    const held = by.lock(path).acquire();
+    void held.then(() => grants.push(name));
+    await waitForWaiterCount(admin, path, count);
+    return { held };
+  };
+  const waiters = [await join('second', client, 2), await join('other', other, 3)];
+  waiters.push(await join('fourth', client, 4));
+  await until(() => client.describe().watches.every(({ isLive }) => isLive), 'the queue is read');
+  cluster.isolateClient(client);
+  void first.release();
+  void (await waiters[0]!.held).release();
+  expect(await listWaiters(admin, path)).toHaveLength(4);
+  expect(grants).toEqual(['second']);
+  cluster.heal();
+  for (const { held } of waiters) await (await held).release();
+  expect(grants).toEqual(['second', 'other', 'fourth']);
+});
+
+test('the event loop runs between the handovers within one client', async () => {
+  const path = newPath();
+  const lock = createClient().lock(path);
+  const first = await lock.acquire();
+  const steps: string[] = [];
+  const work = async () => {
+    steps.push('work');
+    setImmediate(() => steps.push('other'));
+  };
+  const runs = [lock.run(work), lock.run(work), lock.run(work)];
+  await waitForWaiterCount(admin, path, 4);
+  await Promise.all([first.release(), ...runs]);
+  expect(steps.slice(0, 5)).toEqual(['work', 'other', 'work', 'other', 'work']);
+});
+
 test('the leader of a long queue is the oldest node, whatever its name', async () => {
   const path = newPath();
   const client = createClient();
