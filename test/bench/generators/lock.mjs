@@ -2,12 +2,14 @@
  * Load generator of waiters that share one client, and each acquire and release one lock in a loop.
  * It records when each held the lock, on the clock that all processes of a machine share.
  */
-import { setImmediate as nextIteration } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { monotonicMs } from '../usage.mjs';
 import { serveSteps } from './generator.mjs';
 
 const TIMEOUT_MS = 60_000;
 const LEASE_SECONDS = 10;
+/** Enough for 1,000 waiters to queue, which takes far less time than for all to hold the lock. */
+const START_MS_MAX = 10_000;
 
 const holds = [];
 let failure;
@@ -38,7 +40,7 @@ async function hold() {
   holds.push([fromMs, monotonicMs()]);
 }
 
-/** Starts the waiters, and responds once each has held the lock. */
+/** Starts the waiters, and responds once each has held the lock, or after START_MS_MAX. */
 async function start({ waiters, sdk, endpoints, number }) {
   const open = sdk === undefined ? openEtcd3 : openSdk;
   const runLocked = await open({ sdk, endpoints, number });
@@ -47,9 +49,14 @@ async function start({ waiters, sdk, endpoints, number }) {
   };
   const startWaiter = async () => {
     await runLocked(hold);
-    repeat().catch((error) => (failure ??= error));
+    repeat().catch(recordFailure);
   };
-  await Promise.all(Array.from({ length: waiters }, startWaiter));
+  const allHeld = Promise.all(Array.from({ length: waiters }, startWaiter)).catch(recordFailure);
+  await Promise.race([allHeld, sleep(START_MS_MAX)]);
+}
+
+function recordFailure(error) {
+  failure ??= error;
 }
 
 function collect() {
